@@ -109,6 +109,10 @@ let package = Package(
             providers: [.apt(["libssl-dev"])]),
         target("Server/TLS", ["Primitives", "Platform", "COpenSSL"]),
         target("Server/Cryptography", ["COpenSSL"]),
+        .systemLibrary(
+            name: "CNghttp2", path: "Sources/Server/CNghttp2", pkgConfig: "libnghttp2",
+            providers: [.apt(["libnghttp2-dev"])]),
+        target("Server/GRPC", ["Primitives", "CNghttp2"]),
         target("Server/Telemetry", ["Primitives", "Platform", log]),
 
         // Node
@@ -123,12 +127,13 @@ let package = Package(
                 "COpenAPI",
                 "CWebUI", "WatchProtocol", "Store",
             ], pure),
+        target("Server/EtcdAPI", ["Primitives", "JSON", "Store", "Watches", "Cryptography"], pure),
         target(
             "Server/NodeRuntime",
             [
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
-                "Watches", "Cryptography",
+                "Watches", "Cryptography", "GRPC", "EtcdAPI",
                 "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics",
             ]),
 
@@ -197,6 +202,7 @@ let package = Package(
             "API",
             ["Clocks", "FaultInjection", "Gossip", "JSON", "HTTP", "Store", "WatchProtocol", "Primitives"]),
         tests("Watches", ["WatchProtocol", "Store", "JSON", "Primitives"]),
+        tests("EtcdAPI", ["Store", "JSON", "Primitives"]),
         tests("Telemetry", ["Platform", "Primitives", log]),
         tests(
             "ParleyClient",

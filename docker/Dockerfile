@@ -1,7 +1,7 @@
 # Builds the program with the Swift image and runs it on Debian slim; no toolchain in the result.
 FROM swift:6.3-bookworm AS build
 RUN apt-get update \
- && apt-get install -y --no-install-recommends libcurl4-openssl-dev libssl-dev pkg-config \
+ && apt-get install -y --no-install-recommends libcurl4-openssl-dev libssl-dev libnghttp2-dev pkg-config \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY Package.swift ./
@@ -15,7 +15,7 @@ RUN swift build -c release --static-swift-stdlib -debug-info-format none --produ
 
 FROM debian:bookworm-slim
 RUN apt-get update \
- && apt-get install -y --no-install-recommends ca-certificates curl libcurl4 libssl3 \
+ && apt-get install -y --no-install-recommends ca-certificates curl libcurl4 libnghttp2-14 libssl3 \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/log/apt /var/log/dpkg.log \
  && useradd --system --uid 970 --user-group --home-dir /var/lib/parley --create-home --shell /usr/sbin/nologin parley
 COPY --from=build /out/parley /usr/local/bin/parley

@@ -10,7 +10,7 @@ import Testing
 private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "CChecksum": ([], []), "CPlatform": ([], []), "CCurl": ([], []), "COpenAPI": ([], []),
-        "CWebUI": ([], []), "CMemory": ([], []), "COpenSSL": ([], []),
+        "CWebUI": ([], []), "CMemory": ([], []), "COpenSSL": ([], []), "CNghttp2": ([], []),
     ],
     [
         "Primitives": (["CChecksum"], [])
@@ -27,6 +27,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Platform": (["Primitives", "CPlatform"], ["Glibc", "Synchronization"]),
         "Curl": (["Primitives", "CCurl"], ["Glibc"]),
         "Cryptography": (["COpenSSL"], []),
+        "GRPC": (["Primitives", "CNghttp2"], []),
     ],
     [
         "Diagnostics": (["Primitives", "JSON"], []),
@@ -76,6 +77,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "WatchProtocol", "COpenAPI", "CWebUI",
             ], []
         ),
+        "EtcdAPI": (["Primitives", "JSON", "Store", "Watches", "Cryptography"], []),
         "Wire": (["Primitives", "Clocks", "JSON", "Consensus", "Replication"], []),
     ],
     [
@@ -97,6 +99,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
                 "Watches", "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Cryptography",
+                "GRPC", "EtcdAPI",
             ], ["Glibc", "Synchronization"]
         )
     ],

@@ -176,6 +176,8 @@ import Testing
         "COpenAPI": "one embedded document",
         "CWebUI": "embedded files, each with a header comment",
         "COpenSSL": "a module map and wrappers for OpenSSL's macros",
+        "CNghttp2": "a module map",
+        "GRPC": "a thin layer over nghttp2, explained in the overview of EtcdAPI",
         "Cryptography": "thin wrappers for OpenSSL",
         "Primitives": "small independent types",
         "Curl": "a thin layer over libcurl, explained in PeerTransport's overview",

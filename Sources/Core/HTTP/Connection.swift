@@ -29,6 +29,8 @@ public struct Connection: Sendable {
         case responding
         /// Sending a streamed response. Next: head (stream complete) or ended.
         case streaming
+        /// The client began with the HTTP/2 preface, so bytes pass through unparsed. Next: ended.
+        case tunnel
         /// No more requests are accepted. The connection flushes its output, briefly discards further input,
         /// and closes.
         case ended
@@ -122,6 +124,7 @@ extension Connection {
         switch phase {
         case .ended: return hasShutDown
         case .length, .chunks: return true
+        case .tunnel: return outputCount <= limits.outputBuffer
         case .head where outputCount <= limits.outputBuffer: return true
         case .head, .ready, .responding, .streaming: return input.count - cursor < limits.inputBuffer
         }
@@ -162,6 +165,7 @@ extension Connection {
         switch phase {
         case .head:
             guard cursor < input.count, outputCount <= limits.outputBuffer else { return false }
+            if limits.tunnelsHTTP2, isFirst, mayBeHTTP2() { return false }
             if !headBegan {
                 headBegan = true
                 if !isFirst { headDeadline = context.now + limits.headTimeout }
@@ -179,7 +183,7 @@ extension Connection {
             let isComplete = try chunks.advance(input, from: &cursor, into: &body, limit: bodyLimit, limits)
             guard isComplete else { return false }
             completeBody()
-        case .ready, .responding, .streaming, .ended: return false
+        case .ready, .responding, .streaming, .tunnel, .ended: return false
         }
         return true
     }
@@ -311,6 +315,38 @@ extension Connection {
     }
 }
 
+// MARK: - HTTP/2
+
+extension Connection {
+    /// The first bytes of an HTTP/2 connection (RFC 9113, section 3.4).
+    private static let http2Preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
+
+    /// Returns whether the input is the HTTP/2 preface, or may still become it.
+    private mutating func mayBeHTTP2() -> Bool {
+        let start = input[cursor...].prefix(Self.http2Preface.count)
+        guard Self.http2Preface.starts(with: start) else { return false }
+        if start.count == Self.http2Preface.count { phase = .tunnel }
+        return true
+    }
+
+    /// Whether the connection carries HTTP/2, which the caller parses.
+    public var isTunnel: Bool { phase == .tunnel }
+
+    /// Removes and returns the bytes that an HTTP/2 client has sent, beginning with the preface.
+    public mutating func takeTunnelInput() -> [UInt8] {
+        defer { input = [] }
+        return input
+    }
+
+    /// Queues HTTP/2 frames. With `isLast`, the connection then closes gracefully.
+    public mutating func writeTunnel(_ bytes: [UInt8], isLast: Bool, at context: TickContext) {
+        guard phase == .tunnel else { return }
+        willOutput(at: context)
+        outgoing.append(contentsOf: bytes)
+        if isLast { end() }
+    }
+}
+
 // MARK: - Output
 
 extension Connection {
@@ -392,7 +428,7 @@ extension Connection {
         case .head where outputCount <= limits.outputBuffer: return min(write, headDeadline)
         case .length, .chunks: return min(write, bodyDeadline)
         case .ended: return min(write, lingerDeadline)
-        case .head, .ready, .responding, .streaming: return write
+        case .head, .ready, .responding, .streaming, .tunnel: return write
         }
     }
 
@@ -418,7 +454,7 @@ extension Connection {
         // request may be in transit.
         case .head where isDraining: end()
         case .head, .ended: abandon()
-        case .ready, .responding, .streaming: break
+        case .ready, .responding, .streaming, .tunnel: break
         }
     }
 }

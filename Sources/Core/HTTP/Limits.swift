@@ -51,6 +51,8 @@ public struct Limits: Sendable {
     /// Reading from the socket pauses when this many bytes of pipelined input are buffered behind the current
     /// request.
     public var inputBuffer = 64 * 1024
+    /// Whether a connection that begins with the HTTP/2 preface is handed to the application (otherwise 505).
+    public var tunnelsHTTP2 = false
 
     /// Creates the default limits, which a Parley node uses.
     public init() {}

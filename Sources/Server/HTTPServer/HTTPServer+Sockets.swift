@@ -72,6 +72,10 @@ extension HTTPServer {
         case .broken: return drop(index, into: &inbox)
         }
         touch(index)
+        if table[index].isTunnel {
+            table[index].isWatched = true
+            return tunnelInput.append((table.id(at: index), table[index].http.takeTunnelInput()))
+        }
         if table[index].bodyBytes != table[index].arrivingBytes { countBody(of: index) }
         dispatchNextRequest(index, into: &inbox)
     }
@@ -238,7 +242,7 @@ extension HTTPServer {
     /// before reading its body.
     private func reservedConnection(for connectionInfo: ConnectionInfo) -> Connection {
         var limits = limits
-        limits.headTimeout = Self.reservedHeadTimeout
+        (limits.headTimeout, limits.tunnelsHTTP2) = (Self.reservedHeadTimeout, false)
         return Connection(
             limits: limits, at: tickContext, admission: admission(for: connectionInfo, isReserved: true))
     }

@@ -86,6 +86,8 @@ public struct HTTPServer: ~Copyable {
     /// The slot numbers of the connections whose partially received request body has grown large since the
     /// last call of ``takeLargeBodies()``.
     var largeBodies: Set<Int> = []
+    /// The bytes that HTTP/2 connections have received since the last call of ``takeTunnelInput()``.
+    var tunnelInput: [(connection: ConnectionID, bytes: [UInt8])] = []
     /// The bytes in the output buffers of all connections.
     public internal(set) var bufferedOutput = 0
     /// The connection and byte totals of each client, indexed by account number.

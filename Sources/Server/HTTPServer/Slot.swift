@@ -178,6 +178,7 @@ extension Slot {
     var arrivingBytes: Int { http.partialBodyBytes }
 
     var isStreaming: Bool { http.isStreaming }
+    var isTunnel: Bool { http.isTunnel }
 
     /// Returns true if the application has asked for a drain notification and the output buffer is now empty.
     /// Returns true only once per requested notification.

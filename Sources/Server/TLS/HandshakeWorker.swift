@@ -30,14 +30,17 @@ public final class HandshakeWorker: Sendable {
     public let finished: Mailbox<Completion>
 
     private let inbox: Mailbox<HandshakeRequest>
+    private let offersHTTP2: Bool
     private let isStopping: Flag
     private let hasWithdrawals = Flag()
     private let thread: Mutex<OwnedThread?>
 
     /// Starts the thread, which calls `log` with the reasons of failures, at a limited rate.
-    public init(_ secrets: TLSCredentials, log: @escaping @Sendable (String) -> Void = { _ in })
-        throws(SystemError)
-    {
+    public init(
+        _ secrets: TLSCredentials, offersHTTP2: Bool = false,
+        log: @escaping @Sendable (String) -> Void = { _ in }
+    ) throws(SystemError) {
+        self.offersHTTP2 = offersHTTP2
         inbox = try Mailbox(capacity: Self.maxQueued)
         // Size the mailbox to hold the results of all queued and unfinished handshakes, even if the server's
         // thread is slow to drain it.
@@ -55,7 +58,9 @@ public final class HandshakeWorker: Sendable {
         // time.
         let copy = fcntl(number, F_DUPFD_CLOEXEC, 0)
         guard copy >= 0 else { return false }
-        guard inbox.post(HandshakeRequest(connection: connection, socket: number, copy: copy)) else {
+        let request = HandshakeRequest(
+            connection: connection, socket: number, copy: copy, offersHTTP2: offersHTTP2)
+        guard inbox.post(request) else {
             close(copy)
             return false
         }
@@ -82,6 +87,7 @@ public final class HandshakeWorker: Sendable {
 private struct HandshakeRequest: Sendable {
     let connection: UInt64
     let socket, copy: Int32
+    let offersHTTP2: Bool
 }
 
 /// Transfers a TLS session between threads.
@@ -201,6 +207,7 @@ private struct HandshakeLoop: ~Copyable {
             finish(oldest, nil)
         }
         session.use(request.copy)
+        if request.offersHTTP2 { session.offerHTTP2() }
         lastToken += 1
         inProgress[lastToken] = ActiveHandshake(request, session)
         do throws(SystemError) {

@@ -8,6 +8,8 @@ struct RecordSocket {
     /// its OpenSSL buffers allocated, and counting stops.
     var reads = 0
     var keepsBuffers = false
+    /// Whether the server can speak HTTP/2 on this connection.
+    var offersHTTP2 = false
     /// The state of the client certificate's verification. Set only during the handshake.
     var verification: TLSSession.Verification?
     /// The client's accepted certificate chain. Set after the handshake, unless the client was asked for a

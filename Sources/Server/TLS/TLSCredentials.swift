@@ -223,6 +223,11 @@ final class TLSContext: @unchecked Sendable {
             }
         }
         parley_tls_prepare(pointer)
+        SSL_CTX_set_alpn_select_cb(
+            pointer,
+            { session, selected, length, offered, count, _ in
+                TLSSession.selectProtocol(session, selected, length, offered, count)
+            }, nil)
         guard identity.install(in: pointer) else {
             throw TLSError("cannot use the certificate \(files.certificate)")
         }

@@ -47,6 +47,23 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
     /// Sets the socket for all further reads and writes.
     func use(_ socket: Int32) { records.pointee.socket = socket }
 
+    func offerHTTP2() { records.pointee.offersHTTP2 = true }
+
+    /// The callback of `SSL_CTX_set_alpn_select_cb`. HTTP/2 carries only gRPC, so HTTP/1.1 is preferred.
+    static func selectProtocol(
+        _ session: OpaquePointer?, _ selected: UnsafeMutablePointer<UnsafePointer<UInt8>?>?,
+        _ length: UnsafeMutablePointer<UInt8>?, _ offered: UnsafePointer<UInt8>?, _ count: UInt32
+    ) -> Int32 {
+        guard RecordSocket.of(SSL_get_rbio(session)).pointee.offersHTTP2 else { return SSL_TLSEXT_ERR_NOACK }
+        let supported: StaticString = "\u{8}http/1.1\u{2}h2"
+        var match: UnsafeMutablePointer<UInt8>?
+        let result = SSL_select_next_proto(
+            &match, length, supported.utf8Start, UInt32(supported.utf8CodeUnitCount), offered, count)
+        guard result == OPENSSL_NPN_NEGOTIATED else { return SSL_TLSEXT_ERR_NOACK }
+        selected?.pointee = UnsafePointer(match)
+        return SSL_TLSEXT_ERR_OK
+    }
+
     /// The state of a handshake.
     enum Progress: Equatable {
         case done

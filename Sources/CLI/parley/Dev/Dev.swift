@@ -24,6 +24,12 @@ struct Dev: ParsableCommand {
     @Option(help: ArgumentHelp("The directory for the nodes' data and logs.", valueName: "directory"))
     var dataDir = ".parley-dev"
 
+    @Flag(help: "Also serve etcd's v3 API.")
+    var etcd = false
+
+    @Option(help: ArgumentHelp("With --etcd, the first node's port for that API.", valueName: "port"))
+    var etcdPort = 2379
+
     @Flag(help: "Restart a node one second after it dies.")
     var restart = false
 
@@ -70,6 +76,8 @@ struct Dev: ParsableCommand {
         }
         if enableFaults { extra.append("--enable-faults") }
         if let logLevel { extra += ["--log-level", logLevel.rawValue] }
-        return try DevPlan(nodes: nodes, port: port, directory: dataDir, extraArguments: extra)
+        var plan = try DevPlan(nodes: nodes, port: port, directory: dataDir, extraArguments: extra)
+        if etcd { try plan.serveEtcd(from: etcdPort) }
+        return plan
     }
 }

@@ -10,6 +10,7 @@ struct DevPlan {
         var name: String
         var port: UInt16
         var directory: String
+        var etcdPort: UInt16?
         var url: String { "http://127.0.0.1:\(port)" }
     }
 
@@ -35,6 +36,15 @@ struct DevPlan {
         }
     }
 
+    mutating func serveEtcd(from port: Int) throws(CommandFailure) {
+        guard (1...65536 - nodes.count).contains(port), abs(port - Int(nodes[0].port)) >= nodes.count else {
+            throw .usage(
+                "--etcd-port \(port): the nodes need \(nodes.count) further consecutive ports from 1 to 65535"
+            )
+        }
+        for index in nodes.indices { nodes[index].etcdPort = UInt16(port + index) }
+    }
+
     /// The value of `--cluster`.
     var cluster: String { nodes.map { "\($0.name)=\($0.url)" }.joined(separator: ",") }
 
@@ -43,7 +53,7 @@ struct DevPlan {
         [
             "serve", "--name", node.name, "--listen", "127.0.0.1:\(node.port)", "--advertise", node.url,
             "--data-dir", node.directory, "--cluster", cluster, "--log-format", "json", "--exit-with-stdin",
-        ] + extraArguments
+        ] + extraArguments + (node.etcdPort.map { ["--listen-etcd", "127.0.0.1:\($0)"] } ?? [])
     }
 
     /// Creates and locks the directory, and checks that it belongs to this cluster. The lock is held until
@@ -81,17 +91,18 @@ struct DevPlan {
     /// Throws if a node's port is in use.
     func checkPorts() throws(CommandFailure) {
         for node in nodes {
-            do throws(ListenError) {
-                _ = try TCPListener(on: "127.0.0.1:\(node.port)")
-            } catch {
-                throw CommandFailure(
-                    .failure,
-                    """
-                    cannot use port \(node.port) for node \(node.name): \(error); choose other ports with \
-                    --port
-                    """
-                )
-            }
+            try check(node.port, of: node, option: "--port")
+            if let port = node.etcdPort { try check(port, of: node, option: "--etcd-port") }
+        }
+    }
+
+    private func check(_ port: UInt16, of node: Member, option: String) throws(CommandFailure) {
+        do throws(ListenError) {
+            _ = try TCPListener(on: "127.0.0.1:\(port)")
+        } catch {
+            throw CommandFailure(
+                .failure,
+                "cannot use port \(port) for node \(node.name): \(error); choose other ports with \(option)")
         }
     }
 }

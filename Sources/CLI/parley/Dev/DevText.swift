@@ -11,6 +11,7 @@ enum DevText {
         let last = plan.nodes[plan.nodes.count - 1].url
         let other = plan.nodes.first { $0.name != leader }?.name ?? leader
         let size = plan.nodes.count == 1 ? "A node runs" : "\(plan.nodes.count) nodes run"
+        let etcd = plan.nodes[0].etcdPort.map { "\n  etcdctl --endpoints 127.0.0.1:\($0) get greeting" } ?? ""
         return """
 
             \(size) on this machine; the data in \(plan.directory) are kept between runs.
@@ -22,7 +23,7 @@ enum DevText {
               curl '\(first)/kv?prefix=&keys'
               curl \(first)/leader
               curl '\(last)/members?pretty'
-              curl -X POST '\(first)/leader/transfer?to=\(other)'
+              curl -X POST '\(first)/leader/transfer?to=\(other)'\(etcd)
 
             Ctrl-C stops the nodes. Until then, what happens:
             """

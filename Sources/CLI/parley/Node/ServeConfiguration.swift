@@ -166,6 +166,7 @@ extension Serve {
         }
         configuration.heartbeat = heartbeat
         configuration.electionTimeout = election
+        configuration.etcdPorts = try etcd.ports(environment)
         configuration.allowHosts = environment.list(http.allowHost, "PARLEY_ALLOW_HOST")
         configuration.corsOrigins = environment.list(http.corsOrigin, "PARLEY_CORS_ORIGIN")
         if let level = try environment.value(logging.logLevel, "PARLEY_LOG_LEVEL") {

@@ -24,6 +24,11 @@ public struct AuditedRequest: Sendable {
         self.init(request.method, nil, isMutating: false, request.path, request.query, [])
     }
 
+    /// Describes a request of another API. `items` is nil if the request changes nothing.
+    public init(path: [UInt8], changing items: [[UInt8]]?) {
+        self.init(.post, nil, isMutating: items != nil, path, [], items ?? [])
+    }
+
     private init(
         _ method: HTTP.Method, _ route: RouteIndex?, isMutating: Bool, _ path: [UInt8], _ query: [UInt8],
         _ items: [[UInt8]]

@@ -17,6 +17,13 @@ package enum Credentials: Sendable {
     case malformed
 }
 
+extension Credentials {
+    /// Parses the token of an etcd client, which may omit the `Bearer` scheme.
+    package init(etcdToken token: [UInt8]) {
+        self = TokenFormat.parse(token.dropFirst(token.starts(with: "Bearer ".utf8) ? 7 : 0))
+    }
+}
+
 /// The text format of a token: `parley-<id>-<secret>`.
 package enum TokenFormat {
     package static func text(id: String, secret: String) -> String { "parley-\(id)-\(secret)" }
@@ -98,6 +105,13 @@ extension HTTPAPI {
             let user = json["user"]?.string, let password = json["password"]?.string
         else { return .none }
         return .password(user: user, Redacted(Array(password.utf8)))
+    }
+
+    /// Checks the host and origin of a request to another API, and returns the origin if CORS allows it.
+    package func allowedOrigin(of request: HTTP.Request) throws(Problem) -> String? {
+        var traits = RequestTraits()
+        try hosts.check(request, traits: &traits)
+        return traits.allowedOrigin
     }
 
     /// Returns the response preferences needed to render a rejection.

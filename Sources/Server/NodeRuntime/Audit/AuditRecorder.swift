@@ -62,6 +62,16 @@ final class AuditRecorder: LoopComponent {
         append(record)
     }
 
+    /// Records a request of another API.
+    func record(
+        _ request: AuditedRequest, from client: ConnectionInfo, by principal: Principal?, status: Int?,
+        problem: ProblemCode?
+    ) {
+        var record = makeRecord(of: request, from: client)
+        (record.principal, record.status, record.problem) = (principal, status, problem)
+        append(record)
+    }
+
     private func makeRecord(of request: InFlightRequest) -> AuditRecord {
         var record = makeRecord(of: request.audited, from: request.connectionInfo)
         (record.principal, record.requestID) = (request.principal, request.id)

@@ -316,6 +316,8 @@ final class Authenticator: EnvironmentAccess {
             case .authorizing(let handle, let pending):
                 resume(pending, on: handle, afterPasswordCheck: result.succeeded ? nil : Self.wrongPassword)
             case .continuation(let resume): resume(result.succeeded ? nil : .unauthenticated)
+            case .hashing(let completion):
+                completion(result.hash.map { .success($0) } ?? .failure(Problem(.memoryFull)))
             case .secret(let handle, let plan):
                 guard transport.isWaiting(handle) else { continue }
                 guard let hash = result.hash else {
@@ -339,8 +341,12 @@ final class Authenticator: EnvironmentAccess {
     /// Returns the user that a request's headers authenticate, if that can be determined without hashing a
     /// password.
     func principal(inHeadOf request: Request, from connectionInfo: ConnectionInfo) -> Principal? {
+        principal(with: responder.api.credentials(inHeadOf: request), from: connectionInfo)
+    }
+
+    func principal(with credentials: Credentials, from connectionInfo: ConnectionInfo) -> Principal? {
         let access = core.node.replica.keyspace.access
-        switch responder.api.credentials(inHeadOf: request) {
+        switch credentials {
         case .malformed: return nil
         case .none:
             return certifiedName(of: connectionInfo).flatMap { access.users[$0] }.map {

@@ -53,6 +53,26 @@ struct RateLimiter {
         var countedBytes: UInt64
         var watches: Set<ConnectionID> = [], waiters: Set<ConnectionID> = []
         var usedAt: Instant
+
+        /// Charges `spent` earlier bytes and a request of `size` bytes.
+        mutating func admit(size: Int, spent: Int, _ limits: RateLimits, at now: Instant) -> LimitExceeded? {
+            if let rate = limits.bytes {
+                let balance = bytes.spend(Double(spent), of: rate, at: now)
+                // A request of any size is accepted while the balance is positive, and is charged afterwards.
+                _ = bytes.spend(Double(size), of: rate, at: now)
+                if balance <= 0 {
+                    return LimitExceeded(
+                        limit: "bytes_per_s", maximum: rate, retryAfter: Int(-balance / Double(rate)) + 1)
+                }
+            }
+            if let rate = limits.requests {
+                if requests.spend(0, of: rate, at: now) < 1 {
+                    return LimitExceeded(limit: "requests_per_s", maximum: rate)
+                }
+                _ = requests.spend(1, of: rate, at: now)
+            }
+            return nil
+        }
     }
 
     /// Idle clients are evicted once this many are tracked.
@@ -112,23 +132,19 @@ struct RateLimiter {
         if let maxClients = limits.connections, account.connections > maxClients {
             return LimitExceeded(limit: "connections", maximum: maxClients)
         }
-        if let maxClients = limits.bytes {
-            let balance = usage.bytes.spend(Double(max(0, spent)), of: maxClients, at: now)
-            // A request of any size is accepted while the balance is positive, and is charged afterwards.
-            _ = usage.bytes.spend(Double(size), of: maxClients, at: now)
-            if balance <= 0 {
-                return LimitExceeded(
-                    limit: "bytes_per_s", maximum: maxClients,
-                    retryAfter: Int(-balance / Double(maxClients)) + 1)
-            }
+        return usage.admit(size: size, spent: max(0, spent), limits, at: now)
+    }
+
+    /// Charges a request that did not arrive on one of the account's connections.
+    mutating func begin(_ number: Int, size: Int, _ limits: RateLimits, at now: Instant) -> LimitExceeded? {
+        usageByAccount[number]?.admit(size: size, spent: 0, limits, at: now)
+    }
+
+    /// Charges the response to such a request.
+    mutating func charge(_ number: Int, size: Int, _ limits: RateLimits, at now: Instant) {
+        if let rate = limits.bytes {
+            _ = usageByAccount[number]?.bytes.spend(Double(size), of: rate, at: now)
         }
-        if let maxClients = limits.requests {
-            if usage.requests.spend(0, of: maxClients, at: now) < 1 {
-                return LimitExceeded(limit: "requests_per_s", maximum: maxClients)
-            }
-            _ = usage.requests.spend(1, of: maxClients, at: now)
-        }
-        return nil
     }
 
     /// Counts a long-lived request and returns the exceeded limit, if any. `isOpen` reports whether a

@@ -68,6 +68,7 @@ struct BackupReader: ~Copyable {
         after start: [UInt8], size: Int, _ progress: BackupProgressHandler
     ) throws -> LoadedBackup {
         var (reader, chunk, count) = (Store.CheckpointReader(), start, 0)
+        reader.allowsEtcdTrailer = archivedAt == nil
         repeat {
             if !chunk.isEmpty { try reader.receive(chunk) }
             (count, offset) = (count + chunk.count, offset + chunk.count)

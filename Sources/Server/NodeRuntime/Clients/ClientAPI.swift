@@ -7,8 +7,8 @@ import WatchProtocol
 /// A client protocol: translates each request into a `Plan` (a description of the work to do), and results
 /// into responses. It does no I/O.
 ///
-/// Routing, authentication, reads, writes and errors go through this interface, so that other protocols
-/// (etcd, Consul) can share them. Resources that only Parley has are rendered by `HTTPAPI` directly.
+/// Routing, authentication, reads, writes and errors go through this interface, so that other HTTP/1.1
+/// protocols can share them. Resources that only Parley has are rendered by `HTTPAPI` directly.
 protocol ClientAPI {
     /// Routes a request and returns the work that it asks for. With `defersBody`, the result may be
     /// `.deferred`: the body is then parsed after the client is authenticated.

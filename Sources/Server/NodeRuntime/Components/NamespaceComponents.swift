@@ -3,6 +3,7 @@ import Primitives
 
 /// Wires the components that host, place and relay namespaces to those of the root replica.
 struct NamespaceComponents {
+    let root: RootReplica
     let host: NamespaceHost
     let router: NamespaceRouter
     let relay: RelayService
@@ -11,7 +12,7 @@ struct NamespaceComponents {
     private let monitor: NamespaceMonitor
 
     init(components: NodeComponents, process: ProcessResources) {
-        let root = RootReplica(components: components, process: process)
+        root = RootReplica(components: components, process: process)
         host = NamespaceHost(root: root, peerConnections: components.cluster.peerConnections)
         relay = RelayService(root: root, host: host)
         router = NamespaceRouter(root: root, rootRouter: components.requestRouter, host: host, relay: relay)

@@ -63,10 +63,11 @@ func makeServer(
     _ handshakes: HandshakeWorker?,
     _ report: (NodeLogEvent) -> Void
 ) throws(ListenError) -> HTTPServer {
-    let wanted = configuration.httpMaxConnections
-    let handshakeDescriptors = handshakes == nil ? 0 : HandshakeWorker.descriptors
+    let ports = 1 + configuration.etcdPorts.count
+    let wanted = configuration.httpMaxConnections * ports
+    let handshakeDescriptors = handshakes == nil ? 0 : HandshakeWorker.descriptors * ports
     let descriptors = ProcessLimits.raiseDescriptorLimit(
-        DescriptorBudget.descriptors(for: wanted) + HandshakeWorker.descriptors
+        DescriptorBudget.descriptors(for: wanted) + HandshakeWorker.descriptors * ports
             + DescriptorBudget.largeClusterUse)
     // Each connection has at most one TLS handshake, so handshakes never need more than half of the
     // descriptors.
@@ -79,7 +80,8 @@ func makeServer(
                     + "limited to \(descriptors) open files (ulimit -Hn)"))
     }
     return try HTTPServer(
-        listeningOn: configuration.listen, limits: limits, maxConnections: budget.clientConnections,
+        listeningOn: configuration.listen, limits: limits,
+        maxConnections: max(1, budget.clientConnections / ports),
         reserve: .init(slots: DescriptorBudget.peerConnections) {
             if isPlanted(.peersHaveNoPlaces) { return false }
             // A relayed request stands for a client.
@@ -99,6 +101,7 @@ extension NodeConfiguration {
     /// How many further peer connections the process's descriptor limit allows, in each direction.
     var sparePeerConnections: Int {
         DescriptorBudget.sparePeerConnections(
-            clients: httpMaxConnections, descriptors: ProcessLimits.raiseDescriptorLimit(0))
+            clients: httpMaxConnections * (1 + etcdPorts.count),
+            descriptors: ProcessLimits.raiseDescriptorLimit(0))
     }
 }

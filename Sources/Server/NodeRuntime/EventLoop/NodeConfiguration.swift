@@ -48,8 +48,10 @@ public struct NodeConfiguration: Sendable {
     public var checkpointLogBytes = 64 << 20
     /// The memory limit in bytes; nil to use that of the container or machine.
     public var memoryLimit: Int?
-    /// The maximum number of open client connections.
+    /// The maximum number of open client connections on each port.
     public var httpMaxConnections = 12_000
+    /// The ports that serve the etcd API.
+    public var etcdPorts: [EtcdPort] = []
     /// The accepted `Host` values; empty to accept all.
     public var allowHosts: [String] = []
     /// The origins that may send cross-origin requests.

@@ -16,11 +16,13 @@ final class NodeLoop: EnvironmentAccess {
         static let signals: UInt64 = 2
         static let datagrams: UInt64 = 3
         static let relay: UInt64 = 4
+        static let etcdReads: UInt64 = 5
     }
 
     let environment: NodeEnvironment
     let components: NodeComponents
     private let namespaces: NamespaceComponents
+    private let etcd = EtcdComponents()
     private let process: ProcessResources
     private let scheduler = TurnScheduler()
     private var poller: Poller
@@ -44,7 +46,10 @@ final class NodeLoop: EnvironmentAccess {
 
     /// Runs until the node has stopped, or failed.
     func run() throws(StartError) {
-        defer { namespaces.close() }
+        defer {
+            etcd.close()
+            namespaces.close()
+        }
         try prepare()
         while true {
             turn()
@@ -60,6 +65,9 @@ final class NodeLoop: EnvironmentAccess {
         components.cluster.peerAuth.updatePeers()
         components.cluster.peerAuth.update()
         namespaces.host.prepare(on: poller)
+        do throws(SystemError) {
+            try etcd.start(process.etcdSockets, components: components, namespaces: namespaces, on: poller)
+        } catch { throw .failure("can't serve the etcd API: \(error)") }
         // Timers that expired while the data was loading do not count as event loop delay.
         runsSince = Clock.now()
     }
@@ -72,6 +80,7 @@ final class NodeLoop: EnvironmentAccess {
         process.http.expire(on: poller)
         scheduler.run(.admission)
         dispatchRequests()
+        etcd.dispatch(on: poller)
         scheduler.run(.timers)
         scheduler.run(.replicate)
         scheduler.run(.beforeEffects)
@@ -79,6 +88,7 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.afterEffects)
         scheduler.run(.deliver)
         namespaces.finishTurn(on: poller)
+        etcd.finishTurn(on: poller)
         scheduler.run(.flush)
         process.http.flush(on: poller)
         scheduler.run(.idle)
@@ -87,7 +97,7 @@ final class NodeLoop: EnvironmentAccess {
     private func waitForEvents() {
         var due = process.http.deadline
         if due > .zero {
-            due = min(due, scheduler.nextDeadline, namespaces.deadline)
+            due = min(due, scheduler.nextDeadline, namespaces.deadline, etcd.deadline)
         }
         poller.wait(until: due, into: &ready)
         // Measure the event loop delay from the latest of these times, because a deadline may already have
@@ -104,7 +114,7 @@ final class NodeLoop: EnvironmentAccess {
 
     private func readEvents() {
         for event in ready {
-            if process.http.handle(event, on: poller) { continue }
+            if process.http.handle(event, on: poller) || etcd.handle(event, on: poller) { continue }
             switch event.token {
             case Token.mailbox: drainMailbox()
             case Token.signals: handleSignals()

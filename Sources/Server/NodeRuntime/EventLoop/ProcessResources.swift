@@ -40,6 +40,7 @@ struct ProcessResources {
     var backupWriter: UInt64
     /// Distinguishes this run of the node from earlier ones.
     let processID: UInt64
+    var etcdSockets: [EtcdSocket] = []
 }
 
 extension DatagramTransport {

@@ -74,6 +74,10 @@ private func start(
     var server = try withStartError {
         try makeServer(configuration, httpLimits(configuration.memory), admission, handshakes, report)
     }
+    let maxConnections = server.maxConnections
+    let etcd = try withStartError {
+        try EtcdSocket.open(configuration, maxConnections: maxConnections, secrets, report)
+    }
     let socket = try withStartError { try UDPSocket(on: configuration.listen) }
     var poller = try withStartError { try Poller() }
     try withStartError { try server.register(with: poller) }
@@ -101,7 +105,7 @@ private func start(
     let (level, url) = (restored.directory.level, memberList.localMember.url)
     for warning in configuration.warnings(dataLevel: level, memberURL: url) { report(.warning(warning)) }
     let resources = StartupResources(
-        signals: signals, server: server, socket: socket, poller: poller, inbound: inbound)
+        signals: signals, server: server, socket: socket, poller: poller, inbound: inbound, etcd: etcd)
     do {
         return try run(
             configuration, memberList, admission, secrets, resources, restored, discovery, seed: seed, report)
@@ -127,6 +131,7 @@ private struct StartupResources: ~Copyable {
     let poller: Poller
     /// Requests that arrived while the data directory was being prepared.
     let inbound: [Inbound]
+    let etcd: [EtcdSocket]
 }
 
 /// Starts the thread that searches for an already running cluster while this node waits to bootstrap and has
@@ -264,7 +269,8 @@ private func run(
         faultControl: configuration.enablesFaults ? FaultControl() : nil, queues: queues,
         passwordQueue: passwords, auditFile: auditFile, serverSecrets: secrets, secretFiles: secretFiles,
         machineToken: makeMachineToken(configuration, report), persistedLevel: directory.level,
-        backupWriter: BackupOwner.writer(of: directory.path, salt: salt), processID: processID)
+        backupWriter: BackupOwner.writer(of: directory.path, salt: salt), processID: processID,
+        etcdSockets: resources.etcd)
     let core = ReplicaCore(
         environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
     let loop = NodeLoop(core: core, process: process, poller: resources.poller, signals: resources.signals)

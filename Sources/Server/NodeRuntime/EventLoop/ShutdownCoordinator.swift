@@ -129,6 +129,8 @@ final class ShutdownCoordinator: LoopComponent {
             case .authorizing(let handle, _): responder.reject(handle, .shuttingDown, RequestTraits())
             case .secret(let handle, let plan): responder.reject(handle, .shuttingDown, plan.traits)
             case .continuation(let resume): resume(.shuttingDown)
+            case .proposal(let completion): completion(.failure(Problem(.outcomeUnknown)))
+            case .hashing(let completion): completion(.failure(Problem(.shuttingDown)))
             case .renewal, .largeBody, .background: break
             }
         }

@@ -55,6 +55,20 @@ final class RateLimitEnforcer: EnvironmentAccess {
             api.isWatch(request) ? .watch : .waiter, as: consumer, on: handle, api.traits(of: request))
     }
 
+    /// Returns whether a request of another API is within its client's limits on requests and bytes.
+    func admit(bytes: Int, as consumer: RateLimitKey) -> Bool {
+        guard let limits = limits(of: consumer) else { return true }
+        let number = usage.meters.account(of: consumer, accounting.accounts, at: now)
+        return usage.meters.begin(number, size: bytes, limits, at: now) == nil
+    }
+
+    /// Counts the response to such a request.
+    func charge(bytes: Int, as consumer: RateLimitKey) {
+        guard let limits = limits(of: consumer) else { return }
+        let number = usage.meters.account(of: consumer, accounting.accounts, at: now)
+        usage.meters.charge(number, size: bytes, limits, at: now)
+    }
+
     private func isLimited(_ handle: RequestHandle) -> Bool {
         !core.node.replica.keyspace.access.limits.isEmpty && transport.origin(of: handle) == nil
     }
@@ -103,7 +117,7 @@ final class RateLimitEnforcer: EnvironmentAccess {
             ?? .address(transport.connectionInfo(of: handle).address)
     }
 
-    private func limits(of consumer: RateLimitKey) -> RateLimits? {
+    func limits(of consumer: RateLimitKey) -> RateLimits? {
         let limits = core.node.replica.keyspace.access.limits
         if case .user(let name) = consumer, let own = limits[name] { return own }
         return limits[RateLimits.defaultUser]

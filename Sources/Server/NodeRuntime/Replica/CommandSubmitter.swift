@@ -35,6 +35,19 @@ final class CommandSubmitter: EnvironmentAccess {
         core.step(.write(write))
     }
 
+    /// Proposes a client's command that did not come through the native API.
+    func submit(
+        _ operation: Store.Operation, by caller: ResolvedPrincipal?, deadline: Instant,
+        then completion: @escaping (Result<Outcome, Problem>) -> Void
+    ) {
+        var write = Write(
+            token: core.pending.insert(.proposal(completion)),
+            requestID: core.nextRequestID().sent(by: caller),
+            operation: operation, deadline: deadline, trace: nil, idempotencyKey: nil)
+        if let caller { write.principal = caller.text }
+        core.step(.write(write))
+    }
+
     /// Proposes a command on the node's own behalf. No client waits for its outcome.
     func submitInternal(_ command: CoordinationCommand) {
         submit(

@@ -167,7 +167,9 @@ final class HostedReplica: LoopComponent {
                 return delegate.finishRemoval(removal, count: 0, failure: .internal)
             }
             delegate.finishRemoval(removal, count: count, failure: nil)
+        case .proposal(let completion): completion(.success(outcome))
         case .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret, .continuation,
+            .hashing,
             .background, nil:
             break
         }
@@ -188,11 +190,10 @@ final class HostedReplica: LoopComponent {
         case .write(let handle, let plan): writes.fail(plan, id, code, detail: detail, on: handle)
         case .importing(let importing): imports.advance(importing, after: .failed(code))
         case .removingMessages(let removal): delegate.finishRemoval(removal, count: 0, failure: code)
+        case .proposal(let completion): completion(.failure(Problem(code, detail)))
         // A failed lease renewal needs no action here: it is retried until the lease expires.
         case .renewal, .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret,
-            .continuation,
-            .background,
-            nil:
+            .continuation, .hashing, .background, nil:
             break
         }
     }

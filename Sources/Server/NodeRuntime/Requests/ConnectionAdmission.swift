@@ -32,6 +32,7 @@ final class ConnectionAdmission: Sendable {
     /// A request that was rejected before its body was read.
     struct Rejection { let request: AuditedRequest, connectionInfo: ConnectionInfo, problem: ProblemCode }
     private let listen: String
+    private let exposedEtcdPorts: [String]
 
     init(_ configuration: NodeConfiguration, _ keyring: PeerKeyring) {
         self.keyring = keyring
@@ -44,9 +45,14 @@ final class ConnectionAdmission: Sendable {
         identifiesPeers = configuration.tls?.identifiesPeers == true
         allowsInsecure = configuration.allowsInsecure
         listen = configuration.listen
-        let host = SocketAddress.split(listen)?.host ?? ""
-        isExposed = !host.hasPrefix("127.") && host != "localhost" && host != "::1"
+        isExposed = !Self.isLoopback(listen)
+        exposedEtcdPorts = configuration.etcdPorts.map(\.listen).filter { !Self.isLoopback($0) }
         hasKeys = !configuration.clusterKeys.isEmpty
+    }
+
+    private static func isLoopback(_ address: String) -> Bool {
+        let host = SocketAddress.split(address)?.host ?? ""
+        return host.hasPrefix("127.") || host == "localhost" || host == "::1"
     }
 
     /// Sets whether peers must prove that they have the cluster key. Old releases (format level 1) cannot.
@@ -94,17 +100,25 @@ final class ConnectionAdmission: Sendable {
     }
 
     private func rejectionCode(of request: Request, from connectionInfo: ConnectionInfo) -> ProblemCode? {
-        let isPeerRequest = request.path.starts(with: "/peer/".utf8)
-        if usesTLS, !allowsInsecure, !connectionInfo.isEncrypted {
-            return isProbe(request) ? nil : .encryptionNeeded
+        guard request.path.starts(with: "/peer/".utf8), !lacksEncryption(connectionInfo) else {
+            let code = rejectionCode(
+                ofClient: connectionInfo, isAuthEnabled: isAuthEnabled.load(ordering: .relaxed))
+            return code == nil || isProbe(request) ? nil : code
         }
-        if isPeerRequest {
-            return admitsPeer(request, from: connectionInfo) || admitsRestoredPeer(request)
-                ? nil : .unprovenPeer
+        return admitsPeer(request, from: connectionInfo) || admitsRestoredPeer(request) ? nil : .unprovenPeer
+    }
+
+    /// Returns why a client's connection is not admitted; nil if it is.
+    func rejectionCode(ofClient connectionInfo: ConnectionInfo, isAuthEnabled: Bool) -> ProblemCode? {
+        if lacksEncryption(connectionInfo) { return .encryptionNeeded }
+        guard requiresClientCertificate, !allowsInsecure, connectionInfo.certificate == nil else {
+            return nil
         }
-        guard requiresClientCertificate, !allowsInsecure, connectionInfo.certificate == nil, !isProbe(request)
-        else { return nil }
-        return isAuthEnabled.load(ordering: .relaxed) ? nil : .certificateNeeded
+        return isAuthEnabled ? nil : .certificateNeeded
+    }
+
+    private func lacksEncryption(_ connectionInfo: ConnectionInfo) -> Bool {
+        usesTLS && !allowsInsecure && !connectionInfo.isEncrypted
     }
 
     private func admitsPeer(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
@@ -166,9 +180,11 @@ final class ConnectionAdmission: Sendable {
 
     /// Security warnings for a node that is reachable from other machines.
     var securityWarnings: [String] {
-        guard isExposed else { return [] }
         let requiresUsers = isAuthEnabled.load(ordering: .relaxed)
-        var securityWarnings: [String] = []
+        var securityWarnings = (requiresClientCertificate || requiresUsers ? [] : exposedEtcdPorts).map {
+            "any etcd client that reaches \($0) can read and change every key: see /help/security"
+        }
+        guard isExposed else { return securityWarnings }
         if allowsInsecure {
             securityWarnings.append(
                 """

@@ -53,7 +53,9 @@ final class RequestResumer: EnvironmentAccess {
             authenticator.retry(pending, on: handle, failure: failure ?? .noLeader)
         case .largeBody(let connection): largeBodies.rejectIfUnauthenticated(on: connection)
         case .continuation(let resume): resume(failure)
-        case .read, .write, .importing, .log, .renewal, .removingMessages, .secret, .background: break
+        case .read, .write, .importing, .log, .renewal, .removingMessages, .secret, .proposal, .hashing,
+            .background:
+            break
         }
     }
 

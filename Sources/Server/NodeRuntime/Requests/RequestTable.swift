@@ -34,6 +34,9 @@ enum PendingRequest {
     /// A read index or a password check that another replica in the process has asked for. The closure gets
     /// the error, if there is one.
     case continuation((ProblemCode?) -> Void)
+    /// A command of another API, or a password that is hashed for it.
+    case proposal((Result<Outcome, Problem>) -> Void)
+    case hashing((Result<Redacted, Problem>) -> Void)
     /// A command that no client waits for.
     case background
 
@@ -68,7 +71,7 @@ enum PendingRequest {
         case .read(let handle, _, _), .local(let handle, _), .message(let handle, _),
             .messages(let handle, _, _), .log(let handle, _):
             (handle, false)
-        case .renewal, .largeBody, .continuation, .background: nil
+        case .renewal, .largeBody, .continuation, .proposal, .hashing, .background: nil
         }
     }
 }

@@ -1,0 +1,63 @@
+// What the etcd services need from the node. All callbacks run on the event loop.
+
+package import Primitives
+package import Store
+
+/// A replica's view of its Raft group.
+package struct ReplicaStatus {
+    package struct Member {
+        package let id: NodeID, name: String, peerURL: String, isLearner: Bool
+
+        package init(id: NodeID, name: String, peerURL: String, isLearner: Bool) {
+            (self.id, self.name, self.peerURL, self.isLearner) = (id, name, peerURL, isLearner)
+        }
+    }
+
+    package var members: [Member] = []
+    package var leader: NodeID?
+    package var commitIndex = LogIndex.zero
+    /// Whether writes are rejected for lack of memory or disk space.
+    package var isOutOfSpace = false
+
+    package init() {}
+}
+
+/// The replica that an etcd port serves.
+package protocol EtcdReplica: AnyObject {
+    var keyspace: Keyspace { get }
+    var header: ResponseHeader { get }
+    var status: ReplicaStatus { get }
+    /// Whether the replica belongs to a namespace, whose members and users are managed elsewhere.
+    var isNamespace: Bool { get }
+    /// How many bytes a further response may take.
+    var responseBudget: Int { get }
+
+    func propose(
+        _ operation: Operation, by caller: ResolvedPrincipal?,
+        then: @escaping (Result<Outcome, EtcdError>) -> Void)
+    /// Waits until the replica has applied everything that was committed before the call.
+    func readIndex(then: @escaping (EtcdError?) -> Void)
+    /// Runs slow work on another thread. Returns false if too much is queued.
+    func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
+        -> Bool
+    func millisecondsLeft(onTimer timer: UInt64) -> Int64?
+    func transferLeadership(to member: NodeID, then: @escaping (EtcdError?) -> Void)
+}
+
+/// Authentication and rate limits.
+package protocol EtcdAuthority: AnyObject {
+    var isAuthEnabled: Bool { get }
+    /// Sets the call's `caller` from its credentials and the current users, or returns why it has none.
+    func identify(_ call: EtcdCall) -> EtcdError?
+    /// Waits until every change of users and permissions that was committed before the call is known here.
+    func refresh(then: @escaping () -> Void)
+    /// Checks a password, and returns a token.
+    func logIn(
+        _ user: String, _ password: Redacted, for call: EtcdCall,
+        then: @escaping (Result<String, EtcdError>) -> Void)
+    func hash(_ password: Redacted, then: @escaping (Result<Redacted, EtcdError>) -> Void)
+    /// Counts a request, and returns whether it is within its client's rate limits.
+    func admitRequest(of call: EtcdCall) -> Bool
+    /// The maximum number of watches of the call's user on this node; nil for no limit.
+    func watchLimit(of call: EtcdCall) -> Int?
+}

@@ -1,0 +1,172 @@
+import Primitives
+import Store
+
+/// Serves Range, Put, DeleteRange, Txn and Compact.
+final class KVService {
+    static let maxRequestBytes = 3 << 19
+    /// A read that visits more keys runs on another thread.
+    private static let maxInlineKeys = 10_000
+    /// Counting current keys visits only the leaves of the tree, so it is this much cheaper than reading
+    /// them.
+    private static let keysPerCountStep = 16
+
+    private let executor: CallExecutor
+    private var pageCounts = PageCounts()
+
+    init(_ executor: CallExecutor) { self.executor = executor }
+
+    func serve(_ call: EtcdCall, _ fields: MessageReader) throws(EtcdError) {
+        switch call.method {
+        case .range: range(call, try RangeRequest(fields))
+        case .put: try put(call, try RangeTransaction.Put(fields))
+        case .deleteRange: try deleteRange(call, try DeleteRangeRequest(fields))
+        case .txn: try txn(call, try TxnRequest(fields))
+        default:
+            let revision = try fields.int64(1, "revision")
+            guard revision >= 0 else { throw .compacted }
+            call.audit()
+            executor.write(call, action: CompactBelow { $0.revision = Revision(UInt64(revision)) }) {
+                [executor] _ in
+                executor.respond(call)
+            }
+        }
+    }
+
+    // MARK: Reads
+
+    private func range(_ call: EtcdCall, _ request: RangeRequest) {
+        let read = request.read
+        executor.read(call, isLinearizable: !request.isSerializable) { [self] in
+            executor.authorize(call, [RequiredPermission(.read, .kv, .all(read.range))]) { [self] in
+                perform(read, for: call)
+            }
+        }
+    }
+
+    private func perform(_ read: RangeRead, for call: EtcdCall) {
+        let keyspace = executor.replica.keyspace
+        let (current, revision) = (keyspace.revision, read.revision ?? keyspace.revision)
+        let earlier = read.limit == nil ? nil : pageCounts.page(before: read.range, at: revision)
+        let counted = earlier.map { KeyRange(start: $0.range.start, end: read.range.start) } ?? read.range
+        let isSlow = Self.cost(of: read, counting: counted, in: keyspace) > Self.maxInlineKeys
+        executor.compute(for: call, isSlow: isSlow) {
+            let skipped = earlier == nil ? nil : try? keyspace.countKeys(in: counted, at: revision).get()
+            let count = earlier.flatMap { earlier in skipped.map { earlier.count - $0 } }
+            return keyspace.read(read, knownCount: count).mapError(EtcdError.init).map {
+                ($0, $0.rows.responseBytes(withValues: !read.omitsValues))
+            }
+        } then: { [self] (result: RangeResult, bytes: Int) in
+            if result.more {
+                pageCounts.record(.init(range: read.range, revision: revision, count: result.count))
+            }
+            executor.respond(call, at: current, bytes: bytes) {
+                $0.rangeResponse(result, withValues: !read.omitsValues)
+            }
+        }
+    }
+
+    /// Estimates how many keys a read visits, up to a little more than ``maxInlineKeys``.
+    private static func cost(of read: RangeRead, counting counted: KeyRange, in keyspace: Keyspace) -> Int {
+        let isPast = read.revision.map { $0 < keyspace.revision } ?? false
+        if isPast, !keyspace.isHistoryComplete { return maxInlineKeys + 1 }
+        guard read.range.onlyKey == nil else { return 1 }
+        let rows = min(
+            read.scanLimit ?? .max,
+            keyspace.countKeys(in: read.range, upTo: min(read.scanLimit ?? .max, maxInlineKeys)))
+        guard isPast else {
+            return rows + keyspace.countKeys(in: counted, upTo: maxInlineKeys * keysPerCountStep)
+                / keysPerCountStep + 1
+        }
+        return rows + keyspace.countKeys(in: counted, upTo: maxInlineKeys)
+            + keyspace.countTombstones(in: read.range, upTo: maxInlineKeys)
+    }
+
+    private func read(_ transaction: RangeTransaction, for call: EtcdCall) {
+        let keyspace = executor.replica.keyspace
+        let maxBytes = max(executor.replica.responseBudget, CallExecutor.maxInlineBytes)
+        var cost = 0
+        func add(_ read: RangeRead) {
+            if cost <= Self.maxInlineKeys { cost += Self.cost(of: read, counting: read.range, in: keyspace) }
+        }
+        transaction.forEachRange { range, _ in add(RangeRead(range)) }
+        transaction.forEachStep { if case .read(let read) = $0, read.revision != nil { add(read) } }
+        executor.compute(for: call, isSlow: cost > Self.maxInlineKeys) {
+            Result { () throws(Rejection) in try keyspace.read(transaction, maxBytes: maxBytes) }
+                .mapError { $0 == .transaction(.readLimitExceeded) ? .responseTooLarge : EtcdError($0) }
+        } then: { [executor] (result: RangeTransactionResult) in
+            executor.respond(call, at: result.revision, bytes: result.responseBytes) {
+                $0.txnResponse(result, to: transaction)
+            }
+        }
+    }
+
+    // MARK: Writes
+
+    private func put(_ call: EtcdCall, _ put: RangeTransaction.Put) throws(EtcdError) {
+        guard let value = put.value, put.lease != .current, !put.returnsPrevious else {
+            return try write(step: .put(put), for: call)
+        }
+        guard put.key.count + value.count < Self.maxRequestBytes else { throw .requestTooLarge }
+        call.audit([put.key])
+        let operation: Operation =
+            put.lease.map {
+                .leasedPut(key: put.key, value: value, guard: nil, returnPrevious: false, lease: $0)
+            }
+            ?? .put(key: put.key, value: value, guard: nil, returnPrevious: false)
+        executor.authorize(call, [RequiredPermission(.write, .kv, .name(put.key))]) { [executor] in
+            executor.write(call, operation) { outcome in
+                if case .put(let put) = outcome { executor.respond(call, at: put.revision) }
+            }
+        }
+    }
+
+    private func deleteRange(_ call: EtcdCall, _ request: DeleteRangeRequest) throws(EtcdError) {
+        let range = request.range
+        guard !request.returnsPrevious else {
+            return try write(step: .delete(range, returnsPrevious: true), for: call)
+        }
+        call.audit([range.start])
+        let operation: Operation =
+            range.onlyKey.map { .delete(key: $0, guard: nil, returnPrevious: false, mustExist: false) }
+            ?? .deleteRange(range)
+        executor.authorize(call, [RequiredPermission(.write, .kv, .all(range))]) { [executor] in
+            executor.write(call, operation) { outcome in
+                guard case .deleted(let count, let revision, _) = outcome else { return }
+                executor.respond(call, at: revision) { $0.int64(2, "deleted", Int64(count)) }
+            }
+        }
+    }
+
+    private func txn(_ call: EtcdCall, _ request: TxnRequest) throws(EtcdError) {
+        let transaction = request.transaction
+        guard transaction.isReadOnly else {
+            return try write(transaction, for: call) { $0.txnResponse($1, to: transaction) }
+        }
+        executor.read(call, isLinearizable: !request.isSerializable) { [self] in
+            executor.authorize(call, transaction.keyPermissions) { [self] in read(transaction, for: call) }
+        }
+    }
+
+    /// Performs a put or deletion with options that only a transaction has.
+    private func write(step: RangeTransaction.Step, for call: EtcdCall) throws(EtcdError) {
+        try write(RangeTransaction(then: [step]), for: call) { $0.response($1.steps[0], to: step) }
+    }
+
+    private func write(
+        _ transaction: RangeTransaction, for call: EtcdCall,
+        _ fields: @escaping @Sendable (inout MessageWriter, RangeTransactionResult) -> Void
+    ) throws(EtcdError) {
+        let size = call.encoding == .protobuf ? call.receivedBytes : transaction.putBytes
+        guard size < Self.maxRequestBytes else { throw .requestTooLarge }
+        var written: [[UInt8]] = []
+        transaction.forEachRange { if $1 == .write { written.append($0.start) } }
+        call.audit(written)
+        executor.authorize(call, transaction.keyPermissions) { [executor] in
+            executor.write(call, action: ApplyRangeTransaction(transaction)) { result in
+                executor.respond(call, at: result.revision, bytes: result.responseBytes, isCommitted: true) {
+                    fields(&$0, result)
+                }
+            }
+        }
+    }
+}

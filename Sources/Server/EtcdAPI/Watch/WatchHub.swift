@@ -1,0 +1,214 @@
+import Primitives
+import Store
+
+/// A change of one key. A deletion has version 0.
+struct WatchEvent {
+    let row: Row
+    let previous: Row?
+
+    var isDelete: Bool { row.version == 0 }
+    var byteCount: Int {
+        row.keyCount + row.valueCount + (previous.map { $0.keyCount + $0.valueCount } ?? 0) + 64
+    }
+}
+
+/// One watched range of a call.
+final class Watcher {
+    let call: EtcdCall
+    let range: KeyRange
+    var omitsPuts = false, omitsDeletes = false, wantsPrevious = false
+    /// Receives the events of one or more whole revisions.
+    var onEvents: ([WatchEvent]) -> Void = { _ in }
+    /// Receives the oldest revision that can be watched, after the watcher was removed for being behind it.
+    var onCompacted: (Revision) -> Void = { _ in }
+
+    /// The watcher needs no change before this revision.
+    fileprivate(set) var next: Revision
+    /// Whether the watcher has been sent everything up to the hub's revision, and is in the index.
+    fileprivate var isSynced = false
+    fileprivate var isRemoved = false
+    /// The matching changes that have been found in this step.
+    fileprivate var matches: [Int] = []
+
+    init(_ range: KeyRange, from revision: Revision, for call: EtcdCall) {
+        (self.range, next, self.call) = (range, revision, call)
+    }
+
+    fileprivate func accepts(_ change: Change) -> Bool {
+        change.revision >= next && !(change.isDelete ? omitsDeletes : omitsPuts)
+    }
+}
+
+/// Finds the events of all watchers. It buffers none: what a slow client has not been sent stays in the
+/// revision history.
+///
+/// Synced watchers share one pass over the new changes. A watcher that starts in the past, or whose client
+/// does not keep up, reads the history by itself until it has caught up.
+final class WatchHub {
+    static let maxWatchers = 200_000
+    /// The number of changes that one step examines for the synced watchers, and for the others.
+    private static let changesPerStep = 8_192
+    /// If the changes of one step make more events than this, their watchers catch up one by one.
+    private static let matchesPerStep = 256_000
+    /// A message ends after the first revision that makes it this large.
+    private static let messageBytes = 256 << 10
+
+    private(set) var count = 0
+    /// The synced watchers have been sent all events up to this revision.
+    private(set) var revision = Revision.zero
+    private var synced = WatcherIndex()
+    /// The other watchers, by call, so that a stalled call costs one check for all of its watchers.
+    private var unsynced: [ObjectIdentifier: [Watcher]] = [:]
+
+    func add(_ watcher: Watcher, at current: Revision) {
+        if synced.isEmpty { revision = current }
+        count += 1
+        place(watcher)
+    }
+
+    func remove(_ watcher: Watcher) {
+        guard !watcher.isRemoved else { return }
+        (watcher.isRemoved, count) = (true, count - 1)
+        (watcher.onEvents, watcher.onCompacted) = ({ _ in }, { _ in })
+        guard !watcher.isSynced else { return unindex(watcher) }
+        let call = ObjectIdentifier(watcher.call)
+        unsynced[call]?.removeAll { $0 === watcher || watcher.call.isFinished }
+        if unsynced[call]?.isEmpty == true { unsynced[call] = nil }
+    }
+
+    /// Whether a watcher has been sent everything up to `current`, and does not start after it.
+    func isCurrent(_ watcher: Watcher, at current: Revision) -> Bool {
+        watcher.isSynced && revision == current && watcher.next <= current.next
+    }
+
+    func hasWork(at current: Revision) -> Bool {
+        count > 0 && (revision < current || unsynced.values.contains { $0[0].call.hasCapacity })
+    }
+
+    private func place(_ watcher: Watcher) {
+        guard !watcher.isRemoved else { return }
+        guard watcher.next > revision else {
+            return unsynced[ObjectIdentifier(watcher.call), default: []].append(watcher)
+        }
+        watcher.isSynced = true
+        synced.insert(watcher)
+    }
+
+    private func unindex(_ watcher: Watcher) {
+        if watcher.isSynced { synced.remove(watcher) }
+        watcher.isSynced = false
+    }
+
+    // MARK: Delivery
+
+    /// Does a bounded amount of work. The revision history must be complete.
+    func step(_ keyspace: Keyspace) {
+        guard count > 0 else { return }
+        if revision < keyspace.revision { advanceSynced(keyspace) }
+        var budget = Self.changesPerStep
+        for call in Array(unsynced.keys) where budget > 0 && unsynced[call]?.first?.call.hasCapacity == true {
+            var waiting = (unsynced.removeValue(forKey: call) ?? [])[...]
+            var served: [Watcher] = []
+            while budget > 0, let watcher = waiting.first, watcher.call.hasCapacity {
+                served.append(waiting.removeFirst())
+                if !watcher.isRemoved { catchUp(watcher, keyspace, &budget) }
+            }
+            for watcher in waiting + served { place(watcher) }
+        }
+    }
+
+    private func advanceSynced(_ keyspace: Keyspace) {
+        let start = revision.next
+        var matched: [Watcher] = []
+        guard case .success(let changes) = keyspace.changeIndices(from: start) else {
+            revision = keyspace.revision
+            for watcher in synced.all { fallBehind(watcher, at: max(watcher.next, start)) }
+            return
+        }
+        var (budget, matchCount) = (Self.changesPerStep, 0)
+        var postponed: [Watcher] = []
+        revision = scan(changes, upTo: keyspace.revision, in: keyspace, &budget) { position, change in
+            synced.forEach(watching: change.key) { watcher in
+                guard watcher.accepts(change) else { return }
+                if watcher.matches.isEmpty { matched.append(watcher) }
+                watcher.matches.append(position)
+                matchCount += 1
+            }
+            guard matchCount > Self.matchesPerStep else { return }
+            for watcher in matched {
+                unindex(watcher)
+                watcher.matches = []
+            }
+            postponed += matched
+            (matched, matchCount) = ([], 0)
+        }
+        for watcher in postponed { fallBehind(watcher, at: max(watcher.next, start)) }
+        for watcher in matched {
+            if let unsent = sendMatches(of: watcher, keyspace) { fallBehind(watcher, at: unsent) }
+        }
+    }
+
+    private func fallBehind(_ watcher: Watcher, at revision: Revision) {
+        unindex(watcher)
+        watcher.next = revision
+        place(watcher)
+    }
+
+    private func catchUp(_ watcher: Watcher, _ keyspace: Keyspace, _ budget: inout Int) {
+        guard watcher.next <= revision else { return }
+        budget -= 1
+        guard case .success(let changes) = keyspace.changeIndices(from: watcher.next) else {
+            let onCompacted = watcher.onCompacted
+            remove(watcher)
+            return onCompacted(keyspace.firstRetainedRevision)
+        }
+        let reached = scan(changes, upTo: revision, in: keyspace, &budget) { position, change in
+            let isInRange = unsafe change.row.withKey { unsafe watcher.range.contains($0) }
+            if isInRange, watcher.accepts(change) { watcher.matches.append(position) }
+        }
+        watcher.next = sendMatches(of: watcher, keyspace) ?? reached.next
+    }
+
+    /// Visits the changes of whole revisions in the order of their writes, until the budget is used up.
+    /// Returns the revision that it has reached.
+    private func scan(
+        _ changes: Range<Int>, upTo last: Revision, in keyspace: Keyspace, _ budget: inout Int,
+        _ body: (Int, Change) -> Void
+    ) -> Revision {
+        var start = changes.lowerBound
+        while start < changes.upperBound {
+            let revision = keyspace.changeRevision(at: start)
+            guard revision <= last else { break }
+            let positions = start..<keyspace.endOfRevision(at: start)
+            if let order = keyspace.writeOrder(of: positions) {
+                for position in order { body(position, keyspace.change(at: position)) }
+            } else {
+                for position in positions { body(position, keyspace.change(at: position)) }
+            }
+            (start, budget) = (positions.upperBound, budget - positions.count)
+            if budget <= 0 { return revision }
+        }
+        return last
+    }
+
+    /// Sends a watcher's matches while its call has capacity. Returns the first revision that was not sent.
+    private func sendMatches(of watcher: Watcher, _ keyspace: Keyspace) -> Revision? {
+        let matches = watcher.matches
+        watcher.matches = []
+        var (events, bytes): ([WatchEvent], Int) = ([], 0)
+        for position in matches where !watcher.isRemoved {
+            let change = keyspace.change(at: position)
+            if bytes >= Self.messageBytes, change.revision != events.last?.row.modRevision {
+                watcher.onEvents(events)
+                (events, bytes) = ([], 0)
+            }
+            if events.isEmpty, !watcher.call.hasCapacity { return change.revision }
+            let event = WatchEvent(
+                row: change.row, previous: watcher.wantsPrevious ? keyspace.previousRow(at: position) : nil)
+            events.append(event)
+            bytes += event.byteCount
+        }
+        if !events.isEmpty { watcher.onEvents(events) }
+        return nil
+    }
+}

@@ -1,0 +1,267 @@
+import Primitives
+import Store
+
+/// Serves Watch streams, on which clients create and cancel watches.
+final class WatchService {
+    private final class Stream {
+        let call: EtcdCall
+        /// The user against whose limit the watches count.
+        let user: String
+        var watches: [Int64: Watch] = [:]
+        var nextID: Int64 = 0
+        /// Whether a create request waits for its authorization. Later requests must not overtake it.
+        var isAuthorizing = false
+
+        init(_ call: EtcdCall) { (self.call, user) = (call, call.caller?.principal.user ?? "") }
+    }
+
+    private final class Watch {
+        let watcher: Watcher
+        let wantsProgress: Bool
+        /// Whether events were sent since the last periodic progress notification.
+        var wasActive = false
+
+        init(_ watcher: Watcher, wantsProgress: Bool) {
+            (self.watcher, self.wantsProgress) = (watcher, wantsProgress)
+        }
+    }
+
+    private static let filters = ["NOPUT", "NODELETE"], eventTypes = ["PUT", "DELETE"]
+    private static let progressInterval = Instant.TimeAmount.seconds(60)
+    /// With `fragment`, a message is split at this size.
+    private static let fragmentBytes = 3 << 19
+    /// A client that sends requests while this much is unsent does not read the responses.
+    private static let maxUnsentForRequests = 64 << 20
+    /// The watch ID of a response that concerns no single watch.
+    private static let noWatch: Int64 = -1
+
+    private let executor: CallExecutor
+    private let hub: WatchHub
+    private var streams: [ObjectIdentifier: Stream] = [:]
+    private var progressRequests: [ObjectIdentifier: Stream] = [:]
+    private var watchesByUser: [String: Int] = [:]
+    private var nextProgress: Instant?
+
+    init(_ executor: CallExecutor, _ hub: WatchHub) { (self.executor, self.hub) = (executor, hub) }
+
+    func begin(_ call: EtcdCall) {
+        let (stream, key) = (Stream(call), ObjectIdentifier(call))
+        streams[key] = stream
+        call.onInput = { [self] in handleRequests(of: stream) }
+        call.cleanUp = { [self] _ in
+            (streams[key], progressRequests[key]) = (nil, nil)
+            for id in Array(stream.watches.keys) { remove(id, from: stream) }
+        }
+        handleRequests(of: stream)
+    }
+
+    private func handleRequests(of stream: Stream) {
+        let call = stream.call
+        do throws(EtcdError) {
+            while !stream.isAuthorizing, !call.isFinished, let request = try call.nextRequest() {
+                let unsent = call.channel.unsentBytes
+                guard unsent < Self.maxUnsentForRequests, executor.fits(unsent / 16, for: call) else {
+                    throw .tooManyRequests
+                }
+                if let fields = try request.message(1, "create_request") {
+                    try create(fields, on: stream)
+                } else if let fields = try request.message(2, "cancel_request") {
+                    let id = try fields.int64(1, "watch_id")
+                    if remove(id, from: stream) { send(on: stream, id) { $0.bool(4, "canceled", true) } }
+                } else if try request.message(3, "progress_request") != nil {
+                    if !answerProgress(on: stream) { progressRequests[ObjectIdentifier(call)] = stream }
+                }
+            }
+            // The gateway's requests are complete, so such a stream would stay silent forever.
+            if call.encoding == .json, !stream.isAuthorizing, call.sentBytes == 0 {
+                throw .invalidArgument("the request creates no watch")
+            }
+        } catch { call.finish(error) }
+    }
+
+    private func send(
+        on stream: Stream, _ id: Int64, at revision: Revision? = nil, capacity: Int = 0,
+        _ fields: (inout MessageWriter) -> Void = { _ in }
+    ) {
+        let header = executor.replica.header
+        stream.call.send(capacity: capacity) { writer in
+            writer.header(revision.map(header.at) ?? header)
+            writer.int64(2, "watch_id", id)
+            fields(&writer)
+        }
+    }
+
+    // MARK: Creating and cancelling
+
+    private struct CreateRequest {
+        let range: KeyRange, start: Int64, id: Int64
+        let wantsProgress: Bool, wantsPrevious: Bool, allowsFragments: Bool
+        let filters: Set<Int>
+
+        init(_ fields: MessageReader) throws(EtcdError) {
+            let (key, end) = (try fields.bytes(1, "key"), try fields.bytes(2, "range_end"))
+            for bound in [key, end] where !bound.isEmpty { try validate(key: bound) }
+            range = KeyRange(key: key.isEmpty ? [0] : key, rangeEnd: end)
+            start = try fields.int64(3, "start_revision")
+            wantsProgress = try fields.bool(4, "progress_notify")
+            filters = try fields.choices(5, "filters", of: WatchService.filters)
+            wantsPrevious = try fields.bool(6, "prev_kv")
+            id = try fields.int64(7, "watch_id")
+            allowsFragments = try fields.bool(8, "fragment")
+        }
+    }
+
+    private static func permissions(toWatch range: KeyRange) -> [RequiredPermission] {
+        [RequiredPermission(.watch, .kv, .all(range))]
+    }
+
+    private func create(_ fields: MessageReader, on stream: Stream) throws(EtcdError) {
+        let request = try CreateRequest(fields)
+        var isDelayed = false
+        stream.isAuthorizing = true
+        executor.check(stream.call, { _ in Self.permissions(toWatch: request.range) }) { [self] denial in
+            stream.isAuthorizing = false
+            if let reason = denial.map(Self.reason) ?? rejection(of: request, on: stream) {
+                send(on: stream, Self.noWatch) { writer in
+                    writer.bool(3, "created", true)
+                    writer.bool(4, "canceled", true)
+                    writer.string(6, "cancel_reason", reason)
+                }
+            } else {
+                add(request, to: stream)
+            }
+            if isDelayed { handleRequests(of: stream) }
+        }
+        isDelayed = true
+    }
+
+    private static func reason(_ error: EtcdError) -> String {
+        "rpc error: code = \(error.code.name) desc = \(error.message)"
+    }
+
+    private func rejection(of request: CreateRequest, on stream: Stream) -> String? {
+        if request.range.isEmpty { return "mvcc: watcher range is empty" }
+        if request.id != 0, stream.watches[request.id] != nil {
+            return "mvcc: duplicate watch ID provided on the WatchStream"
+        }
+        guard hub.count < WatchHub.maxWatchers,
+            watchesByUser[stream.user] ?? 0 < executor.authority.watchLimit(of: stream.call) ?? .max
+        else { return Self.reason(.tooManyRequests) }
+        return nil
+    }
+
+    private func add(_ request: CreateRequest, to stream: Stream) {
+        var chosen = request.id
+        if chosen == 0 {
+            while stream.watches[stream.nextID] != nil { stream.nextID += 1 }
+            (chosen, stream.nextID) = (stream.nextID, stream.nextID + 1)
+        }
+        let (id, current) = (chosen, executor.replica.header.revision)
+        let start = request.start == 0 ? current.next : Revision(UInt64(max(0, request.start)))
+        let watcher = Watcher(request.range, from: start, for: stream.call)
+        (watcher.omitsPuts, watcher.omitsDeletes) = (request.filters.contains(0), request.filters.contains(1))
+        watcher.wantsPrevious = request.wantsPrevious
+        let watch = Watch(watcher, wantsProgress: request.wantsProgress)
+        watcher.onEvents = { [self] events in
+            watch.wasActive = true
+            send(events, on: stream, id, allowsFragments: request.allowsFragments)
+        }
+        watcher.onCompacted = { [self] oldest in
+            remove(id, from: stream)
+            send(on: stream, id, at: .zero) { writer in
+                writer.bool(4, "canceled", true)
+                writer.uint64(5, "compact_revision", oldest.rawValue)
+            }
+        }
+        stream.watches[id] = watch
+        watchesByUser[stream.user, default: 0] += 1
+        hub.add(watcher, at: current)
+        send(on: stream, id, at: current) { $0.bool(3, "created", true) }
+    }
+
+    @discardableResult private func remove(_ id: Int64, from stream: Stream) -> Bool {
+        guard let watch = stream.watches.removeValue(forKey: id) else { return false }
+        hub.remove(watch.watcher)
+        watchesByUser[stream.user] = watchesByUser[stream.user].flatMap { $0 > 1 ? $0 - 1 : nil }
+        return true
+    }
+
+    /// Cancels the watches whose user has lost the permission.
+    func reauthorize() {
+        for stream in streams.values {
+            for (id, watch) in stream.watches {
+                guard
+                    let error = executor.denial(
+                        of: stream.call, { _ in Self.permissions(toWatch: watch.watcher.range) })
+                else { continue }
+                remove(id, from: stream)
+                send(on: stream, id) { writer in
+                    writer.bool(4, "canceled", true)
+                    writer.string(6, "cancel_reason", Self.reason(error))
+                }
+            }
+        }
+    }
+
+    // MARK: Events and progress
+
+    private func send(_ events: [WatchEvent], on stream: Stream, _ id: Int64, allowsFragments: Bool) {
+        guard executor.fits(events.reduce(0) { $0 + $1.byteCount }, for: stream.call) else {
+            // With this code, the client reconnects and resumes.
+            return stream.call.finish(
+                EtcdError(.unavailable, "the node has no memory for the watch's events"))
+        }
+        var rest = events[...]
+        while !rest.isEmpty {
+            var bytes = 0
+            let part = rest.prefix { event in
+                guard !allowsFragments || bytes == 0 || bytes + event.byteCount <= Self.fragmentBytes else {
+                    return false
+                }
+                bytes += event.byteCount
+                return true
+            }
+            rest = rest.dropFirst(part.count)
+            send(on: stream, id, at: events.last?.row.modRevision, capacity: bytes) { writer in
+                writer.bool(7, "fragment", !rest.isEmpty)
+                writer.messages(11, "events", Array(part)) { writer, event in
+                    writer.choice(1, "type", event.isDelete ? 1 : 0, of: Self.eventTypes)
+                    writer.message(2, "kv") { $0.keyValue(event.row) }
+                    if let previous = event.previous {
+                        writer.message(3, "prev_kv") { $0.keyValue(previous) }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Reports the current revision, if every watch of the stream has been sent all events up to it.
+    private func answerProgress(on stream: Stream) -> Bool {
+        let current = executor.replica.header.revision
+        guard stream.watches.values.allSatisfy({ hub.isCurrent($0.watcher, at: current) }) else {
+            return false
+        }
+        send(on: stream, Self.noWatch, at: current)
+        return true
+    }
+
+    func answerProgressRequests() {
+        if !progressRequests.isEmpty {
+            progressRequests = progressRequests.filter { !answerProgress(on: $0.value) }
+        }
+    }
+
+    func notifyProgress(at now: Instant) {
+        guard let due = nextProgress else { return nextProgress = now + Self.progressInterval }
+        guard due <= now else { return }
+        nextProgress = now + Self.progressInterval
+        for stream in streams.values where stream.call.hasCapacity {
+            for (id, watch) in stream.watches where watch.wantsProgress {
+                if !watch.wasActive, hub.isCurrent(watch.watcher, at: hub.revision) {
+                    send(on: stream, id, at: hub.revision)
+                }
+                watch.wasActive = false
+            }
+        }
+    }
+}

@@ -1,0 +1,312 @@
+import CNghttp2
+public import Primitives
+
+/// The server side of a gRPC connection, without the socket. nghttp2 does the HTTP/2 framing, header
+/// compression and flow control.
+///
+/// The owner passes in received bytes, handles the events, writes the output, and must call ``close()``.
+public final class GRPCConnection {
+    /// What the client did.
+    public enum Event {
+        /// A call has begun.
+        case opened(GRPCStream)
+        /// A request message is complete.
+        case message(GRPCStream, [UInt8])
+        /// The client has sent its last message.
+        case halfClosed(GRPCStream)
+        /// A call has ended before the application finished it. The value is the stream's context.
+        case cancelled(AnyObject)
+    }
+
+    private static let maxConcurrentStreams: UInt32 = 4_096
+    private static let streamWindow: UInt32 = 1 << 20, connectionWindow: Int32 = 4 << 20
+    /// The maximum length of a header value that is kept.
+    private static let maxHeaderBytes = 4_096
+    /// A connection may always buffer this much of incomplete messages, whatever the others use.
+    private static let smallPartialBytes = 64 << 10
+    /// More queued frames than this mean that the client sends without reading.
+    private static let maxQueuedFrames = 20_000
+    private static let stallTimeout = Instant.TimeAmount.seconds(30)
+    /// A message is preceded by a compression flag and its length.
+    private static let prefixBytes = 5
+
+    /// Called when there may be new output or events.
+    public var onActivity: () -> Void = {}
+    private var session: OpaquePointer?
+    private let budget: GRPCBudget
+    private let keptHeaders: [StaticString]
+    private var streams: [Int32: GRPCStream] = [:]
+    /// The stream whose request headers are arriving.
+    private var opening: GRPCStream?
+    private var events: [Event] = []
+    private var partialBytes = 0
+    private var isBroken = false
+
+    /// Creates a connection that keeps the request headers with these lowercase names.
+    public init(budget: GRPCBudget, keptHeaders: [StaticString]) {
+        (self.budget, self.keptHeaders) = (budget, keptHeaders)
+        session = SessionCallbacks.makeSession(for: self)
+        isBroken = session == nil
+        guard let session else { return }
+        let settings = [
+            (NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, Self.maxConcurrentStreams),
+            (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, Self.streamWindow),
+        ].map { nghttp2_settings_entry(settings_id: Int32($0.rawValue), value: $1) }
+        nghttp2_submit_settings(session, 0, settings, settings.count)
+        nghttp2_session_set_local_window_size(session, 0, 0, Self.connectionWindow)
+    }
+
+    deinit { nghttp2_session_del(session) }
+
+    // MARK: Driving the connection
+
+    /// Handles bytes from the socket.
+    public func receive(_ bytes: [UInt8]) {
+        guard !isBroken else { return }
+        isBroken =
+            nghttp2_session_mem_recv(session, bytes, bytes.count) < 0
+            || nghttp2_session_get_outbound_queue_size(session) > Self.maxQueuedFrames
+        onActivity()
+    }
+
+    /// Removes and returns the events so far.
+    public func takeEvents() -> [Event] {
+        defer { events = [] }
+        return events
+    }
+
+    /// Appends frames to `output` until it has about `limit` bytes. Returns whether more may be ready.
+    public func takeOutput(into output: inout [UInt8], limit: Int) -> Bool {
+        while !isBroken {
+            guard output.count < limit else { return true }
+            var data: UnsafePointer<UInt8>?
+            let count = nghttp2_session_mem_send(session, &data)
+            isBroken = count < 0
+            guard count > 0 else { break }
+            output.append(contentsOf: UnsafeBufferPointer(start: data, count: count))
+        }
+        return false
+    }
+
+    /// Whether the socket should be closed after the output.
+    public var hasEnded: Bool {
+        isBroken || nghttp2_session_want_read(session) == 0 && nghttp2_session_want_write(session) == 0
+    }
+
+    /// Asks the client to start no more calls here. The open calls continue.
+    public func beginShutdown() {
+        guard !isBroken else { return }
+        let last = nghttp2_session_get_last_proc_stream_id(session)
+        nghttp2_submit_goaway(session, 0, last, NGHTTP2_NO_ERROR.rawValue, nil, 0)
+        onActivity()
+    }
+
+    /// Resets the streams whose request or last response has not advanced for 30 s. Call it every few
+    /// seconds.
+    public func resetStalledStreams(at now: Instant) {
+        for stream in streams.values {
+            guard stream.expectsMessage || !stream.partial.isEmpty || stream.status != nil else { continue }
+            let since = stream.stalledSince ?? now
+            stream.stalledSince = since
+            guard now - since >= Self.stallTimeout else { continue }
+            nghttp2_submit_rst_stream(session, 0, stream.id, NGHTTP2_CANCEL.rawValue)
+            closeStream(stream.id)
+            onActivity()
+        }
+    }
+
+    /// Cancels all calls, because the socket has closed.
+    public func close() {
+        (isBroken, onActivity, opening) = (true, {}, nil)
+        for id in Array(streams.keys) { closeStream(id) }
+    }
+
+    // MARK: Requests
+
+    func beginStream(_ id: Int32) {
+        opening = nil
+        guard budget.streams < GRPCBudget.maxStreams else {
+            nghttp2_submit_rst_stream(session, 0, id, NGHTTP2_REFUSED_STREAM.rawValue)
+            return
+        }
+        budget.streams += 1
+        opening = GRPCStream(id: id, connection: self)
+        streams[id] = opening
+    }
+
+    func receiveHeader(_ name: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>) {
+        guard let stream = opening else { return }
+        if name.equals(":path") {
+            stream.path = Array(value.prefix(Self.maxHeaderBytes))
+        } else if name.equals(":method") {
+            stream.isPost = value.equals("POST")
+        } else if name.equals("content-type") {
+            stream.isGRPC = value.equals("application/grpc") || value.equals("application/grpc+proto")
+        } else if let index = keptHeaders.firstIndex(where: name.equals),
+            !stream.metadata.contains(where: { $0.index == index })
+        {
+            stream.metadata.append((index, Array(value.prefix(Self.maxHeaderBytes))))
+        }
+    }
+
+    func endHeaders() {
+        guard let stream = opening.take() else { return }
+        guard stream.isPost, stream.isGRPC else {
+            stream.status = GRPCStatus()
+            nghttp2_submit_response(session, stream.id, [nghttp2_nv(":status", "415")], 1, nil)
+            return
+        }
+        events.append(.opened(stream))
+    }
+
+    func receiveData(_ data: UnsafeBufferPointer<UInt8>, on id: Int32) {
+        guard let stream = streams[id], stream.status == nil else { return }
+        stream.stalledSince = nil
+        let before = stream.partial.count
+        let failure: GRPCStatus?
+        if before == 0 {
+            let result = split(data, on: stream)
+            (stream.partial, failure) = (Array(data[result.used...]), result.failure)
+        } else {
+            stream.partial.append(contentsOf: data)
+            let result = stream.partial.withUnsafeBufferPointer { split($0, on: stream) }
+            if result.used > 0 { stream.partial = Array(stream.partial[result.used...]) }
+            failure = result.failure
+        }
+        countPartial(stream.partial.count - before)
+        if let failure { return reject(stream, failure) }
+        if stream.partial.count > before, partialBytes > Self.smallPartialBytes,
+            budget.partialBytes > budget.maxPartialBytes
+        {
+            reject(stream, GRPCStatus(code: 8, message: "too many large requests at a time"))
+        }
+    }
+
+    /// Reports the complete messages in `data`, and returns their total size.
+    private func split(_ data: UnsafeBufferPointer<UInt8>, on stream: GRPCStream) -> (
+        used: Int, failure: GRPCStatus?
+    ) {
+        var offset = 0
+        while data.count - offset >= Self.prefixBytes {
+            guard data[offset] == 0 else {
+                return (offset, GRPCStatus(code: 12, message: "grpc: compression is not supported"))
+            }
+            let start = offset + Self.prefixBytes
+            let length = data[(offset + 1)..<start].reduce(0) { $0 << 8 | Int($1) }
+            guard length <= GRPCBudget.maxMessageBytes else {
+                let text =
+                    "grpc: received message larger than max (\(length) vs. \(GRPCBudget.maxMessageBytes))"
+                return (offset, GRPCStatus(code: 8, message: text))
+            }
+            guard data.count - start >= length else { break }
+            events.append(
+                .message(stream, Array(UnsafeBufferPointer(rebasing: data[start..<start + length]))))
+            offset = start + length
+        }
+        return (offset, nil)
+    }
+
+    func endRequest(on id: Int32) {
+        guard let stream = streams[id], stream.status == nil else { return }
+        guard stream.partial.isEmpty else {
+            return reject(stream, GRPCStatus(code: 13, message: "grpc: the request ends inside a message"))
+        }
+        events.append(.halfClosed(stream))
+    }
+
+    private func reject(_ stream: GRPCStream, _ status: GRPCStatus) {
+        cancel(stream)
+        finish(stream, status)
+    }
+
+    private func cancel(_ stream: GRPCStream) {
+        if let context = stream.context.take(), stream.status == nil { events.append(.cancelled(context)) }
+    }
+
+    private func countPartial(_ bytes: Int) {
+        partialBytes += bytes
+        budget.partialBytes += bytes
+    }
+
+    func closeStream(_ id: Int32) {
+        guard let stream = streams.removeValue(forKey: id) else { return }
+        cancel(stream)
+        countPartial(-stream.partial.count)
+        budget.streams -= 1
+        budget.unsentBytes -= stream.unsentBytes
+        (stream.partial, stream.output, stream.outputOffset, stream.connection) = ([], [], 0, nil)
+    }
+
+    // MARK: Responses
+
+    private static var responseHeaders: [nghttp2_nv] {
+        [nghttp2_nv(":status", "200"), nghttp2_nv("content-type", "application/grpc")]
+    }
+
+    func send(_ message: [UInt8], on stream: GRPCStream) {
+        if stream.output.isEmpty { stream.output.reserveCapacity(Self.prefixBytes + message.count) }
+        stream.output.append(0)
+        withUnsafeBytes(of: UInt32(message.count).bigEndian) { stream.output.append(contentsOf: $0) }
+        stream.output.append(contentsOf: message)
+        budget.unsentBytes += Self.prefixBytes + message.count
+        if !stream.hasSentHeaders {
+            stream.hasSentHeaders = true
+            var provider = SessionCallbacks.dataProvider
+            nghttp2_submit_response(session, stream.id, Self.responseHeaders, 2, &provider)
+        }
+        resume(stream)
+    }
+
+    func finish(_ stream: GRPCStream, _ status: GRPCStatus) {
+        countPartial(-stream.partial.count)
+        (stream.status, stream.partial, stream.stalledSince) = (status, [], nil)
+        if !stream.hasSentHeaders {
+            withTrailers(status) { trailers in
+                let headers = Self.responseHeaders + trailers
+                nghttp2_submit_response(session, stream.id, headers, headers.count, nil)
+            }
+        }
+        resume(stream)
+    }
+
+    private func resume(_ stream: GRPCStream) {
+        if stream.isDeferred { nghttp2_session_resume_data(session, stream.id) }
+        stream.isDeferred = false
+        onActivity()
+    }
+
+    /// Copies queued output into a DATA frame. Returns nil if there is none yet.
+    func readOutput(of id: Int32, into buffer: UnsafeMutableRawBufferPointer) -> (count: Int, isLast: Bool)? {
+        guard let stream = streams[id] else { return nil }
+        let (start, count) = (stream.outputOffset, min(buffer.count, stream.unsentBytes))
+        guard count > 0 || stream.status != nil else {
+            stream.isDeferred = true
+            return nil
+        }
+        stream.output.withUnsafeBytes { buffer.copyMemory(from: .init(rebasing: $0[start..<start + count])) }
+        (stream.outputOffset, stream.stalledSince) = (start + count, nil)
+        budget.unsentBytes -= count
+        if stream.outputOffset >= stream.unsentBytes {
+            (stream.output, stream.outputOffset) = (Array(stream.output[stream.outputOffset...]), 0)
+        }
+        guard stream.unsentBytes == 0, let status = stream.status else { return (count, false) }
+        withTrailers(status) { nghttp2_submit_trailer(session, id, $0, $0.count) }
+        return (count, true)
+    }
+
+    private func withTrailers(_ status: GRPCStatus, _ body: ([nghttp2_nv]) -> Void) {
+        guard status.code != 0 else { return body([nghttp2_nv("grpc-status", "0")]) }
+        Array("\(status.code)".utf8).withUnsafeBufferPointer { code in
+            status.percentEncodedMessage.withUnsafeBufferPointer { message in
+                body([nghttp2_nv("grpc-status", code), nghttp2_nv("grpc-message", message)])
+            }
+        }
+    }
+}
+
+extension UnsafeBufferPointer<UInt8> {
+    fileprivate func equals(_ text: StaticString) -> Bool {
+        count == text.utf8CodeUnitCount
+            && elementsEqual(UnsafeBufferPointer(start: text.utf8Start, count: count))
+    }
+}

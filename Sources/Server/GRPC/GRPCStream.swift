@@ -1,0 +1,79 @@
+import Primitives
+
+/// The status with which a gRPC call ends.
+public struct GRPCStatus: Sendable, Equatable {
+    /// The status code; 0 is success.
+    public let code: Int
+    /// The error text.
+    public let message: String
+
+    /// Creates a status.
+    public init(code: Int = 0, message: String = "") { (self.code, self.message) = (code, message) }
+
+    /// The value of the `grpc-message` header.
+    var percentEncodedMessage: [UInt8] {
+        message.utf8.prefix(1_024).flatMap { byte in
+            (32...126).contains(byte) && byte != UInt8(ascii: "%")
+                ? [byte] : Array("%\(hexadecimal(UInt64(byte), digits: 2))".utf8)
+        }
+    }
+}
+
+/// Limits what all connections of a server may buffer together.
+public final class GRPCBudget {
+    /// The maximum size of one request message.
+    public static let maxMessageBytes = 2 << 20
+    /// The maximum number of open streams of the server.
+    static let maxStreams = 100_000
+
+    /// The maximum total size of the messages that are still arriving.
+    let maxPartialBytes: Int
+    var partialBytes = 0
+    var streams = 0
+    /// The bytes of responses that wait for flow control or for the socket.
+    public internal(set) var unsentBytes = 0
+
+    /// Creates a budget.
+    public init(maxPartialBytes: Int) { self.maxPartialBytes = maxPartialBytes }
+}
+
+/// One call on a ``GRPCConnection``.
+public final class GRPCStream {
+    /// The method, such as `/etcdserverpb.KV/Range`.
+    public internal(set) var path: [UInt8] = []
+    /// The request headers that the connection was asked to keep, by their index in that list.
+    public internal(set) var metadata: [(index: Int, value: [UInt8])] = []
+    /// The application's state. It is released when the stream closes.
+    public var context: AnyObject?
+
+    /// Whether the stream is reset if no message arrives in time.
+    public var expectsMessage = false
+
+    let id: Int32
+    /// Nil once the stream has closed.
+    var connection: GRPCConnection?
+    var isPost = false, isGRPC = false
+    /// The start of a message that is still arriving.
+    var partial: [UInt8] = []
+    var output: [UInt8] = []
+    var outputOffset = 0
+    var hasSentHeaders = false, isDeferred = false
+    /// The status to send after the output; nil while the call is open.
+    var status: GRPCStatus?
+    /// When the stream was first seen with buffered bytes and no progress since.
+    var stalledSince: Instant?
+
+    init(id: Int32, connection: GRPCConnection) { (self.id, self.connection) = (id, connection) }
+
+    /// Whether the call is neither finished nor cancelled.
+    public var isOpen: Bool { connection != nil && status == nil }
+
+    /// The bytes of messages that have not been handed to the socket.
+    public var unsentBytes: Int { output.count - outputOffset }
+
+    /// Queues a response message. The caller must limit ``unsentBytes``.
+    public func send(_ message: [UInt8]) { if status == nil { connection?.send(message, on: self) } }
+
+    /// Ends the call after the queued messages.
+    public func finish(_ status: GRPCStatus) { if self.status == nil { connection?.finish(self, status) } }
+}

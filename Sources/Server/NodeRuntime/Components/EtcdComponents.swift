@@ -1,0 +1,50 @@
+import HTTPServer
+import Platform
+import Primitives
+
+/// Wires the node's etcd ports, and runs their part of each turn. Without ports it does nothing.
+final class EtcdComponents {
+    private var listeners: [EtcdListener] = []
+    private var worker: EtcdWorker?
+
+    func start(
+        _ sockets: [EtcdSocket], components: NodeComponents, namespaces: NamespaceComponents,
+        on poller: borrowing Poller
+    ) throws(SystemError) {
+        guard !sockets.isEmpty else { return }
+        let worker = try EtcdWorker()
+        self.worker = worker
+        try poller.add(worker.results.wakeup.descriptor, token: NodeLoop.Token.etcdReads, for: .read)
+        for socket in sockets {
+            try socket.server.register(with: poller)
+            let listener = EtcdListener(
+                socket, root: namespaces.root, components: components, host: namespaces.host, worker: worker)
+            listeners.append(listener)
+            let scope = socket.settings.namespace.map { " for the namespace '\($0)'" } ?? ""
+            listener.report(.notice("serving the etcd API\(scope) at \(listener.url)"))
+        }
+    }
+
+    var deadline: Instant { listeners.reduce(.never) { min($0, $1.deadline) } }
+
+    /// Returns false if the event belongs to no etcd port.
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
+        if event.token == NodeLoop.Token.etcdReads {
+            worker?.deliverResults()
+            return true
+        }
+        for listener in listeners where listener.transport.handle(event, on: poller) { return true }
+        return false
+    }
+
+    func dispatch(on poller: borrowing Poller) { for listener in listeners { listener.dispatch(on: poller) } }
+
+    func finishTurn(on poller: borrowing Poller) {
+        for listener in listeners { listener.finishTurn(on: poller) }
+    }
+
+    func close() {
+        for listener in listeners { listener.close() }
+        worker?.stop()
+    }
+}

@@ -1,0 +1,76 @@
+import EtcdAPI
+import Telemetry
+
+/// The metrics of an etcd port, under the names that etcd's dashboards and alerts use.
+struct EtcdMetrics {
+    /// The native metrics that etcd also has.
+    private static let aliases = [
+        "parley_raft_has_leader": "etcd_server_has_leader",
+        "parley_raft_is_leader": "etcd_server_is_leader",
+        "parley_raft_leader_changes_total": "etcd_server_leader_changes_seen_total",
+        "parley_raft_commit_index": "etcd_server_proposals_committed_total",
+        "parley_raft_applied_index": "etcd_server_proposals_applied_total",
+        "parley_requests_pending": "etcd_server_proposals_pending",
+        "parley_wal_fsync_seconds": "etcd_disk_wal_fsync_duration_seconds",
+        "parley_store_keys": "etcd_debugging_mvcc_keys_total",
+        "parley_store_revision": "etcd_debugging_mvcc_current_revision",
+    ]
+
+    private struct Key: Hashable {
+        let method: EtcdMethod, code: EtcdError.Code?
+    }
+
+    private var metrics = Metrics()
+    private let handled: Metrics.Family
+    private var series: [Key: Metrics.Counter] = [:]
+    private let watchers, compactRevision, size, sizeInUse, quota: Metrics.Gauge
+
+    init() {
+        handled = metrics.family(
+            "grpc_server_handled_total", .counter,
+            help: "Finished calls of the etcd API, over both transports.",
+            labels: ["grpc_service", "grpc_method", "grpc_type", "grpc_code"])
+        watchers = metrics.gauge("etcd_debugging_mvcc_watcher_total", help: "Watches on this port.")
+        compactRevision = metrics.gauge(
+            "etcd_debugging_mvcc_compact_revision", help: "The oldest readable revision.")
+        size = metrics.gauge("etcd_mvcc_db_total_size_in_bytes", help: "Memory that the store uses.")
+        sizeInUse = metrics.gauge(
+            "etcd_mvcc_db_total_size_in_use_in_bytes", help: "Memory that the store uses.")
+        quota = metrics.gauge("etcd_server_quota_backend_bytes", help: "The node's memory limit.")
+    }
+
+    mutating func record(_ method: EtcdMethod, _ code: EtcdError.Code?) {
+        let key = Key(method: method, code: code)
+        if let counter = series[key] { return metrics.increment(counter) }
+        let type =
+            method.streamsRequests ? "bidi_stream" : method.streamsResponses ? "server_stream" : "unary"
+        let counter = metrics.counter(
+            in: handled, [method.route.service.rawValue, method.rawValue, type, code?.name ?? "OK"])
+        series[key] = counter
+        metrics.increment(counter)
+    }
+
+    mutating func set(watchers count: Int, compactRevision revision: UInt64, bytes: Int, limit: Int) {
+        metrics.set(watchers, to: count)
+        metrics.set(compactRevision, to: revision)
+        metrics.set(size, to: bytes)
+        metrics.set(sizeInUse, to: bytes)
+        metrics.set(quota, to: limit)
+    }
+
+    /// Returns the native metrics, followed by their aliases and the port's own.
+    func exposition(after native: [UInt8]) -> [UInt8] {
+        var output = native
+        for bytes in native.split(separator: UInt8(ascii: "\n")) {
+            // A name starts a sample, or follows `# HELP ` or `# TYPE `.
+            let start = bytes.startIndex + (bytes.first == UInt8(ascii: "#") ? 7 : 0)
+            guard let (name, alias) = Self.aliases.first(where: { bytes[start...].starts(with: $0.key.utf8) })
+            else { continue }
+            output += bytes[..<start]
+            output += alias.utf8
+            output += bytes[(start + name.utf8.count)...]
+            output.append(UInt8(ascii: "\n"))
+        }
+        return output + metrics.exposition(.prometheus)
+    }
+}

@@ -1,0 +1,126 @@
+import API
+import Consensus
+import EtcdAPI
+import NodeCore
+import Primitives
+import Replication
+import Store
+
+/// Gives the etcd services access to the root replica, or to a namespace's.
+final class EtcdReplicaAdapter: EtcdReplica, EnvironmentAccess {
+    private static let timeout = Instant.TimeAmount.seconds(5)
+
+    let environment: NodeEnvironment
+    let components: NodeComponents
+    let core: ReplicaCore
+    /// Nil for the root replica.
+    let namespace: NamespaceReplica?
+    private let worker: EtcdWorker
+    private let unsentBytes: () -> Int
+    /// Whether the replica has input that only its next turn will process.
+    var needsTurn = false
+    private var transfers: [(target: NodeID, deadline: Instant, completion: (EtcdError?) -> Void)] = []
+
+    init(
+        _ components: NodeComponents, namespace: NamespaceReplica?, worker: EtcdWorker,
+        unsentBytes: @escaping () -> Int
+    ) {
+        (environment, core) = (components.services.environment, components.services.core)
+        (self.components, self.namespace, self.worker, self.unsentBytes) = (
+            components, namespace, worker, unsentBytes
+        )
+    }
+
+    var keyspace: Keyspace { core.node.replica.keyspace }
+    var isNamespace: Bool { namespace != nil }
+    var responseBudget: Int { components.services.buffers.limit - unsentBytes() }
+
+    var header: ResponseHeader {
+        var header = ResponseHeader(revision: core.node.replica.keyspace.revision)
+        (header.cluster, header.member) = (
+            environment.memberList.cluster.rawValue, environment.memberList.localID.rawValue
+        )
+        header.term = core.node.replica.raft.term.rawValue
+        return header
+    }
+
+    var status: ReplicaStatus {
+        let (raft, list) = (core.node.replica.raft, core.node.replica.keyspace.memberList)
+        var status = ReplicaStatus()
+        status.members = memberList.members.filter { !list.hasRemoved($0.id) }.map {
+            .init(id: $0.id, name: $0.name, peerURL: $0.url, isLearner: !raft.configuration.isVoter($0.id))
+        }
+        (status.leader, status.commitIndex) = (raft.leader, raft.commit)
+        status.isOutOfSpace = components.operations.resources.shortage != nil
+        return status
+    }
+
+    func wake() {
+        namespace?.recordActivity()
+        needsTurn = true
+    }
+
+    func propose(
+        _ operation: Operation, by caller: ResolvedPrincipal?,
+        then: @escaping (Result<Outcome, EtcdError>) -> Void
+    ) {
+        var operation = operation
+        if !isNamespace, operation.action is ChangeMembers {
+            components.services.quorum.addUnreachableMembers(to: &operation)
+            guard components.services.quorum.quorumRisk(in: operation) == nil else {
+                return then(.failure(.unhealthy))
+            }
+        }
+        wake()
+        components.services.submitter.submit(operation, by: caller, deadline: now + Self.timeout) { result in
+            then(result.mapError { EtcdError($0.code) })
+        }
+    }
+
+    func readIndex(then: @escaping (EtcdError?) -> Void) {
+        wake()
+        let token = core.pending.insert(.continuation { then($0.map(EtcdError.init)) })
+        core.step(.read(token: token, deadline: now + Self.timeout))
+    }
+
+    func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
+        -> Bool
+    {
+        worker.submit(work, then: then)
+    }
+
+    func millisecondsLeft(onTimer timer: UInt64) -> Int64? {
+        namespace?.wake()
+        return core.timeLeft()(timer)
+    }
+
+    func transferLeadership(to member: NodeID, then: @escaping (EtcdError?) -> Void) {
+        guard transfers.count < 16 else { return then(.tooManyRequests) }
+        wake()
+        core.step(.transferLeadership(to: member))
+        transfers.append((member, now + Self.timeout, then))
+    }
+
+    /// Completes the leader transfers that have succeeded or timed out.
+    func finishTransfers(at now: Instant) {
+        guard !transfers.isEmpty else { return }
+        let leader = core.node.replica.raft.leader
+        let finished = transfers.filter { $0.target == leader || $0.deadline <= now }
+        transfers.removeAll { $0.target == leader || $0.deadline <= now }
+        for transfer in finished { transfer.completion(transfer.target == leader ? nil : .timedOut) }
+    }
+}
+
+extension EtcdError {
+    init(_ code: ProblemCode) {
+        switch code {
+        case .noLeader, .notLeader: self = .noLeader
+        case .overloaded, .rateLimited: self = .tooManyRequests
+        case .storageFull, .memoryFull: self = .noSpace
+        case .shuttingDown: self = .stopped
+        case .unauthenticated: self = .wrongPassword
+        case .encryptionNeeded, .certificateNeeded: self.init(.unauthenticated, code.entry.cause)
+        default: self = .timedOut
+        }
+    }
+}

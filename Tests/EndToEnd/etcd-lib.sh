@@ -1,0 +1,16 @@
+# shellcheck shell=bash
+# Nodes that serve the etcd API. Sourced after lib.sh.
+export ETCDCTL_API=3 no_proxy='*'
+etcd_address() { echo "127.0.0.1:$((PORT + 49 + $1))"; }
+etcd_url() { echo "${ETCD_SCHEME:-http}://$(etcd_address "$1")"; }
+etcd_endpoints() { local i list=; for i in $NODES; do list="$list,$(etcd_url "$i")"; done; echo "${list#,}"; }
+start_etcd() { start "$1" --listen-etcd "$(etcd_address "$1")" "${@:2}"; }
+ctl() { timeout 30 etcdctl --endpoints "${AT:-$(etcd_endpoints)}" --dial-timeout 10s --command-timeout 15s "$@"; }
+has_client_urls() { [ "$(ctl member list -w json | jq '[.members[].clientURLs // empty] | length')" = "$(wc -w <<<"$NODES")" ]; }
+# fails_with TEXT COMMAND...: the command must fail, and say TEXT.
+fails_with() {
+    local output
+    if output=$("${@:2}" 2>&1); then output="it succeeded: $output"; elif grep -qF -- "$1" <<<"$output"; then return 0; fi
+    say "${output:0:400}"
+    return 1
+}

@@ -1,0 +1,182 @@
+import JSON
+import Primitives
+import Store
+import Testing
+
+@testable import EtcdAPI
+
+/// A store of one node that commits at once, without users.
+private final class Node: EtcdReplica, EtcdAuthority {
+    var keyspace = Keyspace()
+    var offloads = 0
+    let (status, isNamespace, responseBudget, isAuthEnabled) = (ReplicaStatus(), false, Int.max, false)
+    var header: ResponseHeader { ResponseHeader(revision: keyspace.revision) }
+
+    @discardableResult func apply(_ operation: Operation) -> Outcome {
+        let command = Command(requestID: .none, time: WallTime(milliseconds: 1), operation: operation)
+        return keyspace.apply(command, index: keyspace.appliedIndex.next, term: Term(1))
+    }
+
+    func put(_ key: String, bytes: Int = 1) {
+        apply(
+            .put(
+                key: Array(key.utf8), value: .init(repeating: 1, count: bytes), guard: nil,
+                returnPrevious: false))
+    }
+
+    func propose(
+        _ operation: Operation, by _: ResolvedPrincipal?, then: @escaping (Result<Outcome, EtcdError>) -> Void
+    ) {
+        then(.success(apply(operation)))
+    }
+
+    func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
+        -> Bool
+    {
+        offloads += 1
+        then(work())
+        return true
+    }
+
+    func readIndex(then: @escaping (EtcdError?) -> Void) { then(nil) }
+    func millisecondsLeft(onTimer _: UInt64) -> Int64? { nil }
+    func transferLeadership(to _: NodeID, then: @escaping (EtcdError?) -> Void) { then(.noLeader) }
+    func identify(_: EtcdCall) -> EtcdError? { nil }
+    func refresh(then: @escaping () -> Void) { then() }
+    func logIn(_: String, _: Redacted, for _: EtcdCall, then: @escaping (Result<String, EtcdError>) -> Void) {
+        then(.failure(.authNotEnabled))
+    }
+    func hash(_ password: Redacted, then: @escaping (Result<Redacted, EtcdError>) -> Void) {
+        then(.success(password))
+    }
+    func admitRequest(of _: EtcdCall) -> Bool { true }
+    func watchLimit(of _: EtcdCall) -> Int? { nil }
+}
+
+private final class Client: CallChannel {
+    var unsentBytes = 0
+    var messages: [JSONValue] = []
+    var call: EtcdCall?
+
+    func send(_ message: [UInt8]) { messages.append((try? JSONValue(parsing: message)) ?? .null) }
+    func finish(_: EtcdError?) {}
+
+    /// The revisions of the events so far, and `p` with the revision for each progress notification.
+    var summary: String {
+        messages.flatMap { message -> [String] in
+            if message["watch_id"]?.string == "-1" {
+                return ["p\(message["header"]?["revision"]?.string ?? "")"]
+            }
+            if let revision = message["compact_revision"]?.string { return ["compacted \(revision)"] }
+            return message["events"]?.elements?.compactMap { $0["kv"]?["mod_revision"]?.string } ?? []
+        }.joined(separator: " ")
+    }
+}
+
+@Suite struct ServerTests {
+    private let node = Node()
+    private let server: EtcdServer
+
+    init() { server = EtcdServer(replica: node, authority: node) }
+
+    @discardableResult private func call(_ method: EtcdMethod, _ request: String) -> Client {
+        let client = Client()
+        let call = EtcdCall(method, .json, on: client)
+        client.call = call
+        call.receive(Array(request.utf8))
+        server.begin(call)
+        return client
+    }
+
+    private func watchAll(_ options: String = "") -> Client {
+        call(.watch, #"{"create_request":{"key":"AA==","range_end":"AA=="\#(options)}}"#)
+    }
+
+    private func deliver() {
+        repeat { server.deliver() } while server.hasWork(at: node.keyspace.revision)
+    }
+
+    @Test func `a stalled watch delays no other, and gets progress only after its events`() {
+        let (stalled, other) = (watchAll(), watchAll())
+        stalled.unsentBytes = 1 << 20
+        node.put("a")
+        node.put("b")
+        stalled.call?.receive(Array(#"{"progress_request":{}}"#.utf8))
+        deliver()
+        #expect(other.summary == "2 3" && stalled.summary == "")
+        node.put("c")
+        stalled.unsentBytes = 0
+        deliver()
+        #expect(stalled.summary == "2 3 4 p4" && other.summary == "2 3 4")
+        for client in [stalled, other] { client.call?.cancel() }
+        #expect(server.watcherCount == 0 && !server.hasLongCalls)
+    }
+
+    @Test func `a watch that catches up over many steps has each event once`() {
+        for index in 0..<9_000 { node.put("k\(index % 7)") }
+        let client = watchAll(#","start_revision":1"#)
+        server.deliver()
+        node.put("late")
+        deliver()
+        #expect(client.summary == (2...9_002).map(String.init).joined(separator: " "))
+    }
+
+    @Test func `a stalled watch is cancelled once its events are compacted`() {
+        let client = watchAll()
+        client.unsentBytes = 1 << 20
+        for key in ["a", "b", "c"] { node.put(key) }
+        deliver()
+        call(.compact, #"{"revision":3}"#)
+        client.unsentBytes = 0
+        deliver()
+        #expect(client.summary == "compacted 3" && server.watcherCount == 0)
+    }
+
+    @Test func `a watch that starts in the future reports no progress before it`() {
+        let client = watchAll(#","start_revision":4"#)
+        client.call?.receive(Array(#"{"progress_request":{}}"#.utf8))
+        node.put("a")
+        deliver()
+        #expect(client.summary == "")
+        node.put("a")
+        node.put("a")
+        deliver()
+        #expect(client.summary == "4 p4")
+    }
+
+    @Test func `a large fan-out is spread over several steps`() {
+        let clients = (0..<60).map { _ in watchAll() }
+        for client in clients.dropFirst() { client.unsentBytes = 1 << 20 }
+        let puts = (0..<5_000).map { BatchPut(key: Array("\($0)".utf8), value: []) }
+        node.apply(.batch(puts, createOnly: false))
+        node.put("a")
+        deliver()
+        #expect(clients[0].summary == String(repeating: "2 ", count: 5_000) + "3")
+    }
+
+    @Test func `a gateway request that creates no watch fails`() {
+        #expect(call(.watch, "{}").call?.isFinished == true && !server.hasLongCalls)
+    }
+
+    @Test func `a large revision is fragmented on request`() {
+        for key in ["a", "b"] { node.put(key, bytes: 900_000) }
+        let client = watchAll(#","prev_kv":true,"fragment":true"#)
+        node.apply(.deleteRange(.all))
+        deliver()
+        #expect(client.messages.dropFirst().map { $0["fragment"]?.bool } == [true, nil])
+    }
+
+    @Test func `only the first page of a listing counts its whole range`() {
+        let keys = (100_000..<112_000).map { Array("\($0)".utf8) }
+        node.apply(.batch(keys.map { BatchPut(key: $0, value: []) }, createOnly: false))
+        node.put("100500x")
+        for page in 0..<4 {
+            var start: [UInt8] = []
+            Base64.encode(keys[page * 200], into: &start)
+            let key = String(decoding: start, as: UTF8.self)
+            let request = #"{"key":"\#(key)","range_end":"AA==","limit":200,"revision":2}"#
+            #expect(call(.range, request).messages.first?["count"]?.string == "\(12_000 - page * 200)")
+        }
+        #expect(node.offloads == 1)
+    }
+}
