@@ -23,6 +23,8 @@ check "but not without a client certificate" fails_with certificate ctl --cacert
 same "nor in plain text" 401 "$(status "http://$(etcd_address 1)/v3/kv/range" -d '{"key":"aw=="}')"
 same "the gateway works with TLS" 200 "$(status "$(etcd_url 1)/v3/kv/range" -d '{"key":"aw=="}')"
 check "the log says that the namespace is missing" within 10 grep -q "namespace 'k8s' does not exist" "$WORK/n1.log"
+same "and so does its port" "the namespace of this port does not exist" \
+    "$(curl -s -m 15 "$(etcd_url 11)/v3/kv/range" -d '{"key":"aw=="}' | jq -r .message)"
 
 parley ns create k8s --replicas 1 >/dev/null
 check "a client finds the only node with a replica" within 30 in_namespace put k inside

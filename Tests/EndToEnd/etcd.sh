@@ -12,6 +12,11 @@ follow() { # follow NAME ARGUMENT...: etcdctl in the background
     PID[$1]=$!
 }
 watchers() { [ "$(get "$(etcd_url "$1")/metrics" | awk '/^etcd_debugging_mvcc_watcher_total/ {print $2}')" = "$2" ]; }
+serve() { timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/refused" --cluster "$(cluster)" "$@"; }
+
+check "an etcd port is refused below its format level" fails_with "needs format level 3" \
+    serve --listen-etcd "$(etcd_address 1)" --max-level 2
+check "an invalid namespace is named as the cause" fails_with "lowercase letters" serve --listen-etcd "K8S=$(etcd_address 1)"
 
 for i in $NODES; do start_etcd "$i"; done
 wait_ready
@@ -87,6 +92,10 @@ ctl --user root:secret put b secret >/dev/null
 check "a watch ends when its permission is revoked" within 10 watchers 2 0
 check "and has seen nothing since" fails_with "" shows watch secret
 check "the last administrator can't be deleted" fails_with "invalid auth management" ctl --user root:secret user delete root
+ctl --user root:secret role add root >/dev/null
+get -u root:secret -X PUT "$(url 1)/auth/users/bob" --json '{"roles":["app","root"]}' >/dev/null
+same "the native role root is not listed as the administrators' role" '["app"]' \
+    "$(ctl --user root:secret user get bob -w json | jq -c .roles)"
 get -u root:secret -X PUT "$(url 1)/auth/limits/ann" --json '{"requests_per_s":1}' >/dev/null
 token=$(gateway 1 /auth/authenticate '{"name":"ann","password":"pw"}' | jq -r .token)
 for _ in $(seq 10); do gateway 1 /lease/leases '{}' -H "Authorization: $token"; done >"$WORK/limited"

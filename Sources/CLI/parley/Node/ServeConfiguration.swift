@@ -167,6 +167,9 @@ extension Serve {
         configuration.heartbeat = heartbeat
         configuration.electionTimeout = election
         configuration.etcdPorts = try etcd.ports(environment)
+        guard configuration.etcdPorts.isEmpty || configuration.maxFormatLevel >= .etcdAPI else {
+            throw .usage("--listen-etcd needs format level \(FormatLevel.etcdAPI): raise or omit --max-level")
+        }
         configuration.allowHosts = environment.list(http.allowHost, "PARLEY_ALLOW_HOST")
         configuration.corsOrigins = environment.list(http.corsOrigin, "PARLEY_CORS_ORIGIN")
         if let level = try environment.value(logging.logLevel, "PARLEY_LOG_LEVEL") {

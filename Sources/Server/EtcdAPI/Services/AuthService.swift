@@ -74,7 +74,9 @@ final class AuthService {
         case .roleList: executor.respond(call) { $0.strings(2, "roles", access.roles.keys.sorted()) }
         case .userGet:
             guard let user = access.users[name] else { return call.finish(.userNotFound) }
-            let roles = user.roles.map { $0 == AccessRole.administrator ? EditAccess.rootRole : $0 }
+            // The native role of this name is a placeholder, and must not look like the administrators' role.
+            let roles = user.roles.filter { $0 != EditAccess.rootRole }
+                .map { $0 == AccessRole.administrator ? EditAccess.rootRole : $0 }
             executor.respond(call) { $0.strings(2, "roles", roles.sorted()) }
         default:
             guard let role = access.roles[name] else { return call.finish(.roleNotFound) }

@@ -33,7 +33,8 @@ final class EtcdListener: EnvironmentAccess {
     private var nextTick = Instant.zero
     private var accessVersion: UInt64 = 0
     private var hasBegunShutdown = false
-    private var lastWarning: String?
+    /// Why no node can serve the port's namespace; nil if one can.
+    private var namespaceProblem: String?
 
     init(
         _ socket: EtcdSocket, root: RootReplica, components: NodeComponents, host: NamespaceHost,
@@ -160,10 +161,10 @@ final class EtcdListener: EnvironmentAccess {
         if host.catalogue[name] == nil {
             reason = host.catalogue[name + ".0"] == nil ? "does not exist" : "has several shards"
         }
-        if let reason, reason != lastWarning {
+        if let reason, reason != namespaceProblem {
             report(.warning("\(url) serves no etcd clients: the namespace '\(name)' \(reason)"))
         }
-        lastWarning = reason
+        namespaceProblem = reason
     }
 
     // MARK: Admission
@@ -222,7 +223,8 @@ extension EtcdListener: EtcdTransportDelegate {
         if let code = rejection(of: call.client) { return call.finish(EtcdError(code)) }
         guard !environment.isDraining else { return call.finish(.stopped) }
         guard let binding else {
-            return call.finish(EtcdError(.unavailable, "this node has no replica of the namespace"))
+            let problem = namespaceProblem ?? "has no replica on this node"
+            return call.finish(EtcdError(.unavailable, "the namespace of this port \(problem)"))
         }
         let replica = binding.replica
         if replica.isNamespace { replica.wake() }

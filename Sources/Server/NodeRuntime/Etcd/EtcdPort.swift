@@ -23,8 +23,11 @@ public struct EtcdPort: Sendable {
             String.init)
         let name = parts.count == 2 ? parts[0] : Namespace.defaultName
         listen = parts.last ?? ""
-        guard SocketAddress.split(listen) != nil, Namespace.isValidName(name) else {
+        guard SocketAddress.split(listen) != nil else {
             throw .usage("--listen-etcd \"\(text)\" is not of the form host:port or namespace=host:port")
+        }
+        guard Namespace.isValidName(name) else {
+            throw .usage("--listen-etcd \"\(text)\": the namespace's name \(Namespace.nameRule)")
         }
         namespace = name == Namespace.defaultName ? nil : name
     }
