@@ -102,8 +102,13 @@ class Browser:
         elif word == "until":
             end = time.monotonic() + 15
             while time.monotonic() < end:
-                if self.evaluate(f"Boolean({rest})"):
-                    return "true"
+                try:
+                    if self.evaluate(f"Boolean({rest})"):
+                        return "true"
+                except RuntimeError as error:
+                    # A navigation aborts the evaluation; the next one runs in the new page.
+                    if not any(text in str(error) for text in ("navigated or closed", "context was destroyed")):
+                        raise
                 time.sleep(0.05)
             return "not in time"
         elif word == "console":
