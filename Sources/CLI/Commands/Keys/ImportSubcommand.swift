@@ -1,7 +1,6 @@
 import ArgumentParser
 import CLISupport
 import Glibc
-import JSON
 import ParleyClient
 import Platform
 import Primitives
@@ -43,125 +42,6 @@ struct Import: ParsableCommand, AcceptsRawBytes {
         guard run.failed == 0 else {
             throw CommandFailure(
                 .failure, "\(run.failed) \(run.failed == 1 ? "line" : "lines") of \(name) failed")
-        }
-    }
-}
-
-/// Imports NDJSON lines, many per request, through any available node. A key with a lease gets its own
-/// request, because the cluster applies each such key as a separate command.
-private struct ImportRun {
-    /// The approximate maximum size of one import request's body, in bytes.
-    private static let maxBatchBytes = 256 << 10
-    /// The maximum line length. It is larger than the line for any value that can be stored.
-    private static let maxLineBytes = 16 << 20
-    /// The maximum number of failures that are reported individually.
-    private static let maxReportedFailures = 20
-    /// How long to retry while the cluster is unavailable.
-    private static let retryTimeout = Instant.TimeAmount.seconds(30)
-
-    var client: ClusterClient<CurlTransport>
-    /// The number of non-empty lines read.
-    private(set) var lines = 0
-    private(set) var stored = 0
-    private(set) var failed = 0
-    private var batch: [UInt8] = []
-    private var lineNumbers: [Int] = []
-    /// The bytes processed so far, and the total if known.
-    private var (done, total): (Int, Int?) = (0, nil)
-    private var progress = ProgressReporter()
-
-    init(client: ClusterClient<CurlTransport>) { self.client = client }
-
-    mutating func read(_ descriptor: Int32, _ name: String) throws(CommandFailure) {
-        var splitter = LineSplitter(limit: Self.maxLineBytes)
-        var chunk = [UInt8](repeating: 0, count: 1 << 20)
-        var number = 0
-        var isFirst = true
-        var status = stat()
-        if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG { total = Int(status.st_size) }
-        defer { progress.finish() }
-        while true {
-            let count = try withSystemErrors("cannot read \(name)") { () throws(SystemError) in
-                try systemCall("read") { Glibc.read(descriptor, &chunk, chunk.count) }
-            }
-            var found = splitter.add(chunk[..<count])
-            if count == 0 { found = [splitter.finish()] }
-            for line in found {
-                number += 1
-                try add(isFirst ? try removingByteOrderMark(line, name) : line, number)
-                isFirst = false
-            }
-            if count == 0 { break }
-        }
-        try send()
-    }
-
-    private mutating func add(_ line: [UInt8], _ number: Int) throws(CommandFailure) {
-        if line.allSatisfy({ $0 == 32 || $0 == 9 || $0 == 13 }) { return }
-        lines += 1
-        guard line.count < Self.maxLineBytes else {
-            return fail(number, "the line exceeds the maximum size of a key and value")
-        }
-        // A key with a lease needs its own request. Send the earlier lines first to keep the file order,
-        // because the last value of a repeated key must win.
-        let needsOwnBatch = isLeased(line)
-        if needsOwnBatch || batch.count + line.count > Self.maxBatchBytes { try send() }
-        batch += line + [10]
-        lineNumbers.append(number)
-        if needsOwnBatch { try send() }
-    }
-
-    /// Whether the line's key has a TTL or a lease. Invalid JSON is left for the node to report.
-    private func isLeased(_ line: [UInt8]) -> Bool {
-        do throws(JSONError) {
-            var reader = try JSONReader(line)
-            try reader.beginObject()
-            while let name = try reader.nextName() {
-                if ["ttl_ms", "remaining_ms", "lease"].contains(name) { return true }
-                try reader.skip()
-            }
-        } catch {}
-        return false
-    }
-
-    private mutating func fail(_ line: Int, _ reason: String) {
-        failed += 1
-        guard failed <= Self.maxReportedFailures else { return }
-        let rest = failed == Self.maxReportedFailures ? "; further failures are only counted" : ""
-        Terminal.write("parley: line \(line): \(reason)\(rest)\n", to: STDERR_FILENO)
-    }
-
-    // MARK: Sending
-
-    private mutating func send() throws(CommandFailure) {
-        guard !batch.isEmpty else { return }
-        defer { (batch, lineNumbers) = ([], []) }
-        let key = "import-" + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
-        let report = try sendWithRetries(key)
-        done += batch.count
-        stored += report.applied
-        for failure in report.failures where 1...lineNumbers.count ~= failure.line {
-            fail(lineNumbers[failure.line - 1], failure.reason)
-        }
-    }
-
-    /// Sends the buffered lines in one request, retrying while the cluster is unavailable.
-    private mutating func sendWithRetries(_ key: String) throws(CommandFailure) -> ImportReport {
-        let end = Clock.now() + Self.retryTimeout
-        while true {
-            progress.show("imported", done, of: total)
-            do throws(ClientError) {
-                return try client.bulkImport(lines: batch, count: lineNumbers.count, idempotencyKey: key)
-            } catch {
-                if case .refused = error { throw CommandFailure(error) }
-                guard Clock.now() < end else {
-                    let failure = CommandFailure(error)
-                    throw CommandFailure(
-                        failure.code,
-                        "the import failed after storing \(formatCount(stored, "line")): \(failure.message)")
-                }
-                usleep(200_000)
-            }
         }
     }
 }
