@@ -47,6 +47,15 @@ struct TimerQueueTests {
         #expect(queue.nextDue() == .never && queue.count == 0)
     }
 
+    @Test func `an expired timer has no time left while it waits to be fired`() {
+        var queue = queue([100])
+        #expect(queue.timeLeft(on: 0, at: at(40)) == .milliseconds(60))
+        #expect(queue.takeDue(at: at(100), limit: 9, retryAt: at(600)) == [0])
+        #expect(queue.timeLeft(on: 0, at: at(110)) == .zero)
+        queue.postpone(0, to: at(900))
+        #expect(queue.timeLeft(on: 0, at: at(200)) == .milliseconds(700))
+    }
+
     @Test func `shorten moves a deadline earlier, never later`() {
         var queue = queue([900])
         queue.shorten(0, to: at(1_000))

@@ -11,6 +11,8 @@ public struct TimerQueue: Sendable {
         var duration: Instant.TimeAmount
         /// When the timer's remaining time should next be written to the log.
         var recordAt: Instant
+        /// Whether the timer has expired, so that `deadline` is only the time of the next attempt to fire it.
+        var hasExpired = false
     }
 
     /// The running timers by number. Never iterated, so that hash order can't influence effects.
@@ -72,11 +74,17 @@ public struct TimerQueue: Sendable {
     mutating func postpone(_ number: UInt64, to deadline: Instant) {
         guard running[number] != nil else { return }
         running[number]?.deadline = deadline
+        running[number]?.hasExpired = false
         due.insert(number, at: deadline)
     }
 
     /// Returns a timer's deadline on this node, or nil if it is not running.
     public func deadline(of number: UInt64) -> Instant? { running[number]?.deadline }
+
+    /// Returns the time until a timer expires, or nil if it is not running.
+    public func timeLeft(on number: UInt64, at now: Instant) -> Instant.TimeAmount? {
+        running[number].map { $0.hasExpired ? .zero : max(.zero, $0.deadline - now) }
+    }
 
     /// Returns up to `limit` due timers. Each is due again at `retryAt` unless it is disarmed first.
     mutating func takeDue(at now: Instant, limit: Int, retryAt: Instant) -> [UInt64] {
@@ -84,6 +92,7 @@ public struct TimerQueue: Sendable {
         while numbers.count < limit, nextDue() <= now, let first = due.first {
             due.removeFirst()
             running[first.id]?.deadline = retryAt
+            running[first.id]?.hasExpired = true
             due.insert(first.id, at: retryAt)
             numbers.append(first.id)
         }

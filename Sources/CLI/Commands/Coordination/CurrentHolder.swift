@@ -16,15 +16,18 @@ struct CurrentHolder {
     let lease: String
     private let startedAt = Clock.now()
     private var minRemaining: Instant.TimeAmount?
+    private var lastRequestAt = Clock.now()
 
     init(name: String, lease: String) { (self.name, self.lease) = (name, lease) }
 
     /// Returns whether the other process's lease still exists. Throws if the lease was renewed, which shows
     /// that the process is alive, or if the wait has timed out.
     mutating func hasLease(_ client: inout ClusterClient<CurlTransport>) throws(CommandFailure) -> Bool {
-        let remaining: Instant.TimeAmount
+        let previousRequestAt = lastRequestAt
+        lastRequestAt = Clock.now()
+        let info: LeaseInfo
         do throws(ClientError) {
-            remaining = try client.lease(lease).remaining ?? .zero
+            info = try client.lease(lease)
         } catch {
             if case .refused(let problem) = error, problem.status == 404,
                 problem.code != "namespace_not_found"
@@ -33,9 +36,11 @@ struct CurrentHolder {
             }
             throw CommandFailure(error)
         }
-        // An increase in the remaining time means that the lease was renewed. Allow 100 ms, because nodes
-        // disagree slightly about that time.
-        let wasRenewed = minRemaining.map { remaining > $0 + .milliseconds(100) } ?? false
+        // Nodes disagree about the remaining time, above all after a restart. So an increase counts as a
+        // renewal only if the lease has had its full time since the previous request.
+        let (remaining, tolerance) = (info.remaining ?? .zero, Instant.TimeAmount.milliseconds(100))
+        let wasFull = remaining + (Clock.now() - previousRequestAt) + tolerance >= info.timeToLive
+        let wasRenewed = wasFull && remaining > (minRemaining ?? remaining) + tolerance
         guard !wasRenewed, Clock.now() < startedAt + Self.timeout else {
             throw CommandFailure(
                 .notAcquired,

@@ -71,6 +71,6 @@ final class ReplicaCore: EnvironmentAccess {
     /// time on this node's clock.
     func timeLeft() -> @Sendable (UInt64) -> Int64? {
         let (queue, now) = (node.replica.timers, now)
-        return { number in queue.deadline(of: number).map { max(0, ($0 - now).milliseconds) } }
+        return { queue.timeLeft(on: $0, at: now)?.milliseconds }
     }
 }
