@@ -178,6 +178,8 @@ report() {
     if [ "${CI:-}" = true ] && [ "$unexpected" -gt 0 ]; then
         failures+=("$unexpected of the skips are not in .ci/expected-skips")
     fi
+    # Logs are often cut to their end, so the failed checks are repeated here.
+    grep -aE '^[^ :]+: FAILED: |✘' "$results/details" | cut -c 1-300 | awk '!seen[$0]++ && ++count <= 10' || true
     printf '== %d failed, after %d s\n' ${#failures[@]} "$SECONDS"
     [ ${#failures[@]} = 0 ] || { printf 'FAILED: %s\n' "${failures[@]}"; return 1; }
 }
