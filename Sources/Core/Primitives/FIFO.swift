@@ -1,21 +1,21 @@
 /// A first-in, first-out queue.
 public struct FIFO<Element: Sendable>: Sendable {
-    private var elements: [Element] = []
-    private var head = 0
+    @usableFromInline var elements: [Element] = []
+    @usableFromInline var head = 0
 
     /// Creates an empty queue.
     public init() {}
 
     /// Whether the queue is empty.
-    public var isEmpty: Bool { head == elements.count }
+    @inlinable public var isEmpty: Bool { head == elements.count }
     /// The number of elements.
-    public var count: Int { elements.count - head }
+    @inlinable public var count: Int { elements.count - head }
 
     /// Adds an element at the end.
-    public mutating func append(_ element: Element) { elements.append(element) }
+    @inlinable public mutating func append(_ element: Element) { elements.append(element) }
 
     /// Removes and returns the oldest element.
-    public mutating func next() -> Element? {
+    @inlinable public mutating func next() -> Element? {
         guard head < elements.count else { return nil }
         let element = elements[head]
         head += 1

@@ -63,6 +63,8 @@ public final class GRPCConnection {
     /// Handles bytes from the socket.
     public func receive(_ bytes: [UInt8]) {
         guard !isBroken else { return }
+        // A unary call has three events.
+        events.reserveCapacity(3)
         isBroken =
             nghttp2_session_mem_recv(session, bytes, bytes.count) < 0
             || nghttp2_session_get_outbound_queue_size(session) > Self.maxQueuedFrames

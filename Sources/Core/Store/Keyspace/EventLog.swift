@@ -77,6 +77,9 @@ private final class EventChunk: ManagedBuffer<EventChunk.Header, Event> {
 
 /// The revision history: the key changes that have not been compacted, oldest first.
 struct EventLog: Sendable {
+    /// How many events of a revision are scanned before they are searched by key.
+    private static let maxScannedEvents = 128
+
     /// `nonisolated(unsafe)` is safe because chunks are copy-on-write: a chunk is mutated only if it is
     /// uniquely referenced.
     nonisolated(unsafe) private var chunks: [EventChunk] = []
@@ -206,7 +209,12 @@ struct EventLog: Sendable {
         var low = firstIndex(after: revision.previous)
         guard low < count, self[low].revision == revision else { return nil }
         let target = unsafe Unmanaged.passUnretained(record).toOpaque()
-        if unsafe self[low].record.toOpaque() == target { return low }
+        // The events of a revision are adjacent. Comparing their addresses avoids loading each one's key.
+        for index in low..<min(count, low + Self.maxScannedEvents) {
+            let event = self[index]
+            guard event.revision == revision else { return nil }
+            if unsafe event.record.toOpaque() == target { return index }
+        }
         var high = firstIndex(after: revision)
         while low < high {
             let middle = (low + high) / 2

@@ -11,10 +11,10 @@ extension Keyspace {
         case .deleteRange(let start, let end):
             unsafe countKeys(KeyRange(start: [UInt8](start), end: end.map { unsafe [UInt8]($0) })) > limit
         case .transaction(let transaction): countKeys(transaction) > limit
-        case .coordinate(.act(let action)) where action.value is PutQuota:
+        case .coordinate(.act(let action)) where type(of: action.value) == PutQuota.self:
             // Setting a quota scans all keys under the prefix.
             countKeys(.prefix(Array((action.value as? PutQuota)?.quota.prefix.utf8 ?? "".utf8))) > limit
-        case .coordinate(.act(let action)) where action.value is ApplyRangeTransaction:
+        case .coordinate(.act(let action)) where type(of: action.value) == ApplyRangeTransaction.self:
             (action.value as? ApplyRangeTransaction).map { countKeys($0.transaction, upTo: limit) } ?? 0
                 > limit
         case .coordinate(let command): mayEndLeases(command) && coordination.count(RowKey(.leasedKey)) > limit

@@ -78,7 +78,9 @@ package final class EtcdCall {
 
     var hasCapacity: Bool { channel.unsentBytes < Self.maxUnsentBytes }
 
-    func audit(_ names: [[UInt8]] = []) { auditedNames = Array(names.prefix(Self.maxAuditedNames)) }
+    func audit(_ names: [[UInt8]] = []) {
+        auditedNames = names.count > Self.maxAuditedNames ? Array(names.prefix(Self.maxAuditedNames)) : names
+    }
 
     func send(_ message: [UInt8]) {
         guard !isFinished else { return }

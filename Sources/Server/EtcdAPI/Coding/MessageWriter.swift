@@ -25,7 +25,7 @@ struct MessageWriter {
         _ encoding: MessageEncoding, capacity: Int = 0, _ fields: (inout MessageWriter) -> Void
     ) -> [UInt8] {
         var writer = MessageWriter(isJSON: encoding == .json)
-        writer.output.reserveCapacity(writer.isJSON ? 192 + capacity * 3 / 2 : 64 + capacity)
+        writer.output.reserveCapacity(writer.isJSON ? 192 + capacity * 3 / 2 : 96 + capacity)
         if writer.isJSON { writer.object(fields) } else { fields(&writer) }
         return writer.output
     }

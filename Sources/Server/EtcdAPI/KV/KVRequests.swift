@@ -110,8 +110,8 @@ struct TxnRequest {
 
     init(_ fields: MessageReader) throws(EtcdError) {
         transaction = try read(fields, allowance: Self.maxOperations, depth: 1)
-        _ = try Writes(transaction.success)
-        _ = try Writes(transaction.failure)
+        try Writes.check(transaction.success)
+        try Writes.check(transaction.failure)
     }
 
     private mutating func read(_ fields: MessageReader, allowance: Int, depth: Int) throws(EtcdError)
@@ -156,7 +156,13 @@ private struct Writes {
     private var puts: Set<[UInt8]> = []
     private var deletions: [KeyRange] = []
 
-    init(_ steps: [RangeTransaction.Step]) throws(EtcdError) {
+    static func check(_ steps: [RangeTransaction.Step]) throws(EtcdError) {
+        // The usual branch is a single put, which can't conflict.
+        if steps.count == 1, case .put = steps[0] { return }
+        _ = try Writes(steps)
+    }
+
+    private init(_ steps: [RangeTransaction.Step]) throws(EtcdError) {
         for step in steps {
             switch step {
             case .read: break

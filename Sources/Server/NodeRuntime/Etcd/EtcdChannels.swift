@@ -6,16 +6,13 @@ import HTTP
 import HTTPServer
 import Primitives
 
-/// A call's channel, which also knows the client's connection.
-protocol ConnectedChannel: CallChannel {
-    var client: ConnectionInfo { get }
-}
-
 extension EtcdCall {
-    var client: ConnectionInfo { (channel as? any ConnectedChannel)?.client ?? ConnectionInfo() }
+    var client: ConnectionInfo {
+        (channel as? GRPCChannel)?.client ?? (channel as? GatewayChannel)?.client ?? ConnectionInfo()
+    }
 }
 
-final class GRPCChannel: ConnectedChannel {
+final class GRPCChannel: CallChannel {
     let client: ConnectionInfo
     private let stream: GRPCStream
 
@@ -32,7 +29,7 @@ final class GRPCChannel: ConnectedChannel {
 
 /// A request to the JSON gateway. A stream's response begins with its first message, so that an earlier error
 /// can have its own status.
-final class GatewayChannel: ConnectedChannel {
+final class GatewayChannel: CallChannel {
     let client: ConnectionInfo
     private unowned let transport: EtcdTransport
     private let connection: ConnectionID
