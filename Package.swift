@@ -148,10 +148,12 @@ let package = Package(
                 "TLS", arguments,
             ]),
         target(
+            "CLI/EtcdMigration", ["Primitives", "JSON", "Platform", "Curl", "ParleyClient", "CLISupport"]),
+        target(
             "CLI/Commands",
             [
                 "Primitives", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport", "Bench",
-                arguments,
+                "EtcdMigration", arguments,
             ],
             common + unoptimized),
         program(

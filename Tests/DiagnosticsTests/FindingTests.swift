@@ -188,6 +188,10 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         ),
         (namespace { $0.localFailure = ("it is damaged", "/data/groups/2-1") }, [.namespaceDegraded]),
         (ForeignCallerStats(url: "http://n4:1"), [.foreignHistory]),
+        (
+            EtcdPortStats(url: "http://n1:2380", namespace: "k8s", problem: "does not exist"),
+            [.etcdPortUnavailable]
+        ),
         (members { gone(&$0.peers[0], .wrongNode) }, [.wrongNode]),
         (members { gone(&$0.peers[0], .rejected(status: 403)) }, [.wrongNode]),
         (members { $0.peers[0].queryResult = .rejected(status: 403) }, []),

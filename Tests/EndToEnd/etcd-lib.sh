@@ -14,3 +14,19 @@ fails_with() {
     say "${output:0:400}"
     return 1
 }
+# start_real_etcd NUMBER [FLAG...]: Debian's etcd, or the program $ETCD, at `etcd_url NUMBER`. It also takes the next port.
+start_real_etcd() {
+    local client peer
+    client=$(etcd_url "$1") peer=http://$(etcd_address $(($1 + 1)))
+    if [ -z "${ETCD:-}" ]; then
+        # The package is only unpacked, because installing it would start a service.
+        (cd "$WORK" && apt-get -qq download etcd-server 2>/dev/null && dpkg -x etcd-server_*.deb oracle)
+        ETCD=$WORK/oracle/usr/bin/etcd
+    fi
+    "$ETCD" --data-dir "$WORK/etcd$1" --listen-client-urls "$client" --advertise-client-urls "$client" --listen-peer-urls "$peer" \
+        --initial-advertise-peer-urls "$peer" --initial-cluster "default=$peer" "${@:2}" </dev/null >>"$WORK/etcd$1.log" 2>&1 &
+    # shellcheck disable=SC2034 # lib.sh ends these processes
+    PID[etcd$1]=$!
+    within 30 is_etcd_healthy "$client"
+}
+is_etcd_healthy() { [ "$(status "$1/health")" = 200 ]; }

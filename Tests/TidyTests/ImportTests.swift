@@ -52,19 +52,22 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         )
     ],
     [
+        "EtcdMigration": (
+            ["Primitives", "JSON", "Platform", "Curl", "ParleyClient", "CLISupport"], ["Glibc"]
+        ),
         "Bench": (
             [
                 "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
                 "COpenSSL",
                 "TLS", "ArgumentParser",
             ], ["Glibc", "Synchronization"]
-        )
+        ),
     ],
     [
         "Commands": (
             [
                 "Primitives", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport", "Bench",
-                "ArgumentParser",
+                "EtcdMigration", "ArgumentParser",
             ],
             ["Glibc", "Synchronization"]
         )

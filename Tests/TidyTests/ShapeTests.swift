@@ -184,6 +184,7 @@ import Testing
         "WatchProtocol": "watch requests and events, explained in the overview of Watches",
         "Telemetry": "metrics and logging, each in its own file",
         "ParleyClient": "explained in the manual",
+        "EtcdMigration": "explained in the manual",
         "Bench": "explained in the manual",
         "CLISupport": "one concern per file",
         "Commands": "each command has its help text; the conventions are in the contributor guide",

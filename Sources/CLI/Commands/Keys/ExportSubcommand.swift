@@ -1,5 +1,6 @@
 import ArgumentParser
 import CLISupport
+import EtcdMigration
 import Glibc
 import JSON
 import ParleyClient
@@ -8,20 +9,35 @@ import Primitives
 
 struct Export: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Export keys and values to a file that import can read.",
+        abstract: "Export keys and values to a file that import can read, or to an etcd cluster.",
         discussion: """
               parley export backup.ndjson
               parley export --prefix config/ | gzip >config.ndjson.gz
+              parley export --to-etcd http://10.0.0.9:2379 --follow
 
             Writes one line of JSON for each key, all from the same revision. Keys with a lease include \
             its remaining time, which import restores. The file appears once it is complete.
+
+            --to-etcd copies the keys, leases, roles and users of a namespace that has an etcd port into \
+            an empty etcd cluster.
             """)
 
     @Argument(help: "The output file; - or omitted for standard output.") var file = "-"
     @Option(help: ArgumentHelp("Only keys with this prefix.", valueName: "text")) var prefix = ""
+    @Option(help: ArgumentHelp("The client URLs of the etcd cluster to fill.", valueName: "url,…"))
+    var toEtcd: String?
+    @OptionGroup(title: "Migration") var migration: MigrationOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
+    func validate() throws {
+        guard toEtcd != nil else { return try migration.requireUnused(without: "--to-etcd") }
+        guard file == "-", prefix.isEmpty else {
+            throw ValidationError("--to-etcd takes no file and no --prefix")
+        }
+    }
+
     func run() throws {
+        if let toEtcd { return try migration.run(.toEtcd, toEtcd, connection) }
         var export = ExportRun(client: try connection.client(), prefix: prefix.rawBytes)
         if OutputFile.isStandardOutput(file) {
             FilePermissions.closeToOthers(descriptor: STDOUT_FILENO)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import CLISupport
+import EtcdMigration
 import Glibc
 import ParleyClient
 import Platform
@@ -7,10 +8,11 @@ import Primitives
 
 struct Import: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Import keys and values from a file.",
+        abstract: "Import keys and values from a file, or from an etcd cluster.",
         discussion: """
               parley import backup.ndjson
               gunzip <backup.ndjson.gz | parley import -
+              parley import --from-etcd http://10.0.0.9:2379 --follow
 
             Each line is a JSON object as export writes it: key and value, or key_b64 and value_b64 for \
             binary data. With ttl_ms or remaining_ms, the key expires after that time unless it is put \
@@ -18,12 +20,30 @@ struct Import: ParsableCommand, AcceptsRawBytes {
 
             A line that can't be stored is reported with its number, and the import continues; the exit \
             code is then 1. An import can safely be repeated.
+
+            --from-etcd copies keys with their revisions, leases, roles and users into an empty namespace \
+            that has an etcd port. Parley then continues above etcd's revision.
             """)
 
-    @Argument(help: "The file; - for standard input.") var file: String
+    @Argument(help: "The file; - for standard input.") var file: String?
+    @Option(help: ArgumentHelp("The client URLs of the etcd cluster to copy.", valueName: "url,…"))
+    var fromEtcd: String?
+    @OptionGroup(title: "Migration") var migration: MigrationOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
+    func validate() throws {
+        guard (file == nil) != (fromEtcd == nil) else {
+            throw ValidationError("give either a file or --from-etcd")
+        }
+        if fromEtcd == nil { try migration.requireUnused(without: "--from-etcd") }
+    }
+
     func run() throws {
+        if let fromEtcd { try migration.run(.fromEtcd, fromEtcd, connection) }
+        if let file { try importFile(file) }
+    }
+
+    private func importFile(_ file: String) throws {
         let name = file == "-" ? "standard input" : Terminal.printable(file.rawBytes)
         var run = ImportRun(client: try connection.client())
         if file == "-" {

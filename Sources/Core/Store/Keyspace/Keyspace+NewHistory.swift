@@ -89,7 +89,7 @@ extension Keyspace {
         coordination.lastNumber = next(coordination.lastNumber)
     }
 
-    private mutating func dropHistory() {
+    mutating func dropHistory() {
         completeHistory()
         while let oldest = events.first {
             free(oldest)

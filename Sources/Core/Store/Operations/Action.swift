@@ -163,7 +163,10 @@ enum ActionTable {
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
         NamespaceActions.all, [IdentifyHistory.self, SetCacheBudget.self],
-        [ApplyRangeTransaction.self, CompactBelow.self, EditAccess.self, PublishEtcdURL.self],
+        [
+            ApplyRangeTransaction.self, CompactBelow.self, EditAccess.self, PublishEtcdURL.self,
+            ImportKeys.self,
+        ],
     ]
     private static let all = families.flatMap { $0 }
 

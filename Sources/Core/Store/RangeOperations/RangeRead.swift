@@ -173,10 +173,14 @@ extension Row: Equatable, BinaryCodable {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         let item = try Item(reading: &reader)
-        let lease = Array((item.lease ?? "").utf8)
         guard item.key.count <= Limits.keyBytes, item.valueCount <= Limits.valueBytes,
-            lease.count <= Limits.leaseIDBytes
+            item.lease?.utf8.count ?? 0 <= Limits.leaseIDBytes
         else { throw .malformed }
+        self.init(item)
+    }
+
+    init(_ item: Item) {
+        let lease = Array((item.lease ?? "").utf8)
         let record = unsafe item.key.withUnsafeBytes { key in
             unsafe item.value.withUnsafeBytes { value in
                 unsafe lease.withUnsafeBytes { lease in

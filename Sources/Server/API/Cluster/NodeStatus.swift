@@ -150,6 +150,8 @@ extension NodeStatus {
         public var url: String
         /// The member's peer URL.
         public var peerURL: String
+        /// The URL of the member's etcd port, if it has one.
+        public var etcdURL: String?
         /// On the leader, the last entry known to be on the member's disk.
         public var matchIndex: LogIndex?
         /// On the leader, the next entry to send to the member.

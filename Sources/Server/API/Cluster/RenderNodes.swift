@@ -204,6 +204,7 @@ extension HTTPAPI {
         json.field("state", member.state.rawValue)
         json.field("url", member.url)
         json.field("peer_url", member.peerURL)
+        if let url = member.etcdURL { json.field("etcd_url", url) }
         json.field("match_index", member.matchIndex)
         json.field("next_index", member.nextIndex)
         json.field("lag_entries", member.lagEntries)

@@ -108,6 +108,7 @@ package struct EtcdError: Error, Sendable, Equatable {
         case .keyNotFound: self = .keyNotFound
         case .compacted: self = .compacted
         case .futureRevision: self = .futureRevision
+        case .preconditionFailed: self.init(.failedPrecondition, "the store is not at the expected revision")
         case .transaction(.overlap): self = .duplicateKey
         case .transaction(.readLimitExceeded):
             self = .invalidArgument(

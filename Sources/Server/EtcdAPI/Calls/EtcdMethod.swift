@@ -18,13 +18,14 @@ package enum EtcdMethod: String, CaseIterable, Sendable {
     case campaign = "Campaign", proclaim = "Proclaim", leader = "Leader", observe = "Observe", resign =
         "Resign"
     case healthCheck = "Check"
+    case importKeys = "Import"
 
     /// The raw value is the service's name in gRPC.
     package enum Service: String, Sendable {
         case kv = "etcdserverpb.KV", watch = "etcdserverpb.Watch", lease = "etcdserverpb.Lease"
         case cluster = "etcdserverpb.Cluster", maintenance = "etcdserverpb.Maintenance"
         case auth = "etcdserverpb.Auth", lock = "v3lockpb.Lock", election = "v3electionpb.Election"
-        case health = "grpc.health.v1.Health"
+        case health = "grpc.health.v1.Health", migration = "parley.Migration"
     }
 
     /// The service, and the gateway's path below `/v3`.
@@ -79,6 +80,7 @@ package enum EtcdMethod: String, CaseIterable, Sendable {
         case .observe: (.election, "/election/observe")
         case .resign: (.election, "/election/resign")
         case .healthCheck: (.health, "")
+        case .importKeys: (.migration, "/parley/import")
         }
     }
 

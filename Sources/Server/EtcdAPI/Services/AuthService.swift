@@ -83,7 +83,11 @@ final class AuthService {
             let grants = role.grants.filter(\.isKeyPermission).sorted {
                 $0.name.lexicographicallyPrecedes($1.name)
             }
-            executor.respond(call) { $0.messages(2, "perm", grants, Self.write) }
+            executor.respond(call) { writer in
+                writer.messages(2, "perm", grants, Self.write)
+                // etcd has no such field. An export must not drop the denials unnoticed.
+                writer.bool(1_000, "parley_has_denials", role.grants.contains(where: \.isDenial))
+            }
         }
     }
 

@@ -14,7 +14,7 @@ final class LeaseService {
 
     func serve(_ call: EtcdCall, _ fields: MessageReader) throws(EtcdError) {
         switch call.method {
-        case .leaseGrant: try grant(call, seconds: fields.int64(1, "TTL"), number: fields.int64(2, "ID"))
+        case .leaseGrant: grant(call, try Self.settings(fields))
         case .leaseRevoke:
             let id = LeaseNumber.id(of: try fields.int64(1, "ID"))
             call.audit([Array(id.utf8)])
@@ -28,11 +28,15 @@ final class LeaseService {
         }
     }
 
-    private func grant(_ call: EtcdCall, seconds: Int64, number: Int64) throws(EtcdError) {
+    /// Reads a `LeaseGrantRequest`.
+    static func settings(_ fields: MessageReader) throws(EtcdError) -> LeaseSettings {
+        let (seconds, number) = (try fields.int64(1, "TTL"), try fields.int64(2, "ID"))
         guard seconds <= Self.maxTTL else { throw .leaseTTLTooLarge }
         let milliseconds = min(max(seconds, Self.minTTL) * 1_000, Limits.queueMilliseconds)
-        let settings = LeaseSettings(
-            id: number == 0 ? nil : LeaseNumber.id(of: number), timeToLive: milliseconds)
+        return LeaseSettings(id: number == 0 ? nil : LeaseNumber.id(of: number), timeToLive: milliseconds)
+    }
+
+    private func grant(_ call: EtcdCall, _ settings: LeaseSettings) {
         call.audit()
         executor.write(call, action: GrantLease(settings)) { [executor] outcome in
             guard case .granted(let lease) = outcome else { return }

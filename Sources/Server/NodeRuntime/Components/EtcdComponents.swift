@@ -1,17 +1,21 @@
+import Diagnostics
 import HTTPServer
 import Platform
 import Primitives
 
-/// Wires the node's etcd ports, and runs their part of each turn. Without ports it does nothing.
+/// Wires the node's etcd ports, and runs their part of each turn.
 final class EtcdComponents {
     private var listeners: [EtcdListener] = []
     private var worker: EtcdWorker?
+    private var urlCleaner: EtcdURLCleaner?
 
     func start(
         _ sockets: [EtcdSocket], components: NodeComponents, namespaces: NamespaceComponents,
         on poller: borrowing Poller
     ) throws(SystemError) {
+        urlCleaner = EtcdURLCleaner(root: components, host: namespaces.host, ports: sockets.map(\.settings))
         guard !sockets.isEmpty else { return }
+        components.operations.collector.portChecks = { [unowned self] in listeners.compactMap(\.check) }
         let worker = try EtcdWorker()
         self.worker = worker
         try poller.add(worker.results.wakeup.descriptor, token: NodeLoop.Token.etcdReads, for: .read)
@@ -37,7 +41,10 @@ final class EtcdComponents {
         return false
     }
 
-    func dispatch(on poller: borrowing Poller) { for listener in listeners { listener.dispatch(on: poller) } }
+    func dispatch(on poller: borrowing Poller) {
+        urlCleaner?.runIfDue()
+        for listener in listeners { listener.dispatch(on: poller) }
+    }
 
     func finishTurn(on poller: borrowing Poller) {
         for listener in listeners { listener.finishTurn(on: poller) }

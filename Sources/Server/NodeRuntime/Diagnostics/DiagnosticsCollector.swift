@@ -26,6 +26,7 @@ final class DiagnosticsCollector: LoopComponent {
     private let lagTracker: ReplicaLagTracker
     private let sources: Sources
     var namespaceChecks: () -> [any DiagnosticCheck] = { [] }
+    var portChecks: () -> [any DiagnosticCheck] = { [] }
     /// Measurements that other components own.
     struct Sources {
         /// Memory, disk, descriptors, clock, certificates and backups.
@@ -73,6 +74,7 @@ final class DiagnosticsCollector: LoopComponent {
 
         let stats =
             sources.process() + clusterStats() + linkStats() + sources.replica() + namespaceChecks()
+            + portChecks()
         let shared = ReplicatedStateChecks(keyspace: core.node.replica.keyspace, time: wall)
         let found = Diagnosis(
             local: stats.flatMap { $0.findings(by: reportingNode) },

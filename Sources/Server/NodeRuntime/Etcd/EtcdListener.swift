@@ -1,5 +1,6 @@
 import API
 import Consensus
+import Diagnostics
 import EtcdAPI
 import HTTP
 import HTTPServer
@@ -52,6 +53,11 @@ final class EtcdListener: EnvironmentAccess {
         settings.url(
             onNodeAt: memberList.localMember.clientURL, usesTLS: configuration.tls != nil,
             port: transport.socket.server.boundAddress.port)
+    }
+
+    var check: (any DiagnosticCheck)? {
+        guard let namespace = settings.namespace, let namespaceProblem else { return nil }
+        return EtcdPortStats(url: url, namespace: namespace, problem: namespaceProblem)
     }
 
     private func bind(_ components: NodeComponents, namespace: NamespaceReplica?) {

@@ -174,6 +174,7 @@ private struct NodeView {
         return memberList.members.map { known in
             var member = NodeStatus.Member(
                 name: known.name, id: known.id, url: known.clientURL, peerURL: known.url)
+            member.etcdURL = node.replica.keyspace.etcdURL(of: known.id)
             member.role = node.replica.raft.configuration.isVoter(known.id) ? .voter : .learner
             let wanted = agreed.first { $0.id == known.id }?.role.targetRoleName
             if wanted != member.role.rawValue { member.targetRole = wanted }

@@ -1,6 +1,7 @@
 package import Primitives
 
 /// Records the URL at which a member serves the etcd API. etcd clients replace their endpoints with these.
+/// An empty URL removes the record.
 package struct PublishEtcdURL: Action {
     package static let code = ActionCode(140, 5), minLevel = FormatLevel.etcdAPI
     package var member = NodeID.zero, url = ""
@@ -20,7 +21,8 @@ package struct PublishEtcdURL: Action {
         where state.memberList.hasRemoved(NodeID(row.lastNumber)) {
             state.coordination.remove(row)
         }
-        state.coordination.set(RowKey(.etcdURL, member.rawValue), url)
+        let row = RowKey(.etcdURL, member.rawValue)
+        if url.isEmpty { state.coordination.remove(row) } else { state.coordination.set(row, url) }
         return Acknowledgement()
     }
 }

@@ -1,0 +1,38 @@
+import Primitives
+import Store
+
+/// Serves `parley import --from-etcd`. etcd has no such method.
+struct ImportService {
+    let executor: CallExecutor
+
+    func serve(_ call: EtcdCall, _ fields: MessageReader) throws(EtcdError) {
+        var action = ImportKeys()
+        for item in try fields.messages(1, "kvs") { action.items.append(try Self.item(item)) }
+        action.items.sort { $0.key.lexicographicallyPrecedes($1.key) }
+        for lease in try fields.messages(2, "leases") {
+            action.leases.append(try LeaseService.settings(lease))
+        }
+        action.sourceRevision = Revision(try fields.uint64(3, "source_revision"))
+        let expected = try fields.uint64(4, "expected_revision")
+        if expected > 0 { action.expectedRevision = Revision(expected) }
+        guard action.storedBytes < KVService.maxRequestBytes else { throw .requestTooLarge }
+        guard action.isValid else {
+            throw .invalidArgument(
+                "an import has a repeated key, an unlisted lease or inconsistent revisions")
+        }
+        call.audit(action.items.map(\.key))
+        executor.authorize(call, action.permissions) {
+            executor.write(call, action: action) { executor.respond(call, at: $0.revision) }
+        }
+    }
+
+    private static func item(_ fields: MessageReader) throws(EtcdError) -> Item {
+        let (key, lease) = (try fields.bytes(1, "key"), try fields.int64(6, "lease"))
+        try validate(key: key)
+        return Item(
+            key: key, value: try fields.bytes(5, "value"),
+            createRevision: Revision(try fields.uint64(2, "create_revision")),
+            modRevision: Revision(try fields.uint64(3, "mod_revision")),
+            version: try fields.uint64(4, "version"), lease: lease == 0 ? nil : LeaseNumber.id(of: lease))
+    }
+}

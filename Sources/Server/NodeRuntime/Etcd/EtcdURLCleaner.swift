@@ -1,0 +1,40 @@
+import NodeCore
+import Primitives
+import Replication
+import Store
+
+/// Removes the URLs of this node's former etcd ports from the member lists, where clients would find them.
+final class EtcdURLCleaner: EnvironmentAccess {
+    private static let interval = Instant.TimeAmount.seconds(5)
+
+    let environment: NodeEnvironment
+    private let root: NodeComponents
+    private let host: NamespaceHost
+    /// The namespaces that have a port; nil stands for the default one.
+    private let served: Set<String?>
+    private var nextRun = Instant.zero
+
+    init(root: NodeComponents, host: NamespaceHost, ports: [EtcdPort]) {
+        (environment, self.root, self.host) = (root.services.environment, root, host)
+        served = Set(ports.map(\.namespace))
+    }
+
+    func runIfDue() {
+        guard nextRun <= now else { return }
+        nextRun = now + Self.interval
+        if !served.contains(nil) { removeURL(from: root) {} }
+        for replica in host.replicas
+        where replica.servesRequests
+            && !served.contains(replica.components.services.environment.configuration.namespace)
+        {
+            removeURL(from: replica.components) { replica.recordActivity() }
+        }
+    }
+
+    private func removeURL(from replica: NodeComponents, wake: () -> Void) {
+        let (core, member) = (replica.services.core, replica.services.environment.memberList.localID)
+        guard core.node.replica.keyspace.etcdURL(of: member) != nil, !core.node.isRemoved else { return }
+        wake()
+        replica.services.submitter.submitInternal(.act(AnyAction(PublishEtcdURL { $0.member = member })))
+    }
+}
