@@ -73,3 +73,25 @@ parley put later v >/dev/null
 check "an export omits a role with denials" fails_with "role writer: Parley: it has denials" migrate export --to-etcd --replace
 same "and its users" "alice root" "$(old --user root:secret user list | xargs)"
 same "but copies the keys" "app/k later other" "$(old --user root:secret get '' --from-key --keys-only | xargs)"
+
+root() { old --user root:secret "$@"; }
+parley role set viewer --allow 'read,watch=*' >/dev/null
+check "an export without users succeeds" migrate export --to-etcd --replace --without-users
+check "a repeated export reports the same role" fails_with "role writer" migrate export --to-etcd --replace
+same "a grant on all resources covers all keys in etcd" '[{"key":"AA==","range_end":"AA=="}]' "$(root role get viewer -w json | jq -c .perm)"
+{ root user add carol:pw && root user grant-role carol viewer; } >/dev/null
+"$PARLEY_BIN" import --from-etcd "$(etcd_url 20)" --etcd-ca "$certs/ca.crt" --etcd-user root --endpoints "$(url 1)" --replace --follow \
+    <<<secret >"$WORK/follow.log" 2>&1 &
+PID[follow]=$!
+within 60 grep -q following "$WORK/follow.log"
+root user delete alice >/dev/null
+end TERM follow
+check "a role that may do more in Parley is given to no user" grep -q "user carol: .* role viewer was not copied" "$WORK/follow.log"
+check "a user that is deleted during the copy is reported" grep -q "user alice was deleted" "$WORK/follow.log"
+
+# Writing these leases one by one takes longer than the first one lasts.
+"$PARLEY_BIN" lease hold --ttl 2s --put short=1 --endpoints "$(url 1)" >/dev/null &
+PID[hold]=$!
+within 20 parley get short >/dev/null 2>&1
+get -m 120 -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" -X PUT "$(url 1)/kv/leased/[1-3000]?ttl=1h" -d v >/dev/null
+same "a short lease outlasts a long cut-over" 3004 "$(migrate export --to-etcd --replace --without-users --json | jq .keys)"

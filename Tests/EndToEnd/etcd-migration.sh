@@ -60,10 +60,13 @@ end TERM follow
 follow --replace
 killed=$(leader)
 end KILL "$killed"
+signal STOP follow
 {
+    for _ in 1 2 3 4; do head -c 1400000 /dev/urandom | old put large; done
     old put k/1/1 again && old del k/2/ --prefix && old put k/2/5 recreated
     old lease revoke "$revoked" && old put detached 2 && old put k/3/3 attached --lease "$waiter"
 } >/dev/null
+signal CONT follow
 start_etcd "$killed"
 end TERM follow
 same "the cut-over succeeds after the loss of the leader" 0 "$STATUS"

@@ -56,6 +56,14 @@ import Testing
         }
     }
 
+    @Test mutating func `an import restarts a lease that exists`() throws {
+        store.apply(.act(GrantLease(LeaseSettings(id: "x", timeToLive: 1_000))))
+        let old = try #require(store.lease("x"))
+        store.apply(importing([item("a", 5, 9, lease: "x")], at: 100))
+        let new = try #require(store.lease("x"))
+        #expect(new.timer != old.timer && new.settings.timeToLive == 5_000)
+    }
+
     @Test mutating func `keys that no store could have are rejected`() {
         let invalid = [
             [item("a", 9, 5)], [item("a", 0, 5)], [item("a", 5, 101)], [item("", 5, 9)],

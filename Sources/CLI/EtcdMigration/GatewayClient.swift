@@ -26,6 +26,8 @@ final class GatewayClient {
     let name: String
     /// The cluster ID in the responses so far.
     private(set) var clusterID: String?
+    /// How often the last request was sent.
+    private(set) var attempts = 0
     private let connection: EtcdConnection
     private var http: HTTPClient
     private var index = 0
@@ -71,6 +73,7 @@ final class GatewayClient {
         while true {
             do {
                 if needsLogin { try logIn() }
+                attempts = failures + 1
                 return try attempt()
             } catch let error as GatewayError {
                 failures += 1
@@ -142,7 +145,8 @@ final class GatewayClient {
             let isTooLarge = error.kind == .responseTooLarge
             throw failure(isTooLarge ? .resourceExhausted : .unavailable, "\(endpoint): \(error.reason)")
         }
-        let json = try? JSONValue(parsing: response.body)
+        // A stream wraps its messages.
+        let json = (try? JSONValue(parsing: response.body)).map { $0["result"] ?? $0 }
         if response.status == 200, let json, let header = json["header"] {
             let id = header.text("cluster_id") ?? clusterID
             guard clusterID == nil || clusterID == id else {

@@ -6,7 +6,7 @@ import ParleyClient
 /// Together they are the state at ``revision``. That revision can advance between pages, so a long copy
 /// does not need a long history.
 struct KeyReader {
-    private static let pageBytes = 4 << 20, maxPageKeys: Int64 = 10_000
+    private static let pageBytes = 3 << 20, maxPageKeys: Int64 = 10_000
     /// A batch of changes ends after the watch response that makes it this large.
     private static let changeBytes = 16 << 20
 
@@ -47,8 +47,10 @@ struct KeyReader {
             var reason = ""
             let watch = JSONValue.message([
                 "key": .unbounded, "range_end": .unbounded, "start_revision": .int64(revision + 1),
+                "fragment": .bool(true),
             ])
-            // Each revision changes a key, and a response has whole revisions.
+            // Each revision changes a key, and a response has whole revisions. It comes in fragments, because
+            // the gateway of older versions fails on messages over 4 MiB.
             try client.stream("/watch", ["create_request": watch]) { response in
                 for event in response.items("events") ?? [] {
                     let change = EtcdKeyValue(event["kv"] ?? .null)
@@ -57,6 +59,7 @@ struct KeyReader {
                         changes[change.key] = change
                     }
                 }
+                if response["fragment"]?.bool == true { return true }
                 reason = response.text("cancel_reason") ?? ""
                 return response["canceled"]?.bool != true && reached < target && bytes < Self.changeBytes
             }

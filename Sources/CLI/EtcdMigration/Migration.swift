@@ -34,6 +34,7 @@ package struct Migration {
     private let source: GatewayClient, target: GatewayClient
     private var reader: KeyReader
     private var writer: KeyWriter
+    private var copier: UserCopier
     private let initialCounts: (source: Int, target: Int)
     /// The keys with leases. They are written last, because nobody renews leases in the target until then.
     private var leased: [[UInt8]: EtcdKeyValue] = [:]
@@ -88,6 +89,7 @@ package struct Migration {
         }
         reader = KeyReader(source, at: from.revision)
         writer = KeyWriter(target, direction == .fromEtcd ? .importing : .transactions, at: to.revision)
+        copier = UserCopier(from: source, to: target)
         initialCounts = (from.count, to.count)
     }
 
@@ -104,12 +106,12 @@ package struct Migration {
         }
         try catchUp()
         try writer.advance(past: reader.revision)
+        let expected = try source.countKeys(at: reader.revision).count
+        try copyLeases()
         report.keys = try target.countKeys().count
-        let expected = try source.countKeys(at: reader.revision).count - leased.count
         guard report.keys == expected else {
             throw CommandFailure(.failure, "\(target.name) has \(report.keys) keys instead of \(expected)")
         }
-        try copyLeases()
         (report.sourceRevision, report.targetRevision) = (reader.revision, writer.revision)
         if let latest = try? source.revision(), latest > reader.revision {
             log(
@@ -160,6 +162,11 @@ package struct Migration {
             try writer.requireUnchanged()
             try catchUp()
         }
+        // A further signal aborts the cut-over.
+        while signals.next() != nil {}
+        var none = sigset_t()
+        sigemptyset(&none)
+        pthread_sigmask(SIG_SETMASK, &none, nil)
     }
 
     // MARK: Leases and users
@@ -194,12 +201,12 @@ package struct Migration {
         let keys = leased.values.sorted { $0.createRevision < $1.createRevision }
         try writer.write(keys, leases: seconds, at: reader.revision)
         try writer.grant(seconds.filter { keyOfLease[$0.key] == nil }, at: reader.revision)
-        (report.keys, report.leases) = (report.keys + keys.count, seconds.count)
+        try writer.renewLeases(at: reader.revision)
+        report.leases = seconds.count
     }
 
     private mutating func copyUsers() throws {
         guard options.copiesUsers else { return }
-        var copier = UserCopier(from: source, to: target)
         try copier.run()
         copier.omissions.forEach(log)
         (report.roles, report.users, report.omissions) = (

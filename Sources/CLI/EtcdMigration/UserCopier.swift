@@ -16,13 +16,22 @@ struct UserCopier {
         (self.source, self.target) = (source, target)
     }
 
+    /// Copies what is new, and checks the rest.
     mutating func run() throws {
+        omissions = []
         _ = try attempt("users and roles") { try $0.copyAll() }
     }
 
     private mutating func copyAll() throws {
         let roleNames = try source.call("/auth/role/list").strings("roles")
         let userNames = try source.call("/auth/user/list").strings("users")
+        let deleted =
+            roles.subtracting(roleNames).map { "role \($0)" }
+            + users.subtracting(userNames).map { "user \($0)" }
+        omissions += deleted.sorted().map {
+            "the \($0) was deleted during the copy: delete it in \(target.name) too"
+        }
+        (roles, users) = ([], [])
         guard !roleNames.isEmpty || !userNames.isEmpty else { return }
         let existingRoles = Set(try target.call("/auth/role/list").strings("roles"))
         let existingUsers = Set(try target.call("/auth/user/list").strings("users"))
@@ -73,6 +82,9 @@ struct UserCopier {
         let response = try cluster.call("/auth/role/get", ["role": .string(role)])
         guard response["parley_has_denials"] == nil else {
             throw cluster.failure(.unimplemented, "it has denials, which etcd does not support")
+        }
+        guard cluster === source || response["parley_has_other_grants"] == nil else {
+            throw cluster.failure(.failedPrecondition, "it exists with other permissions")
         }
         let entries = (response.items("perm") ?? []).map {
             ([$0.text("key") ?? "AA==", $0.text("range_end") ?? ""], $0.text("permType") ?? "READ")

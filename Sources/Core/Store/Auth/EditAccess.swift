@@ -76,8 +76,7 @@ package struct EditAccess: Action {
         case .addRole:
             guard state.access.role(role) == nil else { return .roleExists }
             guard state.access.roles.count < Limits.roles else { throw .access(.tooMany(Limits.roles)) }
-            // etcd has no permission for leases: every user with a role may use them.
-            state.set(AccessRole(name: role, grants: [Grant([.acquire], to: .leases)]))
+            state.set(AccessRole(name: role, grants: [.etcdLeases]))
             return .done
         case .deleteUser, .setPassword, .grantRole, .revokeRole: return try editUser(&state)
         case .deleteRole, .grantPermission, .revokePermission: return try editRole(&state)
@@ -134,6 +133,9 @@ package struct EditAccess: Action {
 }
 
 extension Grant {
+    /// etcd has no permission for leases: every user with a role may use them.
+    package static let etcdLeases = Grant([.acquire], to: .leases)
+
     /// Whether the grant allows access to keys of this store, which is all that etcd's roles can express.
     package var isKeyPermission: Bool { kind == .kv && namespace == nil && !isDenial }
 }

@@ -180,7 +180,9 @@ public struct Grant: Sendable, Hashable {
     }
 
     /// Returns whether the grant concerns this store's resources of a kind.
-    func covers(_ kind: ResourceKind) -> Bool { (self.kind == nil || self.kind == kind) && namespace == nil }
+    package func covers(_ kind: ResourceKind) -> Bool {
+        (self.kind == nil || self.kind == kind) && namespace == nil
+    }
 
     /// Returns whether the grant applies to this permission and resource kind.
     func applies(_ permission: Permission, _ kind: ResourceKind) -> Bool {

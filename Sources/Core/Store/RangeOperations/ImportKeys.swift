@@ -20,7 +20,7 @@ package struct ImportKeys: AuthorizedAction {
 
     /// The keys in ascending order. Version 0 deletes a key.
     package var items: [Item] = []
-    /// The leases to create unless they exist. They get no owner, because their holders are unknown.
+    /// The leases to create or renew. They get no owner, because their holders are unknown.
     package var leases: [LeaseSettings] = []
     /// The other store's revision. This store continues above it.
     package var sourceRevision = Revision.zero
@@ -72,8 +72,10 @@ package struct ImportKeys: AuthorizedAction {
         let steps = items.map(Self.step)
         if !state.quotas.isEmpty, let rejection = state.quotaRejection(of: steps) { throw rejection }
         guard leases.isEmpty || state.hasCapacity else { throw .coordination(.full) }
-        for lease in leases where lease.id.flatMap({ state.lease($0) }) == nil {
-            _ = state.grantLease(lease, isPrivate: false)
+        for lease in leases {
+            _ =
+                state.renewLease(lease.id ?? "", timeToLive: lease.timeToLive)
+                ?? state.grantLease(lease, isPrivate: false)
         }
         // Ordinary writes keep the sizes, quotas and lease attachments right. Their records are replaced once
         // the history no longer refers to them.

@@ -80,13 +80,16 @@ final class AuthService {
             executor.respond(call) { $0.strings(2, "roles", roles.sorted()) }
         default:
             guard let role = access.roles[name] else { return call.finish(.roleNotFound) }
-            let grants = role.grants.filter(\.isKeyPermission).sorted {
+            let grants = role.grants.filter { $0.covers(.kv) && !$0.isDenial }.sorted {
                 $0.name.lexicographicallyPrecedes($1.name)
             }
             executor.respond(call) { writer in
                 writer.messages(2, "perm", grants, Self.write)
-                // etcd has no such field. An export must not drop the denials unnoticed.
+                // etcd has no such fields. Without them, a migration could give users more permissions.
                 writer.bool(1_000, "parley_has_denials", role.grants.contains(where: \.isDenial))
+                writer.bool(
+                    1_001, "parley_has_other_grants",
+                    role.grants.contains { !$0.isKeyPermission && $0 != .etcdLeases })
             }
         }
     }
