@@ -19,6 +19,34 @@ public struct TaskClaim: Sendable {
     public var timeout: Instant.TimeAmount
 }
 
+extension TaskClaim {
+    init(_ response: ParleyResponse) throws(ClientError) {
+        let json = try response.json()
+        guard let id = json.text("id"), let kind = json.text("kind"),
+            let payload = Self.rawField("payload", of: response.body)
+        else { throw .malformed("the claimed task lacks a required field", response.endpoint) }
+        self.init(
+            id: id, kind: kind, payload: payload, attempt: try json.requiredNumber("attempt", in: response),
+            maximumAttempts: try json.requiredNumber("max_attempts", in: response),
+            token: try json.requiredNumber("token", in: response),
+            timeout: .milliseconds(Int(try json.requiredNumber("timeout_ms", in: response))))
+    }
+
+    /// Returns the raw JSON text of an object's field. Parsing and re-encoding the value could change its
+    /// numbers.
+    private static func rawField(_ name: String, of json: [UInt8]) -> [UInt8]? {
+        do throws(JSONError) {
+            var reader = try JSONReader(json)
+            try reader.beginObject()
+            while let found = try reader.nextName() {
+                let value = try reader.raw()
+                if found == name { return value }
+            }
+        } catch { return nil }
+        return nil
+    }
+}
+
 /// The result of an attempt to claim a task.
 public enum TaskClaimResult: Sendable {
     /// A task was claimed.
@@ -62,7 +90,7 @@ extension ClusterClient {
         switch sendWithRetries(request, to: endpoint) {
         case .failed(let reason, _): return .open("\(endpoint): \(reason)")
         case .answered(let response) where response.status == 204: return .none
-        case .answered(let response) where response.status == 200: return .task(try Self.parseClaim(response))
+        case .answered(let response) where response.status == 200: return .task(try TaskClaim(response))
         // The cluster no longer has the response for this idempotency key, so report no task. If the original
         // request did claim a task, that task is reassigned when the claim times out.
         case .answered(let response) where response.isOutcomeExpired: return .none
@@ -71,32 +99,6 @@ extension ClusterClient {
             if response.status >= 500 || response.status == 429 { return .open("\(endpoint): \(problem)") }
             throw .refused(problem)
         }
-    }
-
-    private static func parseClaim(_ response: ParleyResponse) throws(ClientError) -> TaskClaim {
-        let json = try response.json()
-        guard let id = json.text("id"), let kind = json.text("kind"),
-            let payload = rawField("payload", of: response.body)
-        else { throw .malformed("the claimed task lacks a required field", response.endpoint) }
-        return TaskClaim(
-            id: id, kind: kind, payload: payload, attempt: try json.requiredNumber("attempt", in: response),
-            maximumAttempts: try json.requiredNumber("max_attempts", in: response),
-            token: try json.requiredNumber("token", in: response),
-            timeout: .milliseconds(Int(try json.requiredNumber("timeout_ms", in: response))))
-    }
-
-    /// Returns the raw JSON text of an object's field. Parsing and re-encoding the value could change its
-    /// numbers.
-    private static func rawField(_ name: String, of json: [UInt8]) -> [UInt8]? {
-        do throws(JSONError) {
-            var reader = try JSONReader(json)
-            try reader.beginObject()
-            while let found = try reader.nextName() {
-                let value = try reader.raw()
-                if found == name { return value }
-            }
-        } catch { return nil }
-        return nil
     }
 
     /// Sends an update about a claimed task. The update can be retried at any endpoint with the same

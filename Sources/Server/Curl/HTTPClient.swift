@@ -151,7 +151,7 @@ public struct HTTPClient: ~Copyable {
 
     /// Formats the header lines for libcurl. If the request has a body but no content type, suppresses
     /// libcurl's default form content type.
-    private static func lines(of request: CurlRequest) -> [String] {
+    static func lines(of request: CurlRequest) -> [String] {
         let lines = request.headers.map { $0.value.isEmpty ? "\($0.name);" : "\($0.name): \($0.value)" }
         let hasType = request.headers.contains { $0.name.lowercased() == "content-type" }
         return hasType || request.body == nil ? lines : lines + ["Content-Type:"]
@@ -181,7 +181,7 @@ public struct HTTPClient: ~Copyable {
 
     /// Returns why a request is invalid, or nil if it is valid. The checks prevent header and request-line
     /// injection.
-    private static func validationError(in request: CurlRequest) -> String? {
+    static func validationError(in request: CurlRequest) -> String? {
         func isClean(_ text: String) -> Bool { !text.utf8.contains { $0 < 0x20 && $0 != 0x09 || $0 == 0x7f } }
         guard !request.method.isEmpty, request.method.utf8.allSatisfy({ (65...90).contains($0) }) else {
             return "\"\(request.method)\" is not a valid HTTP method"

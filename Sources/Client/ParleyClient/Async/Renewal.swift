@@ -1,0 +1,94 @@
+import Synchronization
+
+/// Keeps a lease, a lock or a task's claim alive while a closure runs, and cancels the closure if it is lost.
+///
+/// The TTL counts from when a successful request was sent, which is before the cluster starts to count it.
+final class Renewal: Sendable {
+    private let resource: String
+    private let request: ParleyRequest
+    private let sender: RequestSender
+    private let interval: Duration
+    /// Less than the TTL, to allow for clock drift and for the closure to stop.
+    private let validity: Duration
+    private let state: Mutex<(sentAt: ContinuousClock.Instant, loss: AsyncParley.LostError?, hasEnded: Bool)>
+
+    init(
+        of resource: String, _ request: ParleyRequest, _ sender: RequestSender, ttl: Duration,
+        sentAt: ContinuousClock.Instant
+    ) {
+        (self.resource, self.request, self.sender) = (resource, request, sender)
+        // The cap limits how long a broken lock or a cancelled task goes unnoticed.
+        (interval, validity) = (min(ttl / 4, .seconds(5)), ttl * 0.9)
+        state = Mutex((sentAt, nil, false))
+    }
+
+    /// When the last successful request was sent.
+    var sentAt: ContinuousClock.Instant { state.withLock { $0.sentAt } }
+
+    var isHeld: Bool { loss == nil && !state.withLock { $0.hasEnded } }
+
+    /// Reads the clock, because the renewing task may not have run since the process was paused.
+    private var loss: AsyncParley.LostError? {
+        state.withLock { state in
+            if state.loss == nil, .now >= state.sentAt + validity {
+                state.loss = AsyncParley.LostError(resource, cause: "it was not renewed in time")
+            }
+            return state.loss
+        }
+    }
+
+    /// Runs `body`, and throws ``AsyncParley/LostError`` unless the resource was held throughout.
+    func run<Output: Sendable>(_ body: @escaping @Sendable () async throws -> Output) async throws -> Output {
+        defer { state.withLock { $0.hasEnded = true } }
+        try Task.checkCancellation()
+        // After a long wait, the time of the grant is unknown.
+        if .now >= sentAt + interval { try await renew(until: .now + validity) }
+        // These are not child tasks, because renewal must continue until a cancelled `body` has returned.
+        let work = Task { try await body() }
+        let renewing = Task {
+            await renewUntilLost()
+            work.cancel()
+        }
+        let result = await withTaskCancellationHandler {
+            await work.result
+        } onCancel: {
+            work.cancel()
+        }
+        let loss = loss
+        renewing.cancel()
+        if let loss { throw loss }
+        return try result.get()
+    }
+
+    private func renewUntilLost() async {
+        do {
+            while true {
+                try await Task.sleep(until: sentAt + interval)
+                guard loss == nil else { return }
+                try await renew(until: sentAt + validity)
+            }
+        } catch {
+            state.withLock {
+                $0.loss = $0.loss ?? error as? AsyncParley.LostError ?? .init(resource, cause: "\(error)")
+            }
+        }
+    }
+
+    private func renew(until deadline: ContinuousClock.Instant) async throws {
+        while true {
+            let start = ContinuousClock.now
+            do {
+                try await sender.send(request, timeout: max(deadline - start, .milliseconds(1)))
+                return state.withLock { $0.sentAt = start }
+            } catch let error as ClientError {
+                // The sender gives up early if a `Retry-After` ends after the deadline. Here a further attempt
+                // is better than a certain loss.
+                let retry = ContinuousClock.now + interval / 4
+                guard error.isTemporary, retry < deadline else {
+                    throw AsyncParley.LostError(resource, cause: "\(error)")
+                }
+                try await Task.sleep(until: retry)
+            }
+        }
+    }
+}

@@ -1,0 +1,124 @@
+import Curl
+import Primitives
+import Synchronization
+
+/// Sends requests to a cluster, and retries them at one endpoint after another until a deadline.
+final class RequestSender: Sendable {
+    let configuration: AsyncParley.Configuration
+    /// The index of the endpoint that last served a request.
+    private let preferred: Atomic<Int>
+
+    init(_ configuration: AsyncParley.Configuration, preferred: Int = 0) {
+        self.configuration = configuration
+        self.preferred = Atomic(preferred)
+    }
+
+    /// The endpoints in the order in which to try them.
+    var endpoints: [Endpoint] {
+        let first = preferred.load(ordering: .relaxed)
+        return Array(configuration.endpoints[first...] + configuration.endpoints[..<first])
+    }
+
+    func with(namespace: String?) -> RequestSender {
+        var configuration = configuration
+        configuration.endpoints = configuration.endpoints.map { $0.with(namespace: namespace) }
+        return RequestSender(configuration, preferred: preferred.load(ordering: .relaxed))
+    }
+
+    /// Like ``perform(_:timeout:wait:attemptTimeout:)``, but throws unless the status is 2xx.
+    @discardableResult
+    func send(
+        _ request: ParleyRequest, timeout: Duration? = nil, wait: Duration = .zero,
+        attemptTimeout: Duration? = nil
+    ) async throws -> ParleyResponse {
+        let response = try await perform(
+            request, timeout: timeout, wait: wait, attemptTimeout: attemptTimeout)
+        guard (200..<300).contains(response.status) else { throw ClientError.refused(Problem(response)) }
+        return response
+    }
+
+    /// Returns the first response that a retry would not change. `wait` makes the request a long poll.
+    ///
+    /// Without `attemptTimeout`, the first attempts are short, so that a paused node costs little time. They
+    /// double in each round in which one timed out, so that a slow request can still finish.
+    func perform(
+        _ request: ParleyRequest, timeout: Duration? = nil, wait: Duration = .zero,
+        attemptTimeout: Duration? = nil
+    ) async throws -> ParleyResponse {
+        var request = request
+        if wait > .zero { request.add("wait", wait.parameter) }
+        if request.isWrite, !request.isIdempotent { request.headers.append(("Idempotency-Key", randomID())) }
+        let (endpoints, timeout) = (endpoints, timeout ?? configuration.timeout)
+        let deadline = ContinuousClock.now + timeout + wait
+        // A shorter attempt could time out, and turn a clear rejection into an unknown outcome.
+        let lastStart = deadline - min(timeout / 10, .milliseconds(250))
+        var limit = min(timeout / endpoints.count, .seconds(2))
+        var attempts = AttemptHistory(isWrite: request.isWrite)
+        var backoff = Backoff()
+        while true {
+            let roundStart = ContinuousClock.now
+            for endpoint in endpoints {
+                // A node that asked for a pause is skipped, because another one may be able to serve.
+                guard attempts.notBefore(endpoint) <= .now else { continue }
+                let token = endpoint.token
+                let share = min(attemptTimeout ?? limit, deadline - .now)
+                let result = try await attempt(
+                    request, at: endpoint.with(token: token), share, wait, deadline)
+                if let response = try attempts.record(result, at: endpoint, token: token) {
+                    preferred.store(configuration.endpoints.firstIndex(of: endpoint) ?? 0, ordering: .relaxed)
+                    return response
+                }
+                guard .now < lastStart else { throw attempts.error }
+            }
+            if .now - roundStart > limit / 2 { limit *= 2 }
+            let next = max(.now, endpoints.map(attempts.notBefore).min() ?? .now) + backoff.next()
+            guard next < lastStart else { throw attempts.error }
+            try await Task.sleep(until: next)
+        }
+    }
+
+    /// Repeats a long poll until `isDone` accepts a response or `wait` has passed. Each poll is short, because
+    /// a paused node looks like one that is waiting.
+    func poll(_ request: ParleyRequest, for wait: Duration, isDone: (ParleyResponse) throws -> Bool)
+        async throws -> ParleyResponse
+    {
+        let start = ContinuousClock.now
+        while true {
+            let response = try await send(
+                request, wait: max(.zero, min(wait - (.now - start), Self.pollTime)))
+            if try isDone(response) || .now - start >= wait { return response }
+        }
+    }
+
+    static let pollTime = Duration.seconds(3)
+
+    private func attempt(
+        _ request: ParleyRequest, at endpoint: Endpoint, _ limit: Duration, _ wait: Duration,
+        _ deadline: ContinuousClock.Instant
+    ) async throws -> TransportResult {
+        var request = request
+        // The node gives up first, so that it can report the cause and whether a write was applied.
+        request.add("timeout", max(limit * 0.8, .milliseconds(1)).parameter)
+        do {
+            let exchange = try HTTPExchange(request, to: endpoint, files: configuration.tlsFiles)
+            return .answered(try await exchange.readAll(idleTimeout: limit + wait, until: deadline + wait))
+        } catch let error as CurlError {
+            return .failed(reason: error.reason, mayHaveArrived: error.reached)
+        }
+    }
+}
+
+/// Exponential backoff with jitter.
+struct Backoff {
+    private var limit = Duration.milliseconds(25)
+
+    mutating func next() -> Duration {
+        limit = min(limit * 2, .milliseconds(500))
+        return limit * Double.random(in: 0.5...1)
+    }
+}
+
+private func randomID() -> String {
+    hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
+        + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
+}

@@ -1,0 +1,119 @@
+import Primitives
+
+extension AsyncParley {
+    /// A task that a worker has claimed.
+    public struct ClaimedTask: Sendable {
+        /// The task's ID and kind.
+        public let id, kind: String
+        /// The JSON payload.
+        public let payload: Value
+        /// The number of attempts, including this one.
+        public let attempt: Int
+        /// The claim's fencing token.
+        public let token: UInt64
+    }
+
+    /// Runs tasks of these kinds, up to `concurrency` at a time, until the calling task is cancelled.
+    ///
+    /// The handler's value completes a task, and an error fails the attempt. The handler is cancelled if the
+    /// task is cancelled or its claim is lost. Cancelling the worker releases its tasks.
+    public func work(
+        on kinds: [String], as name: String, concurrency: Int = 1,
+        _ handler: @escaping @Sendable (ClaimedTask) async throws -> Value
+    ) async throws {
+        guard (1...1_000).contains(concurrency) else {
+            throw UsageError("concurrency must be from 1 to 1000, not \(concurrency)")
+        }
+        guard !kinds.isEmpty, !kinds.contains(where: { $0.isEmpty || $0.utf8.contains(UInt8(ascii: ",")) })
+        else {
+            throw UsageError("a worker needs task kinds that are not empty and have no comma, not \(kinds)")
+        }
+        let claim = ParleyRequest(
+            "POST", "/tasks/claim", query: [("worker", name), ("kinds", kinds.joined(separator: ","))])
+        let worker = TaskRunner(client: self, claimRequest: fenced(claim), handler: handler)
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for _ in 0..<concurrency { group.addTask { try await worker.run() } }
+            try await group.next()
+        }
+    }
+}
+
+/// Claims and runs one task after another.
+private struct TaskRunner: Sendable {
+    let client: AsyncParley
+    let claimRequest: ParleyRequest
+    let handler: @Sendable (AsyncParley.ClaimedTask) async throws -> AsyncParley.Value
+
+    private var sender: RequestSender { client.sender }
+
+    func run() async throws {
+        var (hasConnected, isDisconnected) = (false, false)
+        while true {
+            let sentAt = ContinuousClock.now
+            do {
+                // The first claim does not wait, so that wrong settings are told apart from a later outage.
+                let response = try await sender.send(
+                    claimRequest, wait: hasConnected ? RequestSender.pollTime : .zero)
+                if isDisconnected { sender.configuration.onConnectionEvent(.restored(response.endpoint.url)) }
+                (hasConnected, isDisconnected) = (true, false)
+                if response.status != 204 { try await run(TaskClaim(response), sentAt: sentAt) }
+            } catch let error as ClientError where hasConnected && error.isTemporary {
+                if !isDisconnected { sender.configuration.onConnectionEvent(.lost("\(error)")) }
+                isDisconnected = true
+                try await pause(after: error)
+            }
+        }
+    }
+
+    private func run(_ claim: TaskClaim, sentAt: ContinuousClock.Instant) async throws {
+        // The claim's token makes every report safe to repeat.
+        func request(_ action: String, _ body: [UInt8] = []) -> ParleyRequest {
+            .idempotentPost(ParleyRequest.path("/tasks", claim.id, action), token: claim.token, body: body)
+        }
+        let task = AsyncParley.ClaimedTask(
+            id: claim.id, kind: claim.kind, payload: .binary(claim.payload),
+            attempt: Int(clamping: claim.attempt), token: claim.token)
+        let ttl = claim.timeout.duration
+        let renewal = Renewal(
+            of: "the task \(claim.id)", request("/heartbeat"), sender, ttl: ttl, sentAt: sentAt)
+        let outcome: ParleyRequest
+        do {
+            let result = try await renewal.run { try await handler(task) }.bytes
+            guard result.count <= TaskReport.maxResultBytes else {
+                throw AsyncParley.UsageError(
+                    "the result has \(result.count) bytes; the limit is \(TaskReport.maxResultBytes)")
+            }
+            outcome = client.fenced(request("/complete", result))
+        } catch {
+            // If the claim was lost, the cluster rejects this report.
+            outcome =
+                Task.isCancelled
+                ? request("/release")
+                : request("/fail", Array("\(error)".utf8.prefix(TaskReport.maxReasonBytes)))
+        }
+        try await report(outcome, until: renewal.sentAt + ttl)
+    }
+
+    private func report(_ outcome: ParleyRequest, until deadline: ContinuousClock.Instant) async throws {
+        while true {
+            do {
+                // A separate task also runs if the worker is cancelled.
+                _ = try await Task { try await sender.send(outcome) }.value
+                return
+            } catch ClientError.refused(let problem) where [404, 409].contains(problem.status) {
+                // The task was cancelled or reassigned, or an earlier attempt was applied.
+                return
+            } catch let error as ClientError where error.isTemporary && .now < deadline {
+                try await pause(after: error)
+            }
+        }
+    }
+
+    private func pause(after error: ClientError) async throws {
+        var delay = Duration.milliseconds(500)
+        if case .refused(let problem) = error, let retryAfter = problem.retryAfter {
+            delay = max(delay, retryAfter.duration)
+        }
+        try await Task.sleep(for: delay)
+    }
+}

@@ -1,0 +1,108 @@
+import CCurl
+
+/// A multi handle for arbitrary requests, for a thread that has no event loop of its own. Only ``wake()`` may
+/// be called from other threads.
+package final class PollingMultiHandle {
+    /// One request, which is never sent twice. It pauses while its response is not taken.
+    package final class Transfer {
+        fileprivate let easy = EasyHandle()
+        fileprivate let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
+        private let headers: HeaderList
+        private let ready = StreamSink.ReadySlots()
+        private let sink: StreamSink
+        /// How the transfer ended; nil while it runs.
+        package fileprivate(set) var result: Result<Void, CurlError>?
+
+        /// Whether any part of the request may have been sent.
+        package var hasStarted: Bool { sink.hasStarted }
+
+        fileprivate init(_ request: CurlRequest, _ files: ClientFiles) {
+            headers = HeaderList(HTTPClient.lines(of: request))
+            sink = StreamSink(slot: 0, ready: ready, tls: easy.use(files), for: easy)
+            errorText.pointee = 0
+            easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(errorText))
+            easy.set(CURLOPT_URL, request.url)
+            easy.set(CURLOPT_CUSTOMREQUEST, request.method)
+            easy.set(CURLOPT_HTTPHEADER, headers)
+            // Otherwise removing a transfer waits for its DNS lookup, which stalls all others.
+            easy.set(CURLOPT_QUICK_EXIT, 1)
+            // Only a new connection reads renewed certificates.
+            easy.set(CURLOPT_MAXLIFETIME_CONN, 600)
+            guard let body = request.body else { return }
+            easy.set(CURLOPT_POSTFIELDSIZE, body.count)
+            // The extra byte gives an empty body an address.
+            (body + [0]).withUnsafeBytes { easy.set(CURLOPT_COPYPOSTFIELDS, $0.baseAddress) }
+        }
+
+        deinit {
+            easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer?.none)
+            errorText.deallocate()
+        }
+
+        /// Returns what has arrived since the last call; nil if nothing has.
+        package func takePart() -> MultiHandle.Part? {
+            guard let (head, body) = sink.take() else { return nil }
+            ready.slots.removeAll()
+            var part = MultiHandle.Part()
+            (part.head, part.body) = (head.map { (easy.status, $0) }, body)
+            if sink.acknowledge(body.count) { curl_easy_pause(easy.pointer, 0) }
+            return part
+        }
+    }
+
+    private let multi: UnsafeMutableRawPointer
+    private var running: [UnsafeMutableRawPointer: Transfer] = [:]
+
+    package init() {
+        _ = prepareLibrary
+        guard let multi = curl_multi_init() else { fatalError("libcurl could not allocate a handle") }
+        self.multi = multi
+        _ = parley_curl_multi_set_long(multi, CURLMOPT_MAXCONNECTS, 64)
+    }
+
+    deinit {
+        for transfer in running.values { remove(transfer) }
+        curl_multi_cleanup(multi)
+    }
+
+    /// Returns why a request can't be sent; nil if it can.
+    package static func validationError(in request: CurlRequest) -> String? {
+        HTTPClient.validationError(in: request)
+    }
+
+    /// Starts a valid request. The caller enforces timeouts and size limits.
+    package func start(_ request: CurlRequest, files: ClientFiles) -> Transfer {
+        let transfer = Transfer(request, files)
+        running[transfer.easy.pointer] = transfer
+        let code = curl_multi_add_handle(multi, transfer.easy.pointer)
+        precondition(code == CURLM_OK, "curl_multi_add_handle failed with code \(code.rawValue)")
+        return transfer
+    }
+
+    /// Stops a transfer, unless it has ended.
+    package func remove(_ transfer: Transfer) {
+        guard running.removeValue(forKey: transfer.easy.pointer) != nil else { return }
+        curl_multi_remove_handle(multi, transfer.easy.pointer)
+    }
+
+    /// Waits for network activity or ``wake()``, and then advances all transfers.
+    package func poll(milliseconds: Int32) {
+        var count: Int32 = 0
+        curl_multi_poll(multi, nil, 0, milliseconds, nil)
+        curl_multi_perform(multi, &count)
+        while let message = curl_multi_info_read(multi, &count) {
+            guard let easy = message.pointee.easy_handle, let transfer = running[easy] else { continue }
+            let code = parley_curl_message_result(message)
+            let detail =
+                code == CURLE_ABORTED_BY_CALLBACK
+                ? "the connection closed without a response" : String(cString: transfer.errorText)
+            transfer.result =
+                code == CURLE_OK
+                ? .success(()) : .failure(CurlError(code, detail: detail, reached: transfer.hasStarted))
+            remove(transfer)
+        }
+    }
+
+    /// Ends the wait of the current or next ``poll(milliseconds:)``.
+    package func wake() { curl_multi_wakeup(multi) }
+}

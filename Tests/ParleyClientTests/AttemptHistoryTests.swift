@@ -1,0 +1,58 @@
+import Testing
+
+@testable import ParleyClient
+
+@Suite struct AttemptHistoryTests {
+    private let first = Endpoint("127.0.0.1:1")!, second = Endpoint("127.0.0.1:2")!
+    private let lostResponse = TransportResult.failed(reason: "reset", mayHaveArrived: true)
+
+    private func problem(_ status: Int, applied: String = "no", retry: String, _ rest: String = "")
+        -> TransportResult
+    {
+        let body = #"{"code":"c","applied":"\#(applied)","retry":"\#(retry)"\#(rest)}"#
+        return .answered(
+            ParleyResponse(
+                status: status, headers: [("retry-after", "3600")], body: Array(body.utf8), endpoint: first))
+    }
+
+    /// Returns the final status or the kind of error, and whether the client would retry before that error.
+    private func outcome(isWrite: Bool = true, _ results: TransportResult...) -> String {
+        func kind(_ error: ClientError) -> String { Mirror(reflecting: error).children.first?.label ?? "" }
+        var history = AttemptHistory(isWrite: isWrite)
+        for result in results {
+            do {
+                if let response = try history.record(result, at: first, token: nil) {
+                    return "\(response.status)"
+                }
+            } catch { return kind(error) }
+        }
+        return "retry, or \(kind(history.error))"
+    }
+
+    @Test func `the applied and retry fields decide the outcome`() {
+        #expect(outcome(problem(503, retry: "safe")) == "retry, or unavailable")
+        #expect(outcome(problem(429, retry: "safe")) == "retry, or refused")
+        #expect(outcome(problem(501, retry: "no")) == "501")
+        #expect(
+            outcome(problem(504, applied: "unknown", retry: "with_idempotency_key"))
+                == "retry, or unknownOutcome")
+        let expired = problem(
+            504, applied: "unknown", retry: "with_idempotency_key", #","outcome":"expired""#)
+        #expect(outcome(expired) == "unknownOutcome")
+    }
+
+    @Test func `only the store's response settles a write whose response was lost`() {
+        #expect(outcome(lostResponse, problem(412, retry: "no")) == "412")
+        #expect(outcome(lostResponse, problem(401, retry: "no")) == "unknownOutcome")
+        #expect(outcome(lostResponse, problem(503, retry: "safe")) == "retry, or unknownOutcome")
+        #expect(outcome(isWrite: false, lostResponse) == "retry, or unavailable")
+    }
+
+    @Test(arguments: [429, 503])
+    func `a rate limit delays all nodes, and an outage only its own`(status: Int) throws {
+        var history = AttemptHistory(isWrite: true)
+        #expect(try history.record(problem(status, retry: "safe"), at: first, token: nil) == nil)
+        #expect(history.notBefore(first) > .now)
+        #expect((history.notBefore(second) > .now) == (status == 429))
+    }
+}
