@@ -3,6 +3,7 @@ import Primitives
 
 /// The attempts of one async request: decides whether and when to retry, and which error to report.
 struct AttemptHistory {
+    private(set) lazy var idempotencyKey = randomID()
     private let isWrite: Bool
     /// The earliest time of the next attempt at any endpoint, and at single endpoints.
     private var earliest = ContinuousClock.now
@@ -46,7 +47,11 @@ struct AttemptHistory {
                 "\(problem)", at: endpoint, mayBeApplied: mayBeApplied, requestID: problem.requestID)
             lastProblem = problem
             if response.isOutcomeExpired { throw error }
-            if response.header("idempotent-replayed") != nil, !mayBeApplied { return response }
+            if response.header("idempotent-replayed") != nil, !mayBeApplied {
+                guard mayRetry else { return response }
+                // The cluster has stored a rejection such as `queue_full`, so this key can never be applied.
+                (idempotencyKey, unknownOutcome) = (randomID(), nil)
+            }
             if mayRetry || endpoint.expectsNewToken(after: problem, sent: token) {
                 let time = ContinuousClock.now + (problem.retryAfter?.duration ?? .zero)
                 if problem.status == 429 { earliest = time } else { earliestByURL[endpoint.url] = time }
@@ -79,4 +84,9 @@ extension Endpoint {
         guard problem.status == 401, let token, let tokenSource else { return false }
         return tokenSource.replacement(for: token, until: .now) != .none
     }
+}
+
+private func randomID() -> String {
+    hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
+        + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
 }

@@ -1,5 +1,4 @@
 import Curl
-import Primitives
 import Synchronization
 
 /// Sends requests to a cluster, and retries them at one endpoint after another until a deadline.
@@ -47,7 +46,6 @@ final class RequestSender: Sendable {
     ) async throws -> ParleyResponse {
         var request = request
         if wait > .zero { request.add("wait", wait.parameter) }
-        if request.isWrite, !request.isIdempotent { request.headers.append(("Idempotency-Key", randomID())) }
         let (endpoints, timeout) = (endpoints, timeout ?? configuration.timeout)
         let deadline = ContinuousClock.now + timeout + wait
         // A shorter attempt could time out, and turn a clear rejection into an unknown outcome.
@@ -60,6 +58,10 @@ final class RequestSender: Sendable {
             for endpoint in endpoints {
                 // A node that asked for a pause is skipped, because another one may be able to serve.
                 guard attempts.notBefore(endpoint) <= .now else { continue }
+                var request = request
+                if request.isWrite, !request.isIdempotent {
+                    request.headers.append(("Idempotency-Key", attempts.idempotencyKey))
+                }
                 let token = endpoint.token
                 let share = min(attemptTimeout ?? limit, deadline - .now)
                 let result = try await attempt(
@@ -116,9 +118,4 @@ struct Backoff {
         limit = min(limit * 2, .milliseconds(500))
         return limit * Double.random(in: 0.5...1)
     }
-}
-
-private func randomID() -> String {
-    hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
-        + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
 }
