@@ -15,9 +15,9 @@ import PackageDescription
 let package = Package(
     name: "app",
     dependencies: [.package(url: "file://$WORK/parley", from: "99.0.0")],
-    targets: [
-        .executableTarget(name: "app", dependencies: [.product(name: "ParleyClient", package: "parley")])
-    ])
+    targets: ["app", "start", "blocking", "leader", "config", "worker", "calls", "driver"].map {
+        .executableTarget(name: \$0, dependencies: [.product(name: "ParleyClient", package: "parley")])
+    })
 EOF
 cat >"$WORK/app/Sources/app/main.swift" <<'EOF'
 import ParleyClient
@@ -27,5 +27,27 @@ var client = ClusterClient(endpoints: endpoints, timeout: .seconds(5), carrier: 
 _ = try client.succeed(Call("PUT", "/kv/greeting", body: Array("hello".utf8)))
 print(try client.leader().name, String(decoding: try client.succeed(Call("GET", "/kv/greeting")).body, as: UTF8.self))
 EOF
+for name in start blocking leader config worker; do
+    main=$WORK/app/Sources/$name/main.swift
+    mkdir "$(dirname "$main")"
+    sed -n "/^<!-- example: $name -->/,/^\`\`\`\$/p" "$root/Sources/Manual/Swift.md" | sed '1,2d;$d' >"$main"
+    check "the manual's $name example has 1 to 30 lines" awk 'END { exit NR < 1 || NR > 30 }' "$main"
+done
+for name in calls driver; do
+    install -D -m 644 "$root/Tests/EndToEnd/swift-client/$name.swift" "$WORK/app/Sources/$name/main.swift"
+done
 check "a package with the library builds" swift build --package-path "$WORK/app" -debug-info-format none
 same "and its program talks to the cluster" "n$(leader) hello" "$("$WORK/app/.build/debug/app" "$(url 1)" "$(url 2)")"
+
+bin=$WORK/app/.build/debug
+same "the first example reads its Codable value" db1 "$(PARLEY_ENDPOINTS=$(endpoints) timeout 60 "$bin/start")"
+same "the blocking example reads its fenced write" v42 "$("$bin/blocking" "$(url 1)")"
+ldd "$bin/start" >"$WORK/libraries"
+no_output "the library does not link Foundation" sed -n /Foundation/p "$WORK/libraries"
+check "the async client's calls work" env PARLEY_ENDPOINTS="$(endpoints)" timeout 300 "$bin/calls"
+
+# The scenarios start their own nodes on the same ports.
+end_all
+scenarios() { PARLEY_BIN=$PARLEY_BIN PORT=$PORT python3 "$root/Tests/EndToEnd/clients/run.py" "$@"; }
+check "the async client passes the shared scenarios" scenarios --driver "$bin/driver"
+check "the examples survive faults" scenarios --leader "$bin/leader" --config "$bin/config" --worker "$bin/worker"

@@ -1,0 +1,154 @@
+// Checks the async client's calls and options that the shared scenarios do not use, on a new cluster.
+
+import Glibc
+import ParleyClient
+
+func same<Value: Equatable>(_ expected: Value, _ actual: Value, line: Int = #line) {
+    guard expected != actual else { return }
+    print("line \(line): wanted \(expected), got \(actual)".prefix(500))
+    exit(1)
+}
+
+/// Returns the error's code, or else its type.
+func failure(_ body: () async throws -> Void) async -> String? {
+    do { try await body() } catch { return (error as? ClientError)?.rejectionCode ?? "\(type(of: error))" }
+    return nil
+}
+
+func collect<Element>(_ results: AsyncParley.Results<Element>, _ count: Int = .max) async throws -> [Element]
+{
+    try await results.prefix(count).reduce(into: []) { $0.append($1) }
+}
+
+func checkKeys(_ parley: AsyncParley) async throws {
+    let keys = ["k/../a", "k//b ?#%+&\r\n", "k/e\u{301}", "k/\u{e9}", String(rawBytes: [107, 47, 255])]
+    for key in keys { try await parley.put(key, "", ifAbsent: true) }
+    same(keys.map(\.rawBytes), try await collect(parley.list(prefix: "k/", pageSize: 2)).map(\.key.rawBytes))
+    same(keys, try await collect(parley.mirror(prefix: "k/"), 1)[0].entries.map(\.key))
+    same("", try await parley.get(keys[4])?.value)
+    same("precondition_failed", await failure { try await parley.put(keys[0], "", ifAbsent: true) })
+    same("precondition_failed", await failure { try await parley.delete(keys[0], ifRevision: 1) })
+    same("UsageError", await failure { try await parley.delete("") })
+    same("bad_request", await failure { try await parley.delete(prefix: "") })
+    same(5, try await parley.delete(prefix: "k/"))
+
+    let large = AsyncParley.Value.binary((0..<1_000_000).map { UInt8(truncatingIfNeeded: $0) })
+    let revision = try await parley.put("large", large, ttl: .seconds(600))
+    same(true, try await parley.get("large", consistency: .stale)?.lease != nil)
+    same(true, try await parley.delete("large"))
+    same([large, nil], try await collect(parley.watch(key: "large", from: revision), 2).map(\.entry?.value))
+
+    try await withThrowingDiscardingTaskGroup { group in
+        for _ in 0..<200 { group.addTask { try await parley.increment("count", by: 2) } }
+    }
+    same(400, try await parley.get("count", as: Int.self))
+
+    let writer = Task { while true { try await parley.increment("ticks") } }
+    let ticks = try await collect(parley.watch(prefix: "tick"), 2).map { try $0.entry?.value.decode() ?? 0 }
+    writer.cancel()
+    same(ticks[0] + 1, ticks[1])
+}
+
+func checkLocks(_ parley: AsyncParley) async throws {
+    let name = "a/b, c=d"
+    let released = try await parley.withLock(name, owner: "me", shared: true) { lock in
+        same(true, try await parley.withLock(name, shared: true) { $0.isHeld })
+        for wait in [Duration.zero, .seconds(4)] {
+            same("lock_held", await failure { try await parley.withLock(name, wait: wait) { _ in } })
+        }
+        try await lock.fenced.put(name, "fenced")
+        same("fenced", try await lock.fenced.transaction(then: [.get(name)]).reads[0]?.value)
+        return lock
+    }
+    same(false, released.isHeld)
+    same("fence_stale", await failure { try await released.fenced.put(name, "late") })
+    same("bad_duration", await failure { try await parley.withLock(name, ttl: .seconds(-1)) { _ in } })
+
+    var leaders = parley.watchLeader(of: "e").makeAsyncIterator()
+    same(.some(nil), try await leaders.next())
+    let leader = Task {
+        try await parley.withLeadership(of: "e", as: "a", value: "http://a", ttl: .seconds(3)) { lock in
+            try? await Task.sleep(for: .seconds(600))
+            // Renewal continues while a cancelled closure cleans up.
+            try await Task {
+                try await Task.sleep(for: .seconds(4))
+                try await lock.fenced.put("e", "cleaned up")
+            }.value
+        }
+    }
+    same("http://a", try await leaders.next()??.value)
+    same("a", try await parley.leader(of: "e")?.candidate)
+    same(
+        "election_lost",
+        await failure { try await parley.withLeadership(of: "e", as: "b", wait: .zero) { _ in } })
+    leader.cancel()
+    try await leader.value
+    same(nil, try await parley.leader(of: "e"))
+    same(.some(nil), try await leaders.next())
+}
+
+func checkQueuesAndTransactions(_ parley: AsyncParley) async throws {
+    same(nil, try await parley.receive(from: "q")?.id)
+    let id = try await parley.send("one", to: "q", priority: 1, delay: .seconds(4), dedupe: "d")
+    same(id, try await parley.send("one", to: "q", dedupe: "d"))
+    let first = try await parley.receive(from: "q", wait: .seconds(60), visibility: .seconds(600))!
+    try await parley.extend(first, visibility: .seconds(900))
+    try await parley.requeue(first)
+    let second = try await parley.receive(from: "q", wait: .seconds(60))!
+    same(2, second.attempt)
+
+    let revision = try await parley.put("old", "1")
+    let applied = try await parley.transaction(
+        if: [.exists("old"), .absent("new"), .revision("old", equals: revision)],
+        then: [.acknowledge(second), .send("two", to: "q"), .delete("old"), .increment("new", by: 7)])
+    same(true, applied.succeeded)
+    same(applied.revision, try await parley.get("new")?.revision)
+    same("two", try await parley.receive(from: "q")?.body)
+    let failed = try await parley.transaction(
+        if: [.exists("old")], then: [], else: [.get("old"), .get("new")])
+    same(false, failed.succeeded)
+    same([nil, "7"], failed.reads.map { $0?.value })
+}
+
+func checkFullQueue(_ parley: AsyncParley) async throws {
+    let endpoints = try AsyncParley.Configuration.fromEnvironment().endpoints
+    var blocking = ClusterClient(endpoints: endpoints, timeout: .seconds(30), transport: CurlTransport())
+    _ = try blocking.sendChecked(ParleyRequest("PUT", "/queues/full", body: Array(#"{"max_length":1}"#.utf8)))
+    try await parley.send("first", to: "full", delay: .seconds(2))
+    async let second = parley.send("second", to: "full")
+    try await parley.acknowledge(parley.receive(from: "full", wait: .seconds(60))!)
+    same(try await second, try await parley.receive(from: "full")?.id)
+}
+
+func checkTasks(_ parley: AsyncParley) async throws {
+    let small = try await parley.addTask("zeros", payload: 2, priority: 9, timeout: .seconds(20), dedupe: "d")
+    let large = try await parley.addTask("zeros", payload: 200_000, after: [small], maxAttempts: 1)
+    let late = try await parley.addTask("zeros", payload: 1, delay: .seconds(600))
+    let worker = Task {
+        try await parley.work(on: ["zeros"], as: "w", concurrency: 2) {
+            .binary(repeatElement(0, count: try $0.payload.decode()))
+        }
+    }
+    same([0, 0], try await parley.task(small, wait: .seconds(60)).result?.bytes)
+    same(
+        "the result has 200000 bytes; the limit is 131072",
+        try await parley.task(large, wait: .seconds(60)).failure)
+    same(.waiting, try await parley.task(late, wait: .milliseconds(100)).state)
+    try await parley.cancelTask(late)
+    same(.cancelled, try await parley.task(late).state)
+    worker.cancel()
+    same("CancellationError", await failure { try await worker.value })
+}
+
+let parley = try AsyncParley()
+let sharded = try await parley.createNamespace("sharded", replicas: 3, shards: 2, depth: 1)
+for client in [parley, sharded] {
+    try await checkKeys(client)
+    try await checkLocks(client)
+}
+try await checkQueuesAndTransactions(parley)
+try await checkFullQueue(parley)
+try await checkTasks(parley)
+same(["sharded"], try await collect(sharded.namespaces()))
+try await sharded.deleteNamespace("sharded")
+same([], try await collect(parley.namespaces()))
