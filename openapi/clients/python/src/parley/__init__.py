@@ -1,0 +1,29 @@
+"""Synchronous and asyncio clients for the Parley coordination service."""
+
+from . import txn
+from ._async_client import AsyncClient
+from ._client import Client
+from ._errors import APIError, ClosedError, LostError, OutcomeUnknownError, ParleyError, UnavailableError
+from ._holds import Claim, Hold, Lease, Lock
+from ._models import Change, Item, Leader, Message, Task
+
+__all__ = [
+    "APIError",
+    "AsyncClient",
+    "Change",
+    "Claim",
+    "Client",
+    "ClosedError",
+    "Hold",
+    "Item",
+    "Leader",
+    "Lease",
+    "Lock",
+    "LostError",
+    "Message",
+    "OutcomeUnknownError",
+    "ParleyError",
+    "Task",
+    "UnavailableError",
+    "txn",
+]

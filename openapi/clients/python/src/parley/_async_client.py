@@ -1,0 +1,340 @@
+"""The asyncio client, which maps calls to requests."""
+
+import math
+import os
+import socket
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import AbstractAsyncContextManager
+from typing import Self
+
+from . import _settings, _watch, txn
+from ._encoding import (
+    JSONObject,
+    bytes_field,
+    duration,
+    milliseconds,
+    segment,
+    to_bytes,
+    to_json,
+    without_none,
+)
+from ._errors import APIError
+from ._holds import Lease, Lock
+from ._locks import hold_lease, hold_lock
+from ._models import Change, Item, Leader, Message, Task
+from ._settings import FilePath
+from ._tokens import TokenSource
+from ._transport import Query, Request, Transport, polls
+from ._worker import Handler, Worker
+
+
+class AsyncClient:
+    """A client for one event loop. Omitted settings come from the `PARLEY_*` environment variables.
+
+    Durations are in seconds. `timeout` is the deadline of each call, including failover and retries.
+    """
+
+    def __init__(
+        self,
+        endpoints: str | Sequence[str] | None = None,
+        *,
+        namespace: str | None = None,
+        timeout: float | None = None,
+        token: str | None = None,
+        token_file: FilePath | None = None,
+        ca: FilePath | None = None,
+        cert: FilePath | None = None,
+        key: FilePath | None = None,
+    ) -> None:
+        self._transport = Transport(
+            _settings.base_urls(endpoints, namespace),
+            _settings.call_timeout(timeout),
+            TokenSource(token, token_file),
+            _settings.tls_context(ca, cert, key),
+        )
+        self._cancels_on_loss = True
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def aclose(self) -> None:
+        """Closes the connections."""
+        await self._transport.close()
+
+    # Keys
+
+    async def get(self, key: str) -> Item | None:
+        """Reads a key. Returns None if it does not exist."""
+        fields = await self._find(Request("GET", f"/kv/{segment(key)}", {"meta": True}), "key_not_found")
+        return Item._parse(fields) if fields else None
+
+    async def put(
+        self,
+        key: str,
+        value: str | bytes,
+        *,
+        if_revision: int | None = None,
+        if_absent: bool = False,
+        ttl: float | None = None,
+        lease: str | None = None,
+        fence: Lock | None = None,
+    ) -> int:
+        """Writes a key, and returns the revision. A failed condition is the error `precondition_failed`."""
+        query: Query = {"if_rev": if_revision, "if_absent": if_absent, "ttl": duration(ttl), "lease": lease}
+        fields = await self._write("PUT", f"/kv/{segment(key)}", query, to_bytes(value), fence=fence)
+        return int(fields["revision"])
+
+    async def delete(self, key: str, *, if_revision: int | None = None, fence: Lock | None = None) -> bool:
+        """Deletes a key, and returns whether it existed."""
+        fields = await self._write("DELETE", f"/kv/{segment(key)}", {"if_rev": if_revision}, fence=fence)
+        return bool(fields["deleted"])
+
+    async def delete_prefix(self, prefix: str, *, fence: Lock | None = None) -> int:
+        """Deletes all keys with a prefix, which must not be empty, and returns their number."""
+        return int((await self._write("DELETE", "/kv", {"prefix": prefix}, fence=fence))["deleted"])
+
+    async def increment(self, key: str, by: int = 1, *, fence: Lock | None = None) -> int:
+        """Adds to a number, and returns the sum. A missing key counts as 0."""
+        fields = await self._write("POST", f"/kv/{segment(key)}", {"op": "incr", "by": by}, fence=fence)
+        return int(fields["value"])
+
+    async def items(self, prefix: str = "") -> AsyncGenerator[Item, None]:
+        """Yields the keys with a prefix in order, as of one revision. Reads pages as they are needed."""
+        async for fields in self._transport.pages("/kv", {"prefix": prefix}):
+            yield Item._parse(fields)
+
+    async def transaction(
+        self,
+        *,
+        when: Sequence[txn.Guard] = (),
+        then: Sequence[txn.Operation] = (),
+        otherwise: Sequence[txn.Operation] = (),
+        fence: Lock | None = None,
+    ) -> txn.Outcome:
+        """Atomically applies `then` if all guards hold, and `otherwise` if not."""
+        body = {
+            "if": [guard.fields for guard in when],
+            "then": [{operation.name: operation.fields} for operation in then],
+            "else": [{operation.name: operation.fields} for operation in otherwise],
+        }
+        return txn.Outcome._parse(await self._write("POST", "/txn", {}, to_json(body), fence=fence))
+
+    # Watches
+
+    def watch(
+        self,
+        prefix: str | None = None,
+        *,
+        key: str | None = None,
+        from_revision: int | None = None,
+        max_outage: float | None = None,
+    ) -> AsyncGenerator[Change, None]:
+        """Yields each change to a prefix or a key once, by default from the start of the iteration.
+
+        Reconnects for `max_outage`, or indefinitely. A gap in the history is the error `compacted`.
+        """
+        stream = _watch.ChangeStream(self._transport, {"prefix": prefix, "key": key}, start=from_revision)
+        return _watch.changes(stream, max_outage)
+
+    def mirror(
+        self, prefix: str, *, max_outage: float | None = None
+    ) -> AsyncGenerator[dict[str, Item], None]:
+        """Yields all keys with a prefix, now and after each revision that changes them.
+
+        Reconnects for `max_outage`, or indefinitely. After a gap in the history, it reads all keys again.
+        """
+        stream = _watch.ChangeStream(self._transport, {"prefix": prefix}, snapshots=True)
+        return _watch.states(stream, max_outage)
+
+    # Leases, locks and elections
+
+    def lease(self, ttl: float = 15) -> AbstractAsyncContextManager[Lease]:
+        """Keeps a new lease alive during a block, and then revokes it. A loss raises `LostError`."""
+        return hold_lease(self._transport, ttl, interrupt=self._cancels_on_loss)
+
+    def lock(
+        self,
+        name: str,
+        *,
+        ttl: float = 15,
+        wait: float = math.inf,
+        shared: bool = False,
+        owner: str | None = None,
+    ) -> AbstractAsyncContextManager[Lock]:
+        """Holds a lock during a block. Fails with `lock_held` after `wait`. A loss raises `LostError`."""
+        query = {"owner": owner or _process_name(), "mode": "read" if shared else "write"}
+        return hold_lock(
+            self._transport, "lock", name, query, ttl=ttl, wait=wait, interrupt=self._cancels_on_loss
+        )
+
+    def campaign(
+        self,
+        name: str,
+        candidate: str | None = None,
+        *,
+        value: str | None = None,
+        ttl: float = 15,
+        wait: float = math.inf,
+    ) -> AbstractAsyncContextManager[Lock]:
+        """Leads during a block. Fails with `election_lost` after `wait`. A loss raises `LostError`."""
+        query = {"candidate": candidate or _process_name(), "value": value}
+        return hold_lock(
+            self._transport, "election", name, query, ttl=ttl, wait=wait, interrupt=self._cancels_on_loss
+        )
+
+    async def proclaim(self, leadership: Lock, value: str) -> None:
+        """Changes the value that the leader publishes."""
+        query: Query = {"token": leadership.token, "value": value}
+        await self._write("POST", f"/elections/{segment(leadership.name)}/proclaim", query)
+
+    async def leader(self, name: str) -> Leader | None:
+        """Returns the leader of an election, if there is one."""
+        fields = await self._find(Request("GET", f"/elections/{segment(name)}"), "no_leader_elected")
+        leader = fields.get("leader")
+        return Leader(leader["candidate"], leader.get("value", ""), leader["token"]) if leader else None
+
+    # Queues
+
+    async def send(
+        self,
+        queue: str,
+        body: str | bytes,
+        *,
+        priority: int | None = None,
+        delay: float | None = None,
+        ttl: float | None = None,
+        dedupe: str | None = None,
+        fence: Lock | None = None,
+    ) -> str:
+        """Adds a message to a queue, and returns its ID."""
+        query: Query = {
+            "priority": priority,
+            "delay": duration(delay),
+            "ttl": duration(ttl),
+            "dedupe": dedupe,
+        }
+        fields = await self._write("POST", f"/queues/{segment(queue)}", query, to_bytes(body), fence=fence)
+        return str(fields["id"])
+
+    async def receive(
+        self, queue: str, *, wait: float = 0, visibility: float | None = None
+    ) -> Message | None:
+        """Returns the next message, and hides it for `visibility`. Returns None if `wait` passes first."""
+        path, query = f"/queues/{segment(queue)}/receive", {"visibility": duration(visibility)}
+        for seconds in polls(wait):
+            fields = await self._find(Request("POST", path, query, wait=seconds), "queue_not_found")
+            for item in fields.get("items", ()):
+                return Message(queue, item["id"], bytes_field(item, "body"), item["attempt"], item["receipt"])
+        return None
+
+    async def ack(self, message: Message, *, fence: Lock | None = None) -> None:
+        """Removes a received message from its queue."""
+        query = {"receipt": message.receipt}
+        await self._write("POST", f"/queues/{segment(message.queue)}/ack", query, fence=fence)
+
+    async def nack(self, message: Message, *, delay: float | None = None) -> None:
+        """Returns a received message to its queue."""
+        query = {"receipt": message.receipt, "delay": duration(delay)}
+        await self._write("POST", f"/queues/{segment(message.queue)}/nack", query)
+
+    async def extend(self, message: Message, visibility: float) -> None:
+        """Hides a received message for `visibility` from now."""
+        query = {"receipt": message.receipt, "visibility": duration(visibility)}
+        await self._write("POST", f"/queues/{segment(message.queue)}/extend", query)
+
+    # Tasks
+
+    async def add_task(
+        self,
+        kind: str,
+        payload: object = None,
+        *,
+        priority: int | None = None,
+        delay: float | None = None,
+        after: list[str] | None = None,
+        max_attempts: int | None = None,
+        claim_timeout: float | None = None,
+        dedupe: str | None = None,
+        fence: Lock | None = None,
+    ) -> str:
+        """Adds a task with a JSON payload, and returns its ID. The tasks in `after` must complete first."""
+        body = without_none(
+            kind=kind,
+            payload=payload,
+            priority=priority,
+            delay_ms=milliseconds(delay),
+            after=after,
+            max_attempts=max_attempts,
+            timeout_ms=milliseconds(claim_timeout),
+            dedupe=dedupe,
+        )
+        return str((await self._write("POST", "/tasks", {}, to_json(body), fence=fence))["id"])
+
+    async def task(self, task_id: str, *, wait: float = 0) -> Task:
+        """Returns a task's state, after waiting up to `wait` for it to finish."""
+        for seconds in polls(wait):
+            response = await self._transport.send(Request("GET", f"/tasks/{segment(task_id)}", wait=seconds))
+            if (task := Task._parse(response.json)).finished:
+                break
+        return task
+
+    async def cancel_task(self, task_id: str, *, fence: Lock | None = None) -> None:
+        """Cancels a task. Its worker finds out with its next heartbeat."""
+        await self._write("DELETE", f"/tasks/{segment(task_id)}", {}, fence=fence)
+
+    async def work(
+        self, kinds: str | Sequence[str], handler: Handler, *, name: str | None = None, concurrency: int = 1
+    ) -> None:
+        """Runs `handler` for each task until this call is cancelled, and then releases unfinished tasks.
+
+        The handler returns bytes or a JSON value, and an exception fails the attempt. The handler is
+        cancelled if its claim is lost.
+        """
+        kinds = [kinds] if isinstance(kinds, str) else kinds
+        await Worker(self._transport, name or _process_name(), kinds, handler).run(concurrency)
+
+    # Namespaces
+
+    async def create_namespace(
+        self, name: str, *, replicas: int | None = None, shards: int | None = None, depth: int | None = None
+    ) -> None:
+        """Creates a namespace. To use it, create a client with `namespace`."""
+        body = to_json(without_none(replicas=replicas, shards=shards, depth=depth))
+        await self._write("PUT", f"/ns/{segment(name)}", {}, body)
+
+    async def delete_namespace(self, name: str) -> None:
+        """Deletes a namespace with all its data."""
+        await self._write("DELETE", f"/ns/{segment(name)}", {"confirm": name})
+
+    async def namespaces(self) -> list[str]:
+        """Returns the names of the namespaces."""
+        return [fields["name"] async for fields in self._transport.pages("/ns", {})]
+
+    async def _find(self, request: Request, absent_code: str) -> JSONObject:
+        try:
+            return (await self._transport.send(request)).json
+        except APIError as error:
+            if error.code != absent_code:
+                raise
+            return {}
+
+    async def _write(
+        self, method: str, path: str, query: Query, body: bytes | None = None, *, fence: Lock | None = None
+    ) -> JSONObject:
+        if fence is not None:
+            fence.check()
+            query = {**query, "fence": fence._fence}
+        try:
+            return (await self._transport.send(Request(method, path, query, body))).json
+        except APIError as error:
+            if fence is not None and error.code == "fence_stale":
+                fence._end(str(error))
+                fence.check()
+            raise
+
+
+def _process_name() -> str:
+    return f"{socket.gethostname()[:48]}-{os.getpid()}"

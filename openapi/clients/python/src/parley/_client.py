@@ -1,0 +1,151 @@
+"""The synchronous client. Its methods take their signatures and behavior from `AsyncClient`."""
+
+import asyncio
+import functools
+import inspect
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
+from typing import Concatenate, ParamSpec, Self, TypeVar
+
+from ._async_client import AsyncClient
+from ._errors import ClosedError
+from ._holds import Claim
+from ._loop import LoopThread
+from ._settings import FilePath
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+_HANDLER_GRACE = 5.0
+
+
+def _call(
+    method: Callable[Concatenate[AsyncClient, P], Awaitable[T]],
+) -> Callable[Concatenate["Client", P], T]:
+    @functools.wraps(method)
+    def wrapper(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return self._loop.run(lambda: method(self._client, *args, **kwargs))
+
+    return wrapper
+
+
+def _iterator(
+    method: Callable[Concatenate[AsyncClient, P], AsyncGenerator[T, None]],
+) -> Callable[Concatenate["Client", P], Generator[T, None, None]]:
+    @functools.wraps(method)
+    def wrapper(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+        return self._loop.iterate(method(self._client, *args, **kwargs))
+
+    return wrapper
+
+
+def _context(
+    method: Callable[Concatenate[AsyncClient, P], AbstractAsyncContextManager[T]],
+) -> Callable[Concatenate["Client", P], AbstractContextManager[T]]:
+    @functools.wraps(method)
+    def wrapper(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> AbstractContextManager[T]:
+        return self._loop.enter(method(self._client, *args, **kwargs))
+
+    return wrapper
+
+
+class Client:
+    """A blocking, thread-safe client with the settings and methods of `AsyncClient`."""
+
+    def __init__(
+        self,
+        endpoints: str | Sequence[str] | None = None,
+        *,
+        namespace: str | None = None,
+        timeout: float | None = None,
+        token: str | None = None,
+        token_file: FilePath | None = None,
+        ca: FilePath | None = None,
+        cert: FilePath | None = None,
+        key: FilePath | None = None,
+    ) -> None:
+        self._client = AsyncClient(
+            endpoints,
+            namespace=namespace,
+            timeout=timeout,
+            token=token,
+            token_file=token_file,
+            ca=ca,
+            cert=cert,
+            key=key,
+        )
+        self._client._cancels_on_loss = False  # A thread cannot be cancelled.
+        self._loop = LoopThread(self._client.aclose)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Releases everything that the client holds. Calls in other threads raise `ClosedError`."""
+        self._loop.close()
+
+    get = _call(AsyncClient.get)
+    put = _call(AsyncClient.put)
+    delete = _call(AsyncClient.delete)
+    delete_prefix = _call(AsyncClient.delete_prefix)
+    increment = _call(AsyncClient.increment)
+    items = _iterator(AsyncClient.items)
+    transaction = _call(AsyncClient.transaction)
+    watch = _iterator(AsyncClient.watch)
+    mirror = _iterator(AsyncClient.mirror)
+    lease = _context(AsyncClient.lease)
+    lock = _context(AsyncClient.lock)
+    campaign = _context(AsyncClient.campaign)
+    proclaim = _call(AsyncClient.proclaim)
+    leader = _call(AsyncClient.leader)
+    send = _call(AsyncClient.send)
+    receive = _call(AsyncClient.receive)
+    ack = _call(AsyncClient.ack)
+    nack = _call(AsyncClient.nack)
+    extend = _call(AsyncClient.extend)
+    add_task = _call(AsyncClient.add_task)
+    task = _call(AsyncClient.task)
+    cancel_task = _call(AsyncClient.cancel_task)
+    create_namespace = _call(AsyncClient.create_namespace)
+    delete_namespace = _call(AsyncClient.delete_namespace)
+    namespaces = _call(AsyncClient.namespaces)
+
+    def work(
+        self,
+        kinds: str | Sequence[str],
+        handler: Callable[[Claim], object],
+        *,
+        name: str | None = None,
+        concurrency: int = 1,
+    ) -> None:
+        """Runs `handler` in a thread for each task, until the client is closed.
+
+        The handler returns bytes or a JSON value, and an exception fails the attempt. A long handler should
+        call its claim's `check` or `sleep`, which raise `LostError` when it must stop.
+        """
+        if inspect.iscoroutinefunction(handler):
+            raise TypeError("an async handler needs AsyncClient.work")
+        threads = ThreadPoolExecutor(max(concurrency, 1), "parley-task")
+
+        async def in_thread(claim: Claim) -> object:
+            call = threads.submit(handler, claim)
+            try:
+                return await asyncio.wrap_future(call)
+            except asyncio.CancelledError:
+                claim._end("the worker is stopping")
+                # Give the handler time to stop before another worker gets the task.
+                with suppress(Exception):
+                    await asyncio.wait_for(asyncio.wrap_future(call), _HANDLER_GRACE)
+                raise
+
+        try:
+            with suppress(ClosedError):
+                self._loop.run(
+                    lambda: self._client.work(kinds, in_thread, name=name, concurrency=concurrency)
+                )
+        finally:
+            threads.shutdown(wait=False)

@@ -1,0 +1,42 @@
+"""The library's exceptions."""
+
+from collections.abc import Mapping
+from typing import Any
+
+
+class ParleyError(Exception):
+    """The base class of the library's errors."""
+
+
+class APIError(ParleyError):
+    """The cluster rejected the request. `GET /problems/{code}` explains the code."""
+
+    def __init__(self, problem: dict[str, Any], headers: Mapping[str, str] | None = None) -> None:
+        super().__init__(problem)
+        self.problem = problem
+        self.headers = headers or {}
+        self.status: int = problem["status"]
+        self.code: str = problem.get("code", "")
+
+    def __str__(self) -> str:
+        return f"{self.code or self.status}: {self.problem.get('detail', '')}"
+
+
+class UnavailableError(ParleyError):
+    """No node served the request before its deadline. A write was not applied."""
+
+
+class OutcomeUnknownError(ParleyError):
+    """The write may have been applied. `GET /requests/key:{idempotency_key}` reports its outcome."""
+
+    def __init__(self, message: str, idempotency_key: str | None = None) -> None:
+        super().__init__(message)
+        self.idempotency_key = idempotency_key
+
+
+class LostError(ParleyError):
+    """A lease, lock, leadership or task claim is no longer held."""
+
+
+class ClosedError(ParleyError):
+    """The client was closed."""

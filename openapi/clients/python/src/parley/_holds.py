@@ -1,0 +1,157 @@
+"""Resources that expire unless they are renewed, and their renewal."""
+
+import asyncio
+import sys
+import threading
+import time
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager
+from typing import Any
+
+from ._encoding import JSONObject, segment
+from ._errors import APIError, LostError, ParleyError, UnavailableError
+from ._retry import is_transient
+from ._transport import Request, Transport
+
+# The rest of the TTL allows for clock drift, and gives the holder time to stop.
+_TRUSTED_SHARE = 0.9
+# Renewals also detect a broken lock or a cancelled task, so a long TTL must not make them rare.
+_MAX_RENEWAL_INTERVAL = 5.0
+
+
+def now() -> float:
+    """A monotonic time that, on Linux, also advances while the machine is suspended."""
+    if sys.platform == "linux":
+        return time.clock_gettime(time.CLOCK_BOOTTIME)
+    return time.monotonic()
+
+
+class Hold:
+    """A resource that is renewed in the background. Any thread may use it."""
+
+    def __init__(self, description: str, ttl: float, sent_at: float) -> None:
+        self._description = description
+        self._ttl = ttl
+        # When the last successful grant or renewal was sent. The cluster's timer started later.
+        self._sent_at = sent_at
+        self._ended = threading.Event()
+        self._reason = ""
+
+    @property
+    def lost(self) -> bool:
+        """Whether the resource is no longer held. Reads the clock, so it is correct right after a pause."""
+        if self._remaining <= 0:
+            self._end("it could not be renewed in time")
+        return self._ended.is_set()
+
+    def check(self) -> None:
+        """Raises `LostError` if the resource is no longer held."""
+        if self.lost:
+            raise LostError(f"{self._description} is no longer held: {self._reason}")
+
+    def sleep(self, seconds: float) -> None:
+        """Blocks the thread, and raises `LostError` as soon as the resource is lost. Not for coroutines."""
+        self._ended.wait(min(seconds, threading.TIMEOUT_MAX))
+        self.check()
+
+    @property
+    def _remaining(self) -> float:
+        return self._sent_at + self._ttl * _TRUSTED_SHARE - now()
+
+    @property
+    def _until_renewal(self) -> float:
+        return self._sent_at + min(self._ttl / 4, _MAX_RENEWAL_INTERVAL) - now()
+
+    def _end(self, reason: str) -> None:
+        self._reason = self._reason or reason
+        self._ended.set()
+
+
+class Lease(Hold):
+    """A lease. Pass its `id` to `put` to attach a key."""
+
+    def __init__(self, lease_id: str, ttl: float, sent_at: float) -> None:
+        super().__init__(f"the lease {lease_id}", ttl, sent_at)
+        self.id = lease_id
+
+
+class Lock(Hold):
+    """A lock, or the leadership of an election. Pass it as a write's `fence` to send its fencing `token`."""
+
+    def __init__(self, kind: str, name: str, token: int, lease: Lease) -> None:
+        super().__init__(f"the {kind} {name!r}", lease._ttl, lease._sent_at)
+        self.name = name
+        self.token = token
+        self._fence = f"{'' if kind == 'lock' else 'elections/'}{segment(name)}:{token}"
+
+
+class Claim(Hold):
+    """A task that this worker has claimed. `attempt` starts at 1."""
+
+    def __init__(self, fields: JSONObject, sent_at: float) -> None:
+        super().__init__(f"the task {fields['id']}", fields["timeout_ms"] / 1000, sent_at)
+        self.id: str = fields["id"]
+        self.kind: str = fields["kind"]
+        self.payload: Any = fields.get("payload")
+        self.attempt: int = fields["attempt"]
+        self.token: int = fields["token"]
+
+
+@asynccontextmanager
+async def renewing(
+    transport: Transport, hold: Hold, path: str, token: int | None = None, *, interrupt: bool
+) -> AsyncGenerator[None, None]:
+    """Renews during the block, and raises `LostError` after a loss. `interrupt` also cancels the block."""
+    request = Request("POST", path, {"token": token}, is_renewal=True)
+    await _confirm(transport, hold, request)
+    # A timeout that is moved into the past cancels the block, and tells that apart from other cancellations.
+    scope = asyncio.timeout(None)
+    renewal = asyncio.create_task(
+        _renew(transport, hold, request, lambda: scope.reschedule(0) if interrupt else None)
+    )
+    try:
+        async with scope:
+            yield
+        hold.check()
+    except TimeoutError:
+        if scope.expired():
+            hold.check()
+        raise
+    finally:
+        hold._end("it was released")
+        renewal.cancel()
+
+
+async def _confirm(transport: Transport, hold: Hold, request: Request) -> None:
+    """Renews a grant that arrived after a wait or a failover, since its remaining time is unknown."""
+    for _ in range(2):  # The first renewal may be delayed by a failover too.
+        if hold._until_renewal > 0:
+            break
+        sent_at = now()
+        try:
+            await transport.send(request)
+        except APIError as error:
+            if error.status not in (404, 409):
+                raise
+            hold._end(str(error))
+            break
+        hold._sent_at = sent_at
+    hold.check()
+
+
+async def _renew(transport: Transport, hold: Hold, request: Request, on_loss: Callable[[], None]) -> None:
+    while not hold.lost:
+        await asyncio.sleep(max(hold._until_renewal, min(0.05, hold._ttl / 20)))
+        sent_at = now()
+        if hold.lost:
+            break
+        try:
+            await transport.send(request, timeout=min(hold._remaining, transport.timeout))
+        except UnavailableError:
+            continue
+        except ParleyError as error:
+            if not (isinstance(error, APIError) and is_transient(error)):
+                hold._end(str(error))
+        else:
+            hold._sent_at = sent_at
+    on_loss()

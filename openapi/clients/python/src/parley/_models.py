@@ -1,0 +1,106 @@
+"""The results of reads."""
+
+import json
+from dataclasses import dataclass
+from typing import Any, Literal, Self
+
+from ._encoding import JSONObject, bytes_field, text_field
+
+
+@dataclass(frozen=True, slots=True)
+class Item:
+    """A key with its value. `revision` is that of its last write, and `version` counts its writes."""
+
+    key: str
+    value: bytes
+    revision: int
+    create_revision: int
+    version: int
+    lease: str | None
+
+    @property
+    def text(self) -> str:
+        """The value, decoded as UTF-8."""
+        return self.value.decode()
+
+    def json(self) -> Any:
+        """Parses the value as JSON."""
+        return json.loads(self.value)
+
+    @classmethod
+    def _parse(cls, fields: JSONObject) -> Self:
+        return cls(
+            text_field(fields, "key"),
+            bytes_field(fields, "value"),
+            fields["revision"],
+            fields["create_revision"],
+            fields["version"],
+            fields.get("lease"),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A write to a key. `item` is None if the key was deleted."""
+
+    key: str
+    revision: int
+    item: Item | None
+
+    @classmethod
+    def _parse(cls, event: JSONObject, revision: int) -> Self:
+        item = None if event.get("type") == "delete" else Item._parse(event | {"revision": revision})
+        return cls(text_field(event, "key"), revision, item)
+
+
+@dataclass(frozen=True, slots=True)
+class Leader:
+    """The current leader of an election."""
+
+    candidate: str
+    value: str
+    token: int
+
+
+@dataclass(frozen=True, slots=True)
+class Message:
+    """A received message. It is delivered again unless it is acknowledged."""
+
+    queue: str
+    id: str
+    body: bytes
+    attempt: int
+    receipt: str
+
+
+@dataclass(frozen=True, slots=True)
+class Task:
+    """The state of a task. `reason` describes its last failure."""
+
+    id: str
+    kind: str
+    state: Literal["waiting", "ready", "claimed", "completed", "failed", "cancelled"]
+    attempts: int
+    payload: Any
+    result: bytes
+    reason: str
+
+    @property
+    def finished(self) -> bool:
+        return self.state in ("completed", "failed", "cancelled")
+
+    def json(self) -> Any:
+        """Parses the result as JSON."""
+        return json.loads(self.result)
+
+    @classmethod
+    def _parse(cls, fields: JSONObject) -> Self:
+        return cls(
+            fields["id"],
+            fields["kind"],
+            fields["state"],
+            fields["attempts"],
+            fields.get("payload"),
+            bytes_field(fields, "result"),
+            text_field(fields, "reason"),
+        )

@@ -1,0 +1,79 @@
+"""Validates the client's settings, and reads missing ones from the command line's environment variables."""
+
+import math
+import os
+import re
+import ssl
+from collections.abc import Sequence
+
+import httpx
+
+from ._encoding import segment
+
+FilePath = str | os.PathLike[str]
+_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400, "": 1}
+_DURATION_PART = r"(\d+(?:\.\d+)?)(ms|s|m|h|d|$)"
+
+
+def variable(name: str) -> str | None:
+    return os.environ.get(name, "").strip() or None
+
+
+def base_urls(endpoints: str | Sequence[str] | None, namespace: str | None) -> list[str]:
+    if endpoints is None:
+        endpoints = variable("PARLEY_ENDPOINTS") or "http://127.0.0.1:7071"
+    if isinstance(endpoints, str):
+        endpoints = endpoints.split(",")
+    urls = [_checked_url(endpoint.strip()) for endpoint in endpoints if endpoint.strip()]
+    if not urls:
+        raise ValueError("a client needs at least one endpoint")
+    if namespace is None:
+        namespace = variable("PARLEY_NS")
+    if namespace is None:
+        return urls
+    path = "" if namespace == "default" else f"/ns/{segment(namespace)}"
+    return [re.sub(r"(?<!/)/ns/[^/]+$", "", url) + path for url in urls]
+
+
+def _checked_url(endpoint: str) -> str:
+    if "@" in endpoint:
+        raise ValueError("an endpoint must not contain credentials; use token or token_file")
+    message = f"the endpoint {endpoint!r} is not a URL such as http://host:7071"
+    try:
+        url = httpx.URL(endpoint)
+    except httpx.InvalidURL as error:
+        raise ValueError(message) from error
+    has_address = url.scheme in ("http", "https") and url.host and 0 <= (url.port or 0) <= 65535
+    if not has_address or "?" in endpoint or "#" in endpoint:
+        raise ValueError(message)
+    return str(url).rstrip("/")
+
+
+def call_timeout(seconds: float | None) -> float:
+    if seconds is None:
+        text = variable("PARLEY_TIMEOUT") or "10s"
+        if not re.fullmatch(f"(?:{_DURATION_PART})+", text):
+            raise ValueError(f"PARLEY_TIMEOUT must be a duration such as 5s or 500ms, not {text!r}")
+        seconds = sum(float(number) * _UNITS[unit] for number, unit in re.findall(_DURATION_PART, text))
+    if not 0 < seconds < math.inf:
+        raise ValueError(f"the timeout must be a positive number of seconds, not {seconds}")
+    return seconds
+
+
+def tls_context(ca: FilePath | None, cert: FilePath | None, key: FilePath | None) -> ssl.SSLContext:
+    ca = ca or variable("PARLEY_CA")
+    if not cert and not key:
+        cert, key = variable("PARLEY_CLIENT_CERT"), variable("PARLEY_CLIENT_KEY")
+    try:
+        context = ssl.create_default_context(cafile=ca)
+    except OSError as error:
+        raise ValueError(f"cannot load the CA file {ca}, which must be PEM in UTF-8: {error}") from error
+    if cert:
+        try:
+            # Without a password, OpenSSL would prompt on the terminal for an encrypted key.
+            context.load_cert_chain(cert, key, password="")
+        except OSError as error:
+            raise ValueError(f"cannot load the certificate {cert} with the key {key}: {error}") from error
+    elif key:
+        raise ValueError("a client key needs a client certificate")
+    return context

@@ -1,0 +1,167 @@
+"""Sends requests to the cluster, with failover and retries."""
+
+import asyncio
+import json
+import ssl
+import time
+import uuid
+from collections.abc import AsyncGenerator, Iterator, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from urllib.parse import quote
+
+import httpx
+
+from ._encoding import JSONObject, duration, to_bytes
+from ._errors import APIError, ClosedError
+from ._retry import Attempts, Failure, is_transient, rejection
+from ._tokens import TokenSource
+
+# A paused node looks like one that has nothing to report, so long waits are split into short polls.
+POLL_SECONDS = 3.0
+_FIRST_ATTEMPT_SECONDS = 2.0
+
+Query = Mapping[str, str | int | None]
+
+
+@dataclass(frozen=True)
+class Request:
+    """A request. However often it is sent, it has the same idempotency key."""
+
+    method: str
+    path: str
+    query: Query = field(default_factory=dict)
+    body: bytes | None = None
+    wait: float = 0
+    # Renewals are safe to repeat, and have no key, so that they do not fill the cluster's response cache.
+    is_renewal: bool = False
+    id: str = field(default_factory=lambda: uuid.uuid4().hex)
+
+    @property
+    def idempotency_key(self) -> str | None:
+        return None if self.method == "GET" or self.is_renewal else self.id
+
+    def target(self, timeout: float) -> str:
+        query = {**self.query, "wait": duration(self.wait or None), "timeout": duration(max(timeout, 0.001))}
+        parameters = (
+            name if value is True else f"{name}={quote(to_bytes(str(value)), safe='')}"
+            for name, value in query.items()
+            if value is not None and value is not False
+        )
+        return f"{self.path}?{'&'.join(parameters)}"
+
+
+@dataclass(frozen=True)
+class Response:
+    json: JSONObject
+    headers: httpx.Headers
+
+
+def parse_object(data: bytes | bytearray) -> JSONObject:
+    try:
+        if isinstance(fields := json.loads(data), dict):
+            return fields
+    except ValueError:
+        pass
+    raise httpx.DecodingError(f"the response is not a JSON object: {bytes(data[:80])!r}")
+
+
+def polls(wait: float) -> Iterator[float]:
+    """Yields the lengths of one or more long polls that together last `wait` seconds."""
+    if not wait >= 0:
+        raise ValueError(f"wait must be 0 or more seconds, not {wait}")
+    end = time.monotonic() + wait
+    yield min(wait, POLL_SECONDS)
+    while (remaining := end - time.monotonic()) > 0.001:
+        yield min(remaining, POLL_SECONDS)
+
+
+class Transport:
+    """Uses one endpoint until it fails, and then the next."""
+
+    def __init__(
+        self, endpoints: list[str], timeout: float, tokens: TokenSource, tls: ssl.SSLContext
+    ) -> None:
+        self.endpoints = list(dict.fromkeys(endpoints))
+        self.endpoint = endpoints[0]
+        self.timeout = timeout
+        self._tokens = tokens
+        # Each call in progress has a connection. With a smaller pool, watches could starve renewals.
+        limits = httpx.Limits(max_connections=None, max_keepalive_connections=32)
+        self._http = httpx.AsyncClient(verify=tls, limits=limits, trust_env=False)
+
+    async def close(self) -> None:
+        await self._http.aclose()
+
+    async def send(self, request: Request, timeout: float | None = None) -> Response:
+        timeout = self.timeout if timeout is None else timeout
+        # A long poll may spend its whole wait at a paused node, and then again at the next one.
+        attempts = Attempts(timeout + 2 * request.wait, len(self.endpoints), request.idempotency_key)
+        first_limit = min(_FIRST_ATTEMPT_SECONDS, timeout / 3)
+        while True:
+            endpoint = self.endpoint
+            limit = min(first_limit * attempts.backoff_factor, attempts.remaining * 0.9)
+            failure: Failure
+            try:
+                async with (
+                    asyncio.timeout(attempts.remaining),
+                    self.open(request, endpoint, limit) as response,
+                ):
+                    body = await response.aread()
+                    return Response(
+                        {} if response.status_code == 204 else parse_object(body), response.headers
+                    )
+            except TimeoutError:
+                failure = httpx.ReadTimeout("the deadline passed")
+            except (APIError, httpx.RequestError) as error:
+                failure = error
+            await self.prepare_retry(failure, endpoint, attempts)
+
+    async def pages(self, path: str, query: Query) -> AsyncGenerator[JSONObject, None]:
+        """Yields the items of all pages of a list."""
+        cursor = None
+        while True:
+            page = (await self.send(Request("GET", path, {**query, "limit": 1000, "cursor": cursor}))).json
+            for item in page["items"]:
+                yield item
+            if not (cursor := page.get("next")):
+                return
+
+    @asynccontextmanager
+    async def open(
+        self, request: Request, endpoint: str, limit: float
+    ) -> AsyncGenerator[httpx.Response, None]:
+        """Makes one attempt, which fails if the node is silent for `limit` beyond the request's wait."""
+        if self._http.is_closed:
+            raise ClosedError("the client is closed")
+        headers = {"Accept": "application/json"}
+        if token := self._tokens.current():
+            headers["Authorization"] = f"Bearer {token}"
+        if request.idempotency_key:
+            headers["Idempotency-Key"] = request.idempotency_key
+        # The node gives up first, so that it can report whether the write was applied.
+        url = endpoint + request.target(timeout=limit * 0.75)
+        timeout = httpx.Timeout(limit, read=limit + request.wait)
+        try:
+            async with self._http.stream(
+                request.method, url, content=request.body, headers=headers, timeout=timeout
+            ) as response:
+                if response.status_code != 401 and response.status_code < 500:
+                    self._tokens.mark_accepted()
+                if not response.is_success:
+                    await response.aread()
+                    raise rejection(response)
+                yield response
+        except ssl.SSLError as error:  # httpx does not wrap TLS alerts that follow the handshake.
+            raise httpx.ReadError(str(error)) from error
+        except httpx.InvalidURL as error:
+            raise ValueError(f"a key or name is not usable: {error}") from error
+
+    async def prepare_retry(self, failure: Failure, endpoint: str, attempts: Attempts) -> None:
+        """Selects the next endpoint and waits until the retry is due, or raises the final error."""
+        status = failure.status if isinstance(failure, APIError) else None
+        retry = self._tokens.expects_replacement() if status == 401 else is_transient(failure)
+        # Concurrent requests that fail at the same node must advance only once.
+        if retry and status not in (401, 429) and self.endpoint == endpoint:
+            self.endpoint = self.endpoints[(self.endpoints.index(endpoint) + 1) % len(self.endpoints)]
+        await asyncio.sleep(attempts.delay_after(failure, endpoint, retry=retry))

@@ -1,0 +1,94 @@
+"""Claims tasks, runs their handler with heartbeats, and reports the results."""
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+
+from ._encoding import to_json
+from ._errors import APIError, OutcomeUnknownError, ParleyError, UnavailableError
+from ._holds import Claim, now, renewing
+from ._retry import is_transient
+from ._transport import POLL_SECONDS, Request, Transport
+
+logger = logging.getLogger("parley")
+_MAX_RESULT_BYTES = 128 << 10
+_MAX_REASON_BYTES = 4096
+
+Handler = Callable[[Claim], Awaitable[object]]
+
+
+class Worker:
+    def __init__(self, transport: Transport, name: str, kinds: Sequence[str], handler: Handler) -> None:
+        if not kinds or any(not kind or "," in kind for kind in kinds):
+            raise ValueError("a worker needs one or more kinds, which must not be empty or contain a comma")
+        self._transport = transport
+        self._query = {"worker": name, "kinds": ",".join(kinds)}
+        self._handler = handler
+
+    async def run(self, concurrency: int) -> None:
+        if concurrency < 1:
+            raise ValueError(f"concurrency must be at least 1, not {concurrency}")
+        try:
+            async with asyncio.TaskGroup() as group:
+                for _ in range(concurrency):
+                    group.create_task(self._run_slot())
+        except ExceptionGroup as errors:
+            # The slots fail for the same reason, such as a missing permission.
+            raise errors.exceptions[0] from None
+
+    async def _run_slot(self) -> None:
+        while True:
+            if claim := await self._claim():
+                try:
+                    await self._process(claim)
+                except ParleyError as error:
+                    logger.warning("gave up the task %s: %s", claim.id, error)
+
+    async def _claim(self) -> Claim | None:
+        sent_at = now()
+        try:
+            response = await self._transport.send(
+                Request("POST", "/tasks/claim", self._query, wait=POLL_SECONDS)
+            )
+        except (APIError, UnavailableError, OutcomeUnknownError) as error:
+            if isinstance(error, APIError) and not is_transient(error):
+                raise
+            logger.warning("cannot claim a task, retrying: %s", error)
+            await asyncio.sleep(1)
+            return None
+        return Claim(response.json, sent_at) if response.json else None
+
+    async def _process(self, claim: Claim) -> None:
+        try:
+            async with renewing(
+                self._transport, claim, f"/tasks/{claim.id}/heartbeat", claim.token, interrupt=True
+            ):
+                report = await self._run_handler(claim)
+        except asyncio.CancelledError:
+            with suppress(ParleyError):  # The claim then expires.
+                await self._transport.send(_report(claim, "release"))
+            raise
+        try:
+            await self._transport.send(report, timeout=max(claim._remaining, self._transport.timeout))
+        except asyncio.CancelledError:
+            with suppress(ParleyError):  # Finished work should not be repeated because the worker stops.
+                await self._transport.send(report)
+            raise
+
+    async def _run_handler(self, claim: Claim) -> Request:
+        try:
+            result = await self._handler(claim)
+            body = result if isinstance(result, bytes) else to_json(result)
+            if len(body) > _MAX_RESULT_BYTES:
+                raise ValueError(f"the result has {len(body)} bytes; the limit is {_MAX_RESULT_BYTES}")
+        except Exception as error:
+            claim.check()
+            logger.exception("the task %s failed", claim.id)
+            reason = f"{type(error).__name__}: {error}".encode(errors="replace")
+            return _report(claim, "fail", reason[:_MAX_REASON_BYTES])
+        return _report(claim, "complete", body)
+
+
+def _report(claim: Claim, action: str, body: bytes | None = None) -> Request:
+    return Request("POST", f"/tasks/{claim.id}/{action}", {"token": claim.token}, body)
