@@ -1,0 +1,196 @@
+"""The driver of the Python library: `driver.py async` or `driver.py sync`."""
+
+import asyncio
+import json
+import math
+import sys
+import threading
+from base64 import b64decode, b64encode
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from typing import Any
+
+import parley
+from parley import txn
+
+Fields = dict[str, Any]
+ERRORS = {
+    parley.UnavailableError: "unavailable",
+    parley.OutcomeUnknownError: "outcome_unknown",
+    parley.LostError: "lost",
+}
+output = threading.Lock()
+locks: dict[int, parley.Lock] = {}
+running: dict[int, asyncio.Task[None]] = {}
+
+
+def emit(request: Fields, **fields: object) -> None:
+    with output:
+        line = json.dumps({"id": request["id"]} | fields, default=lambda value: b64encode(value).decode())
+        print(line, flush=True)
+
+
+def report(request: Fields, value: object) -> None:
+    match value:
+        case parley.Change(key, revision, item):
+            kind = "put" if item else "delete"
+            emit(
+                request, event={"type": kind, "key": key, "revision": revision, "value": item and item.value}
+            )
+        case dict():
+            emit(request, event={"items": {key: item.value for key, item in value.items()}})
+        case parley.Lease():
+            emit(request, event={"lease": value.id})
+        case parley.Lock():
+            locks[request["id"]] = value
+            emit(request, event={"token": value.token})
+
+
+def begin(client: parley.Client | parley.AsyncClient, request: Fields) -> Any:
+    """Makes the library call, which has the same arguments for both clients."""
+    match request:
+        case {"op": "put", "key": key, "value": value}:
+            fence = locks[request["under"]] if "under" in request else None
+            return client.put(
+                key,
+                b64decode(value),
+                if_revision=request.get("if_revision"),
+                lease=request.get("lease"),
+                fence=fence,
+            )
+        case {"op": "get" | "delete" | "increment" as op, "key": key}:
+            return getattr(client, op)(key)
+        case {"op": "list", "prefix": prefix}:
+            return client.items(prefix)
+        case {"op": "swap", "key": key, "old": old, "new": new}:
+            return client.transaction(
+                when=[txn.value_is(key, b64decode(old))], then=[txn.put(key, b64decode(new))]
+            )
+        case {"op": "send", "queue": queue, "body": body}:
+            return client.send(queue, b64decode(body))
+        case {"op": "receive", "queue": queue, "wait_ms": wait}:
+            return client.receive(queue, wait=wait / 1000)
+        case {"op": "add_task", "kind": kind, "payload": payload}:
+            return client.add_task(kind, payload)
+        case {"op": "watch", "prefix": prefix, "from": start}:
+            return client.watch(prefix, from_revision=start)
+        case {"op": "mirror", "prefix": prefix}:
+            return client.mirror(prefix)
+        case {"op": "lease", "ttl_ms": ttl}:
+            return client.lease(ttl / 1000)
+        case {"op": "lock", "name": name, "ttl_ms": ttl}:
+            return client.lock(name, ttl=ttl / 1000)
+        case {"op": "elect", "name": name, "candidate": candidate, "ttl_ms": ttl}:
+            return client.campaign(name, candidate, ttl=ttl / 1000)
+    raise ValueError(f"unknown request: {request}")
+
+
+def result_fields(op: str, value: object) -> Fields:
+    match value:
+        case parley.Item():
+            return {"value": value.value, "revision": value.revision}
+        case parley.Message():
+            return {"body": value.body}
+        case txn.Outcome():
+            return {"succeeded": value.succeeded}
+    name = {"put": "revision", "increment": "number", "add_task": "task", "list": "keys"}.get(op)
+    return {name: value} if name else {}
+
+
+@contextmanager
+def working(request: Fields, claim: parley.Claim) -> Iterator[float]:
+    emit(request, event={"started": claim.id})
+    try:
+        yield claim.payload["sleep_ms"] / 1000
+    except (asyncio.CancelledError, parley.LostError):
+        emit(request, event={"cancelled": claim.id})
+        raise
+    if claim.payload["fail"]:
+        raise ValueError("the payload asks for a failure")
+
+
+async def run_async(client: parley.AsyncClient, request: Fields) -> object:
+    async def handle(claim: parley.Claim) -> int:
+        with working(request, claim) as seconds:
+            await asyncio.sleep(seconds)
+        return 1
+
+    match request["op"]:
+        case "work":
+            await client.work(request["kind"], handle, name=request["worker"])
+        case "watch" | "mirror":
+            async for value in begin(client, request):
+                report(request, value)
+        case "lease" | "lock" | "elect":
+            async with begin(client, request) as hold:
+                report(request, hold)
+                await asyncio.Event().wait()
+        case "list":
+            return [item.key async for item in begin(client, request)]
+        case _:
+            if isinstance(result := await begin(client, request), parley.Message):
+                await client.ack(result)
+            return result
+    return None
+
+
+def run_sync(client: parley.Client, request: Fields) -> object:
+    def handle(claim: parley.Claim) -> int:
+        with working(request, claim) as seconds:
+            claim.sleep(seconds)
+        return 1
+
+    match request["op"]:
+        case "work":
+            client.work(request["kind"], handle, name=request["worker"])
+        case "watch" | "mirror":
+            for value in begin(client, request):
+                report(request, value)
+        case "lease" | "lock" | "elect":
+            with begin(client, request) as hold:
+                report(request, hold)
+                hold.sleep(math.inf)
+        case "list":
+            return [item.key for item in begin(client, request)]
+        case _:
+            if isinstance(result := begin(client, request), parley.Message):
+                client.ack(result)
+            return result
+    return None
+
+
+async def run(client: parley.Client | parley.AsyncClient, request: Fields) -> object:
+    if request["op"] == "stop":
+        return running[request["target"]].cancel()
+    if isinstance(client, parley.AsyncClient):
+        return await run_async(client, request)
+    if request["op"] in ("work", "watch", "mirror", "lease", "lock", "elect"):
+        with parley.Client() as own:  # A blocking call is stopped by closing its client.
+            return await asyncio.to_thread(run_sync, own, request)
+    return await asyncio.to_thread(run_sync, client, request)
+
+
+async def serve(client: parley.Client | parley.AsyncClient, request: Fields) -> None:
+    try:
+        emit(request, result=result_fields(request["op"], await run(client, request)))
+    except asyncio.CancelledError:
+        emit(request, result={})
+    except parley.ParleyError as error:
+        code = error.code if isinstance(error, parley.APIError) else ERRORS[type(error)]
+        emit(request, error=code, message=str(error))
+
+
+async def main() -> None:
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(64))
+    client = parley.Client() if sys.argv[1] == "sync" else parley.AsyncClient()
+    async with asyncio.TaskGroup() as group:
+        while line := await asyncio.to_thread(sys.stdin.readline):
+            request = json.loads(line)
+            running[request["id"]] = group.create_task(serve(client, request))
+        for task in running.values():
+            task.cancel()
+
+
+if __name__ == "__main__":
+    asyncio.run(main())

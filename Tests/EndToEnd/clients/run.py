@@ -1,0 +1,74 @@
+"""Runs the client library scenarios. See README.md."""
+
+import argparse
+import importlib
+import shutil
+import signal
+import sys
+import tempfile
+import time
+import traceback
+from contextlib import ExitStack
+from pathlib import Path
+
+from harness import SCENARIOS, Context, Scenario
+from nodes import NODES, Cluster
+
+PROGRAMS = ("driver", "leader", "config", "worker")
+
+
+def passes(scenario: Scenario, cluster: Cluster, commands: dict[str, str]) -> bool:
+    started = time.monotonic()
+    try:
+        with ExitStack() as cleanup:
+            scenario.run(Context(cluster, commands, cleanup))
+    except (AssertionError, LookupError, OSError, TypeError):
+        print(
+            f"FAILED: {scenario.name}; logs are in {cluster.directory}\n{traceback.format_exc()}", flush=True
+        )
+        return False
+    print(f"ok: {scenario.name} ({time.monotonic() - started:.1f} s)", flush=True)
+    return True
+
+
+def failures_on_one_cluster(scenarios: list[Scenario], commands: dict[str, str]) -> int:
+    cluster = Cluster(Path(tempfile.mkdtemp(prefix="parley-clients.")), tls=scenarios[0].tls)
+    try:
+        cluster.start(*NODES)
+        failures = sum(not passes(scenario, cluster, commands) for scenario in scenarios)
+    finally:
+        cluster.kill(*NODES)
+    if not failures:
+        shutil.rmtree(cluster.directory)
+    return failures
+
+
+def main() -> int:
+    for topic in ("requests", "watches", "locks", "tasks", "examples"):
+        importlib.import_module(f"scenarios.{topic}")
+    parser = argparse.ArgumentParser(description=__doc__)
+    for program in PROGRAMS:
+        parser.add_argument(f"--{program}", metavar="COMMAND")
+    parser.add_argument("--quick", action="store_true")
+    parser.add_argument("--list", action="store_true")
+    parser.add_argument("names", nargs="*", metavar="SCENARIO")
+    options = parser.parse_args()
+    if options.list:
+        print(*(each.name for each in SCENARIOS), sep="\n")
+        return 0
+    commands = {program: command for program in PROGRAMS if (command := getattr(options, program))}
+    chosen = [each for each in SCENARIOS if each.needs in commands and (each.quick or not options.quick)]
+    if unknown := set(options.names) - {each.name for each in chosen}:
+        parser.error(f"no such scenario for these options: {', '.join(sorted(unknown))}")
+    chosen = [each for each in chosen if each.name in options.names or not options.names]
+    if not chosen:
+        parser.error("no scenario matches; pass a driver or the examples")
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Unwinding ends the child processes.
+    groups = [[each for each in chosen if each.quick], *([each] for each in chosen if not each.quick)]
+    failures = sum(failures_on_one_cluster(group, commands) for group in groups if group)
+    print(f"{len(chosen) - failures} of {len(chosen)} scenarios passed")
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,63 @@
+"""Task workers."""
+
+from typing import Any
+
+from harness import Context, scenario
+from nodes import eventually, same
+
+
+def add(test: Context, sleep_ms: int, *, fail: bool = False, **options: int) -> str:
+    body = {"kind": "nap", "payload": {"sleep_ms": sleep_ms, "fail": fail}} | options
+    return str(test.cluster.call("POST", "/tasks", body)["id"])
+
+
+def reaches(test: Context, task: str, state: str) -> Any:
+    eventually(f"{task} to be {state}", lambda: test.cluster.call("GET", f"/tasks/{task}")["state"] == state)
+    return test.cluster.call("GET", f"/tasks/{task}")
+
+
+@scenario(quick=True)
+def worker_completes_fails_and_releases(test: Context) -> None:
+    client = test.driver()
+    worker = client.start("work", kind="nap", worker="w")
+    reaches(test, add(test, 0, fail=True, max_attempts=1), "failed")
+    task = client.call("add_task", kind="nap", payload={"sleep_ms": 0, "fail": False})["task"]
+    same(reaches(test, task, "completed")["result"], "1")
+    task = add(test, 600000, timeout_ms=600000)
+    same(worker.first(3)[2], {"started": task})
+    worker.stop()
+    same(reaches(test, task, "ready")["attempts"], 0)
+
+
+@scenario()
+def cancelled_task_interrupts_its_handler(test: Context) -> None:
+    worker = test.driver().start("work", kind="nap", worker="w")
+    task = add(test, 600000, timeout_ms=5000)
+    worker.first(1)
+    test.cluster.call("DELETE", f"/tasks/{task}")
+    same(worker.first(2), [{"started": task}, {"cancelled": task}])
+    reaches(test, add(test, 0), "completed")
+
+
+@scenario()
+def heartbeats_survive_node_failures(test: Context) -> None:
+    for fault in test.cluster.faults:
+        task = add(test, 11000, timeout_ms=8000)
+        leader, worker = test.cluster.leader(), test.driver().start("work", kind="nap", worker="w")
+        worker.first(1)
+        with fault(leader):
+            same(reaches(test, task, "completed")["attempts"], 1)
+            same(worker.events(), [{"started": task}])
+            worker.stop()
+
+
+@scenario()
+def paused_worker_loses_its_task(test: Context) -> None:
+    client = test.driver()
+    worker, task = client.start("work", kind="nap", worker="w"), add(test, 600000, timeout_ms=3000)
+    worker.first(1)
+    with client.paused():
+        same(test.driver().start("work", kind="nap", worker="other").first(1), [{"started": task}])
+    same(worker.first(2)[1], {"cancelled": task})
+    same(reaches(test, add(test, 0), "completed")["attempts"], 1)
+    same(test.cluster.call("GET", f"/tasks/{task}")["worker"], "other")
