@@ -1,7 +1,7 @@
 /// An asynchronous client of a Parley cluster. Share one among all tasks; it needs no shutdown.
 ///
 /// Each call fails over between the endpoints until ``Configuration/timeout``, and a write is applied at most
-/// once. Calls throw ``ClientError``, or `CancellationError` if their task is cancelled. A cancelled write may
+/// once. Calls throw ``ClientError``, or `CancellationError` on cancellation. A cancelled write may
 /// still be applied.
 public struct AsyncParley: Sendable {
     var sender: RequestSender

@@ -81,7 +81,7 @@ final class Renewal: Sendable {
                 try await sender.send(request, timeout: max(deadline - start, .milliseconds(1)))
                 return state.withLock { $0.sentAt = start }
             } catch let error as ClientError {
-                // The sender gives up early if a `Retry-After` ends after the deadline. Here a further attempt
+                // The sender gives up early if a `Retry-After` ends after the deadline. Another attempt
                 // is better than a certain loss.
                 let retry = ContinuousClock.now + interval / 4
                 guard error.isTemporary, retry < deadline else {

@@ -57,7 +57,7 @@ struct AttemptHistory {
                 if problem.status == 429 { earliest = time } else { earliestByURL[endpoint.url] = time }
                 return nil
             }
-            // These rejections come before the idempotency key is looked up, so they settle no earlier attempt.
+            // These rejections precede the lookup of the idempotency key, so they settle no earlier attempt.
             if let unknownOutcome,
                 [401, 403].contains(problem.status) || problem.status >= 500 || problem.code.isEmpty
             {

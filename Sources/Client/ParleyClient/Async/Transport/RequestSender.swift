@@ -79,7 +79,7 @@ final class RequestSender: Sendable {
         }
     }
 
-    /// Repeats a long poll until `isDone` accepts a response or `wait` has passed. Each poll is short, because
+    /// Repeats a long poll until `isDone` accepts a response or `wait` has passed. Polls are short, because
     /// a paused node looks like one that is waiting.
     func poll(_ request: ParleyRequest, for wait: Duration, isDone: (ParleyResponse) throws -> Bool)
         async throws -> ParleyResponse
