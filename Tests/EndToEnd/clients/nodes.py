@@ -8,7 +8,7 @@ import ssl
 import subprocess
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from pathlib import Path
@@ -69,9 +69,9 @@ class Cluster:
         assert done.returncode == 0, f"parley {arguments}: {done.stderr}"
         return done.stdout.strip()
 
-    def start(self, *nodes: int) -> None:
+    def start(self, *nodes: int, flags: Sequence[str] = ()) -> None:
         for node in nodes:
-            command = [self._program, "serve", *self._identity(node), "--enable-faults"]
+            command = [self._program, "serve", *self._identity(node), "--enable-faults", *flags]
             command += ["--listen", f"127.0.0.1:{PORT + node}"]
             if self.ca:
                 command += [

@@ -90,7 +90,7 @@ async def _leases_path(transport: Transport, lock_path: str) -> str:
             raise
         shard = error.headers.get("Parley-Shard")
     is_shard_url = re.search(r"/ns/[^/]+(\.|/shards/)\d+$", transport.endpoint)
-    return "/leases" if shard is None or is_shard_url else f"/shards/{shard}/leases"
+    return "/leases" if shard is None or is_shard_url else f"/shards/{shard.rpartition('.')[2]}/leases"
 
 
 @asynccontextmanager

@@ -65,13 +65,15 @@ class LoopThread:
                 yield value
 
         generator = entered()
-        for value in self.iterate(generator):
-            try:
-                yield value
-            except BaseException:
-                with suppress(ClosedError):
-                    self.run(generator.aclose)
-                raise
+        value = next(self.iterate(generator))
+        try:
+            yield value
+        except BaseException:
+            with suppress(ClosedError):
+                self.run(generator.aclose)
+            raise
+        with suppress(ClosedError):  # Closing has already left the context.
+            self.run(lambda: anext(generator, None))
 
     def close(self) -> None:
         """Cancels all calls, and waits until they have cleaned up."""

@@ -38,7 +38,7 @@ class Worker:
             raise errors.exceptions[0] from None
 
     async def _run_slot(self) -> None:
-        while True:
+        while not _is_cancelling():  # A handler may have swallowed the cancellation.
             if claim := await self._claim():
                 try:
                     await self._process(claim)
@@ -82,12 +82,20 @@ class Worker:
             body = result if isinstance(result, bytes) else to_json(result)
             if len(body) > _MAX_RESULT_BYTES:
                 raise ValueError(f"the result has {len(body)} bytes; the limit is {_MAX_RESULT_BYTES}")
-        except Exception as error:
+        except (Exception, asyncio.CancelledError) as error:
+            # Only a cancellation of the worker itself stops it, and the handler may have converted that.
+            if _is_cancelling():
+                raise asyncio.CancelledError from error
             claim.check()
             logger.exception("the task %s failed", claim.id)
             reason = f"{type(error).__name__}: {error}".encode(errors="replace")
             return _report(claim, "fail", reason[:_MAX_REASON_BYTES])
         return _report(claim, "complete", body)
+
+
+def _is_cancelling() -> bool:
+    task = asyncio.current_task()
+    return task is not None and task.cancelling() > 0
 
 
 def _report(claim: Claim, action: str, body: bytes | None = None) -> Request:

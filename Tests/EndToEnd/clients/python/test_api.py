@@ -1,0 +1,318 @@
+"""The parts of the Python library that the shared scenarios do not reach, against a real cluster."""
+
+import asyncio
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+import parley
+from nodes import DEADLINE, NODES, Cluster, eventually, same
+from parley import txn
+
+
+class ClusterTest(unittest.IsolatedAsyncioTestCase):
+    tls = False
+    cluster: Cluster
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = Cluster(Path(cls.enterClassContext(tempfile.TemporaryDirectory())), tls=cls.tls)
+        cls.addClassCleanup(cls.cluster.kill, *NODES)
+        cls.cluster.start(*NODES)
+
+    def connect(self, **settings: Any) -> parley.Client:
+        return self.enterContext(parley.Client(self.cluster.urls, ca=self.cluster.ca, **settings))
+
+    @contextmanager
+    def rejected(self, code: str) -> Iterator[None]:
+        with self.assertRaises(parley.APIError) as caught:
+            yield
+        same(caught.exception.code, code)
+
+
+class Calls(ClusterTest):
+    def test_both_clients_have_the_same_methods(self) -> None:
+        different = set(dir(parley.Client)) ^ set(dir(parley.AsyncClient))
+        same({name for name in different if not name.startswith("_")}, {"close", "aclose"})
+
+    def test_keys(self) -> None:
+        client, key, large = self.connect(), "keys/\udcff", os.urandom(1500000)
+        revision = client.put(key, large, if_absent=True, ttl=600)
+        [item] = client.items("keys/")
+        same((item.key, item.value, bool(item.lease)), (key, large, True))
+        same(next(client.watch(key=key, from_revision=revision)).item, item)
+        with self.rejected("precondition_failed"):
+            client.put(key, "", if_absent=True)
+        with self.rejected("precondition_failed"):
+            client.delete(key, if_revision=revision + 1)
+        with self.rejected("content_too_large"):
+            client.put(key, large * 8)
+        with self.rejected("bad_request"):
+            client.delete_prefix("")
+        with self.assertRaisesRegex(TypeError, "str or bytes"):
+            client.put(key, 5)  # type: ignore[arg-type]
+        same(client.increment("keys/n", -3), -3)
+        same((client.delete_prefix("keys/"), client.delete(key)), (2, False))
+
+    def test_transactions(self) -> None:
+        client = self.connect()
+        revision, sent = client.put("t/a", "1"), client.send("in", "x")
+        message = client.receive("in")
+        assert message
+        outcome = client.transaction(
+            when=[txn.exists("t/a"), txn.absent("t/b"), txn.revision_is("t/a", revision + 1, "lt")],
+            then=[
+                txn.put("t/b", "2", ttl=600),
+                txn.delete("t/a"),
+                txn.increment("t/n", 4),
+                txn.ack(message),
+                txn.send("out", "y"),
+            ],
+        )
+        forwarded = client.receive("out")
+        assert forwarded
+        same(outcome.results, [outcome.revision, 1, 4, sent, forwarded.id])
+        outcome = client.transaction(when=[txn.exists("t/a")], otherwise=[txn.get("t/a"), txn.get("t/b")])
+        same((outcome.succeeded, outcome.results), (False, [None, client.get("t/b")]))
+
+    def test_queues(self) -> None:
+        client = self.connect()
+        same((client.receive("q"), client.receive("q", wait=0.1)), (None, None))
+        same(
+            client.send("q", "a", dedupe="d", priority=1, ttl=600, delay=3.5),
+            client.send("q", "a", dedupe="d"),
+        )
+        first = client.receive("q", wait=DEADLINE, visibility=600)
+        assert first
+        client.nack(first, delay=0.01)
+        second = client.receive("q", wait=DEADLINE, visibility=600)
+        assert second
+        client.extend(second, 0.01)
+        third = client.receive("q", wait=DEADLINE)
+        same(third and third.attempt, 3)
+        with self.rejected("receipt_expired"):
+            client.ack(first)
+        self.cluster.call("PUT", "/queues/q", {"max_length": 1})
+        with self.rejected("queue_full"):
+            client.send("q", "b")
+
+    def test_locks_and_elections(self) -> None:
+        client = self.connect()
+        with client.lock("l", shared=True), client.lock("l", shared=True, wait=0):
+            for wait in (0, 0.2, 3.5):
+                started = time.monotonic()
+                with self.rejected("lock_held"), client.lock("l", wait=wait):
+                    pass
+                assert wait - 0.1 <= time.monotonic() - started < wait + 2.5
+        with self.assertRaises(KeyError), client.lock("l", wait=0):
+            raise KeyError
+        for name in ("l", "elections/a:1,b=ü %"):
+            with client.lock(name, wait=0) as lock:
+                client.put("fenced", name, fence=lock)
+        with client.campaign("e", "me", value="old") as leadership:
+            client.proclaim(leadership, "new")
+            same(client.leader("e"), parley.Leader("me", "new", leadership.token))
+        same(client.leader("e"), None)
+
+    def test_namespaces(self) -> None:
+        client = self.connect()
+        client.create_namespace("n", replicas=3, shards=2, depth=1)
+        same(client.namespaces(), ["n"])
+        with self.connect(namespace="n.0").lease() as lease:
+            assert self.cluster.call("GET", f"/ns/n.0/leases/{lease.id}")
+        client.delete_namespace("n")
+        same(client.namespaces(), [])
+
+    async def test_unusable_results_fail_only_their_task(self) -> None:
+        async def handle(claim: parley.Claim) -> object:
+            if claim.payload is None:
+                raise asyncio.CancelledError  # As from awaiting a task that was cancelled.
+            return [object(), b"x" * 200000, {"ok": True}][claim.payload]
+
+        async with parley.AsyncClient(self.cluster.urls) as client:
+            ids = [await client.add_task("r", payload, max_attempts=1) for payload in (None, 0, 1, 2)]
+            later = await client.add_task(
+                "r", after=ids[3:], delay=600, priority=1, claim_timeout=5, dedupe="d"
+            )
+            same((await client.task(later, wait=0.1)).state, "waiting")
+            await client.cancel_task(later)
+            with self.assertLogs("parley", "ERROR"):
+                worker = asyncio.create_task(client.work(["other", "r"], handle))
+                tasks = [await client.task(each, wait=15) for each in [*ids, later]]
+            worker.cancel()
+            await asyncio.wait([worker])
+        same([task.state for task in tasks], ["failed"] * 3 + ["completed", "cancelled"])
+        assert "not JSON serializable" in tasks[1].reason and "the limit is" in tasks[2].reason
+        same(tasks[3].json(), {"ok": True})
+
+
+class Interruptions(ClusterTest):
+    async def test_cancelled_receiver_takes_no_message(self) -> None:
+        async with parley.AsyncClient(self.cluster.urls) as client:
+            with self.assertRaises(TimeoutError):
+                await asyncio.wait_for(client.receive("q", wait=DEADLINE), 0.5)
+            await client.send("q", "a")
+            message = await client.receive("q", wait=DEADLINE)
+            same(message and message.attempt, 1)
+
+    async def test_cancellation_works_at_any_point(self) -> None:
+        async def hold() -> None:
+            async with client.lock("any", ttl=600):
+                await asyncio.Event().wait()
+
+        async def watch() -> None:
+            await anext(client.watch("nothing/"))
+
+        async with parley.AsyncClient(self.cluster.urls) as client:
+            for steps in range(150):
+                for call in (hold, watch):
+                    task = asyncio.create_task(call())
+                    for _ in range(steps):
+                        await asyncio.sleep(0)
+                    task.cancel()
+                    await asyncio.wait([task], timeout=20)
+                    assert task.cancelled(), f"{call.__name__} after {steps} steps"
+        same(self.cluster.call("GET", "/locks/any")["held"], False)
+
+    async def test_waiters_keep_their_order(self) -> None:
+        order, waiters = [], []
+
+        async def wait(number: int) -> None:
+            async with client.lock("fifo"):
+                order.append(number)
+
+        async with parley.AsyncClient(self.cluster.urls) as client:
+            async with client.lock("fifo"):
+                for number in range(2):
+                    waiters.append(asyncio.create_task(wait(number)))
+                    await asyncio.sleep(2)  # Only the first waiter has reconnected at the release.
+            await asyncio.gather(*waiters)
+        same(order, [0, 1])
+
+    async def test_holder_stops_before_its_successor_starts(self) -> None:
+        order = []
+
+        async def succeed() -> None:
+            async with parley.AsyncClient(self.cluster.urls[leader]) as other, other.lock("l"):
+                order.append("started")
+
+        leader = self.cluster.leader()
+        follower = (leader + 1) % len(NODES)
+        async with parley.AsyncClient(self.cluster.urls[follower]) as client:
+            with ExitStack() as faults, self.assertRaises(parley.LostError):
+                async with client.lock("l", ttl=5):
+                    faults.enter_context(self.cluster.paused(follower))
+                    successor = asyncio.create_task(succeed())
+                    try:
+                        await asyncio.sleep(DEADLINE)
+                    finally:
+                        order.append("stopped")
+        await successor
+        same(order, ["stopped", "started"])
+
+    async def test_watch_without_a_revision_resumes_from_its_start(self) -> None:
+        async with parley.AsyncClient(self.cluster.urls) as client:
+            await client.put("w/before", "")
+            with self.assertLogs("parley", "INFO") as logs:
+                change = asyncio.ensure_future(anext(client.watch("w/")))
+                await asyncio.to_thread(eventually, "a connection", lambda: logs.output)
+                with self.cluster.killed(0):
+                    self.cluster.call("PUT", "/kv/w/after", 1)
+                same((await asyncio.wait_for(change, DEADLINE)).key, "w/after")
+
+    def test_max_outage(self) -> None:
+        with parley.Client(self.cluster.urls[0]) as client:
+            mirror = client.mirror("nothing/", max_outage=1)
+            same(next(mirror), {})
+            with self.cluster.killed(0), self.assertRaises(parley.UnavailableError):
+                next(mirror)
+
+    def test_signals_release_locks_and_tasks(self) -> None:
+        program = """if True:
+            import parley, signal, sys
+            with parley.Client(sys.argv[1]) as client, client.lock("signal", ttl=600):
+                signal.signal(signal.SIGINT, signal.default_int_handler)
+                signal.signal(signal.SIGTERM, lambda *_: client.close())
+                client.work("signal", lambda task: print(flush=True) or task.sleep(600))
+        """
+        client = self.connect()
+        task = client.add_task("signal", claim_timeout=600)
+        for number, code in ((signal.SIGINT, -signal.SIGINT), (signal.SIGTERM, 0)):
+            process = self.enterContext(
+                subprocess.Popen(
+                    [sys.executable, "-c", program, self.cluster.urls[0]],
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.DEVNULL,
+                )
+            )
+            self.addCleanup(process.kill)
+            assert process.stdout and process.stdout.readline()
+            process.send_signal(number)
+            same(process.wait(DEADLINE), code)
+            same(
+                (client.task(task).state, self.cluster.call("GET", "/locks/signal")["held"]), ("ready", False)
+            )
+
+    def test_closed_or_forked_client_fails_clearly(self) -> None:
+        client = self.connect()
+        with mock.patch("os.getpid", return_value=0), self.assertRaisesRegex(RuntimeError, "fork"):
+            client.get("a")
+        client.close()
+        self.assertRaises(parley.ClosedError, client.get, "a")
+
+
+class Settings(ClusterTest):
+    tls = True
+
+    def test_credentials(self) -> None:
+        self.cluster.enable_authentication("read,write,watch=kv")
+        directory, token = self.cluster.directory, self.cluster.create_token()["token"]
+        for encoding in ("utf-8-sig", "utf-16"):
+            (directory / "token").write_text(token + "\r\n", encoding)
+            client = self.connect(token_file=directory / "token")
+            (directory / "token").write_text("")
+            client.increment("n")
+        client = self.connect(token=token)
+        same(client.increment("n"), 3)
+        with self.rejected("permission_denied"):
+            client.work("kind", print, concurrency=2)
+
+        # Dropped iterators must close their streams, or they would use up this limit.
+        self.cluster.call("PUT", "/auth/limits/app", {"watches": 1})
+        same([next(client.mirror("n"))["n"].json() for _ in range(5)], [3] * 5)
+
+        self.cluster.kill(*NODES)
+        self.cluster.start(*NODES, flags=[f"--tls-client-ca={self.cluster.ca}"])
+        client = self.connect(cert=directory / "certs/app.crt", key=directory / "certs/app.key")
+        same(client.increment("n"), 4)
+        self.assertRaises(parley.APIError, self.connect().get, "n")
+
+    def test_bad_settings_name_their_cause(self) -> None:
+        missing = str(self.cluster.directory / "missing")
+        for variable, value, cause in (
+            ("ENDPOINTS", "127.0.0.1:1", "not a URL"),
+            ("ENDPOINTS", "http://127.0.0.1:99999", "not a URL"),
+            ("ENDPOINTS", ",", "at least one"),
+            ("TIMEOUT", "soon", "PARLEY_TIMEOUT"),
+            ("TIMEOUT", "0", "positive"),
+            ("AUTH_TOKEN", "a\r\nb", "one word"),
+            ("TOKEN_FILE", missing, "token file"),
+            ("CA", missing, "CA file"),
+            ("CA", os.devnull, "CA file"),
+            ("CLIENT_CERT", missing, "certificate"),
+        ):
+            with mock.patch.dict(os.environ, {f"PARLEY_{variable}": value}):
+                self.assertRaisesRegex(ValueError, cause, parley.Client)
+
+
+if __name__ == "__main__":
+    unittest.main()

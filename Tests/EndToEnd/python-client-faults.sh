@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# Both Python clients pass all scenarios, and the manual's examples run from a wheel and from a git URL.
+# shellcheck source=lib.sh
+source "$(dirname "$0")/lib.sh"
+# shellcheck source=clients/python/install.sh
+source "$(dirname "$0")/clients/python/install.sh"
+install_wheel
+install_from_git
+wheel/bin/pip install mypy==2.4.1
+check "the examples type-check against the installed package" wheel/bin/mypy --strict ./*.py
+check "the API tests" env PYTHONPATH="$clients" wheel/bin/python "$clients/python/test_api.py"
+
+start_all
+wait_ready
+same "the first example" $'hello\nTrue' "$(PARLEY_ENDPOINTS=$(endpoints) wheel/bin/python first.py)"
+end_all
+
+for origin in wheel git; do
+    python=$origin/bin/python
+    check "the examples, installed from $origin" \
+        scenarios --leader "$python leader.py" --config "$python config.py" --worker "$python worker.py"
+done
+for mode in async sync; do
+    check "all scenarios with the $mode client" scenarios --driver "$(driver "$mode")"
+done

@@ -1,0 +1,9 @@
+#!/usr/bin/env bash
+# The Python library installs from a wheel, and passes the quick scenarios.
+# shellcheck source=lib.sh
+source "$(dirname "$0")/lib.sh"
+# shellcheck source=clients/python/install.sh
+source "$(dirname "$0")/clients/python/install.sh"
+install_wheel
+# The synchronous client runs the asyncio client, so this covers both.
+check "the quick scenarios" scenarios --quick --driver "$(driver sync)"
