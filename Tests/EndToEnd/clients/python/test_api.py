@@ -184,7 +184,8 @@ class Interruptions(ClusterTest):
         same(self.cluster.call("GET", "/locks/any")["held"], False)
 
     async def test_waiters_keep_their_order(self) -> None:
-        order, waiters = [], []
+        order: list[int] = []
+        waiters = []
 
         async def wait(number: int) -> None:
             async with client.lock("fifo"):
