@@ -40,7 +40,9 @@ as_bob() { PARLEY_AUTH_TOKEN=$(parley token create --user bob) "$@"; }
 check "and more than permissions on keys" as_bob fails_with "Parley: etcdserver: permission denied" migrate import --from-etcd
 check "an administrator can import" migrate import --from-etcd
 check "a namespace takes no users" fails_with "cannot copy users and roles" migrate import --from-etcd --ns k8s
-same "but has the keys" v "$(parley get --ns k8s other)"
+check "the port of another namespace is refused" \
+    fails_with "another cluster or namespace" migrate import --from-etcd --ns k8s --replace --via "$(etcd_url 1)"
+same "the namespace has the keys" v "$(parley get --ns k8s other)"
 check "the old password does not work" fails_with "authentication failed" ctl --user alice:pw get app/k
 get -H "Authorization: $PARLEY_AUTH_TOKEN" "$(etcd_url 1)/v3/auth/user/changepw" -d '{"name":"alice","password":"new"}' >/dev/null
 alice() { ctl --user alice:new "$@"; }

@@ -24,7 +24,7 @@ final class GatewayClient {
     private static let maxResponseBytes = 512 << 20
 
     let name: String
-    /// The cluster ID in the responses so far.
+    /// The cluster ID that responses must have; nil to accept that of the first.
     private(set) var clusterID: String?
     /// How often the last request was sent.
     private(set) var attempts = 0
@@ -33,8 +33,8 @@ final class GatewayClient {
     private var index = 0
     private var token: String?
 
-    init(name: String, _ connection: EtcdConnection) {
-        (self.name, self.connection) = (name, connection)
+    init(name: String, _ connection: EtcdConnection, clusterID: String? = nil) {
+        (self.name, self.connection, self.clusterID) = (name, connection, clusterID)
         var files = ClientFiles()
         (files.authorities, files.certificate, files.key) = (
             connection.ca, connection.certificate, connection.key
@@ -150,7 +150,7 @@ final class GatewayClient {
         if response.status == 200, let json, let header = json["header"] {
             let id = header.text("cluster_id") ?? clusterID
             guard clusterID == nil || clusterID == id else {
-                throw failure(.unknown, "\(endpoint) belongs to another cluster than the earlier responses")
+                throw failure(.unknown, "\(endpoint) belongs to another cluster or namespace")
             }
             clusterID = id
             return json

@@ -67,7 +67,16 @@ struct GatewayError: Error {
 
     var isTransient: Bool {
         code == .unavailable || code == .deadlineExceeded || message == "etcdserver: too many requests"
-            || message == "context deadline exceeded"
+            || message == "context deadline exceeded" || isParleyFull
+    }
+
+    /// Parley takes a moment to notice that memory has been freed.
+    private var isParleyFull: Bool { cluster == "Parley" && message.hasSuffix("database space exceeded") }
+
+    var hint: String {
+        if isParleyFull { return " (a quota, --memory-limit or the disk; see parley doctor)" }
+        if needsLogin { return cluster == "etcd" ? " (see --etcd-user)" : " (see --token-file)" }
+        return cluster == "etcd" && message.contains("certificate") ? " (see --etcd-ca and --etcd-cert)" : ""
     }
 
     var needsLogin: Bool {

@@ -64,18 +64,15 @@ package struct Migration {
         guard let error = error as? GatewayError else {
             return error as? CommandFailure ?? CommandFailure(.failure, "\(error)")
         }
-        let hint =
-            error.needsLogin ? error.cluster == "etcd" ? " (see --etcd-user)" : " (see --token-file)" : ""
         return CommandFailure(
-            error.isTransient ? .unavailable : .failure, "\(error.cluster): \(error.message)\(hint)")
+            error.isTransient ? .unavailable : .failure, "\(error.cluster): \(error.message)\(error.hint)")
     }
 
     private init(_ direction: Direction, _ etcd: EtcdConnection, _ parley: ParleyCluster, _ options: Options)
         throws
     {
         (self.direction, self.parley, self.options) = (direction, parley, options)
-        let own = GatewayClient(
-            name: "Parley", try self.parley.etcdConnection(at: options.ports, timeout: etcd.timeout))
+        let own = try self.parley.gateway(at: options.ports, timeout: etcd.timeout)
         let other = GatewayClient(name: "etcd", etcd)
         (source, target) = direction == .fromEtcd ? (other, own) : (own, other)
         let (from, to) = (try source.countKeys(), try target.countKeys())
@@ -98,7 +95,12 @@ package struct Migration {
         try writer.advance(past: reader.revision)
         try copyUsers()
         hasWritten = true
-        if initialCounts.target > 0 { try writer.deleteAll() }
+        if initialCounts.target > 0 {
+            try writer.deleteAll()
+            // This discards the history, which still holds the deleted keys.
+            try writer.advance(past: reader.revision)
+        }
+        log("copying from \(source.name) at revision \(reader.revision) (keys: \(initialCounts.source))")
         try copyPages()
         if options.follows {
             try follow()
@@ -115,7 +117,7 @@ package struct Migration {
         (report.sourceRevision, report.targetRevision) = (reader.revision, writer.revision)
         if let latest = try? source.revision(), latest > reader.revision {
             log(
-                "warning: \(source.name) is still changing; revisions after \(reader.revision) were not copied"
+                "warning: \(source.name) has changed since the copy, by a write or by an expired lease"
             )
         }
     }

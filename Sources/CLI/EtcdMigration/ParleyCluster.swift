@@ -8,15 +8,27 @@ import Primitives
 struct ParleyCluster {
     var client: ClusterClient<CurlTransport>
 
-    /// Returns the connection to the members' etcd ports, or to the given ones, with the native credentials.
-    mutating func etcdConnection(at given: [Endpoint]?, timeout: Instant.TimeAmount) throws -> EtcdConnection
-    {
-        let members = try client.sendChecked(ParleyRequest("GET", "/cluster")).json().items("members") ?? []
-        let ports = given ?? members.compactMap { $0.text("etcd_url").flatMap { Endpoint($0) } }
+    /// Returns a client of the members' etcd ports, or of the given ones, with the native credentials.
+    mutating func gateway(at given: [Endpoint]?, timeout: Instant.TimeAmount) throws -> GatewayClient {
+        let cluster: JSONValue
+        do throws(ClientError) {
+            cluster = try client.sendChecked(ParleyRequest("GET", "/cluster")).json()
+        } catch {
+            guard case .refused(let problem) = error, problem.status == 404, problem.code.isEmpty else {
+                throw error
+            }
+            throw CommandFailure.usage("--endpoints must name Parley's native ports, not etcd ports")
+        }
+        if cluster["level_waits_for"] != nil, cluster.int64("level") < FormatLevel.etcdAPI.rawValue {
+            throw CommandFailure(
+                .failure, "the etcd API needs format level \(FormatLevel.etcdAPI): upgrade all nodes")
+        }
+        let ports =
+            given
+            ?? (cluster.items("members") ?? []).compactMap { $0.text("etcd_url").flatMap { Endpoint($0) } }
         guard !ports.isEmpty else {
             throw CommandFailure(
-                .failure,
-                "no Parley node serves the etcd API for this namespace: start the nodes with --listen-etcd")
+                .failure, "no Parley node has listed an etcd port for this namespace yet (see --listen-etcd)")
         }
         var connection = EtcdConnection(
             endpoints: ports.map { $0.with(credentialsOf: client.endpoints[0]) }, timeout: timeout)
@@ -24,7 +36,9 @@ struct ParleyCluster {
         (connection.ca, connection.certificate, connection.key) = (
             files.authorities, files.certificate, files.key
         )
-        return connection
+        // An address may lead to another namespace or cluster, whose keys must not be replaced.
+        let id = cluster.text("id").flatMap { UInt64($0, radix: 16) } ?? 0
+        return GatewayClient(name: "Parley", connection, clusterID: String(id))
     }
 
     /// Returns the time to live of a key's lease, which may have a name that the etcd API can't express.

@@ -3,6 +3,7 @@ import CLISupport
 import EtcdMigration
 import JSON
 import ParleyClient
+import Platform
 import Primitives
 
 /// The options of `import --from-etcd` and `export --to-etcd`.
@@ -43,6 +44,11 @@ struct MigrationOptions: ParsableArguments {
             timeout: max(client.timeout, Self.minTimeout))
         guard (etcdCert == nil) == (etcdKey == nil) else {
             throw CommandFailure.usage("--etcd-cert and --etcd-key go together")
+        }
+        for case let path? in [etcdCa, etcdCert, etcdKey] {
+            _ = try withSystemErrors("cannot read \(Terminal.printable(path.rawBytes))") {
+                () throws(SystemError) in try openInput(path)
+            }
         }
         (etcd.ca, etcd.certificate, etcd.key) = (etcdCa, etcdCert, etcdKey)
         if let etcdUser {

@@ -14,7 +14,7 @@ package struct ImportKeys: AuthorizedAction {
         }
     }
 
-    package static let code = ActionCode(140, 6), minLevel = FormatLevel.etcdAPI, consumesSpace = true
+    package static let code = ActionCode(140, 6), minLevel = FormatLevel.etcdAPI
     /// Revisions must stay exact in JSON numbers.
     private static let maxRevision = Revision(1 << 52)
 
@@ -51,6 +51,7 @@ package struct ImportKeys: AuthorizedAction {
             && zip(items, items.dropFirst()).allSatisfy { $0.key.lexicographicallyPrecedes($1.key) }
     }
 
+    package var consumesSpace: Bool { !items.isEmpty || !leases.isEmpty }
     package var storedBytes: Int { items.reduce(0) { $0 + $1.key.count + $1.valueCount } }
     package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
 
