@@ -129,6 +129,7 @@ def tasks():
         call(f"POST {task}/{report}?token={token}", body)
         call(f"GET {task}")
         call(f"DELETE {task}", status=[409 if report == "complete" else 200])
+        call(f"POST {task}/retry", status=[409 if report == "complete" else 200])
     call("GET /tasks")
     call("GET /tasks/watch?wait=0s")
     call("POST /tasks", {"tasks": [{"kind": "k", "name": "a", "after": ["a"]}]}, [422])

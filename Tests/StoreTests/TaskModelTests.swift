@@ -130,6 +130,7 @@ private struct TaskTrial {
         case 82..<87: register()
         case 87: remove()
         case 88: abandon()
+        case 89..<91: retry()
         default: pass(Int64(10 + random.below(25) * 10))
         }
     }
@@ -281,6 +282,28 @@ private struct TaskTrial {
         }
     }
 
+    mutating func retry() {
+        let known = Array(model.tasks.keys.sorted().suffix(30))
+        guard !known.isEmpty, var task = model.tasks[known[random.below(known.count)]] else { return }
+        let outcome = store.task(RetryTask(task.id))
+        guard [.failed, .cancelled].contains(task.state) else {
+            #expect(outcome == .rejected(.task(.notRetryable(task.id, task.state))))
+            return
+        }
+        let after = task.token > 0 ? [] : store.keyspace.task(task.id)?.after ?? []
+        task.new.after = after.filter { model.tasks[$0]?.state != .completed }
+        if let unmet = task.new.after.first(where: { model.tasks[$0]?.state.isFinal != false }) {
+            let state = model.tasks[unmet]?.state ?? .absent
+            #expect(outcome == .rejected(.task(.unmetDependency(task.id, dependency: unmet, state))))
+            return
+        }
+        task.state = task.new.after.isEmpty ? .ready : .waiting
+        (task.attempts, task.due, task.finishedAt) = (0, store.now, nil)
+        model.tasks[task.id] = task
+        #expect(outcome == .coordinated(.task(.requeued(task.id, task.state))))
+        seen["requeued", default: 0] += 1
+    }
+
     mutating func register() {
         let name = Self.workers[random.below(3)]
         let (capacity, labels) = (1 + random.below(4), subset(["x", "y"]))
@@ -339,6 +362,15 @@ private struct TaskTrial {
         for state in TaskState.allCases where state != .absent {
             #expect(counts[state] == model.tasks.values.count { $0.state == state }, "\(state)")
         }
+        let kinds = store.keyspace.taskKinds(limit: 10)
+        let states = Dictionary(grouping: model.tasks.values, by: \.new.kind).mapValues { $0.map(\.state) }
+        #expect(kinds.map(\.kind) == states.keys.sorted())
+        for kind in kinds {
+            let expected = TaskState.stored.map { state in
+                states[kind.kind, default: []].count { $0 == state }
+            }
+            #expect(TaskState.stored.map { kind[$0] } == expected)
+        }
         for name in Self.workers {
             #expect((store.keyspace.worker(name) == nil) == (model.workers[name] == nil))
             #expect(store.keyspace.claimCount(of: name) == model.held(by: name).count)
@@ -375,7 +407,7 @@ private struct TaskTrial {
         for what in ["claimed", "refused", "repeated", "dead", "dead before", "workers with tasks removed"] {
             #expect(trial.seen[what, default: 0] > 0, "\(what) never happened")
         }
-        #expect(trial.model.forgotten > 20)
+        #expect(trial.model.forgotten > 20 && trial.seen["requeued"] != nil)
         // Cancel the remaining tasks, and let all of them expire.
         for id in trial.model.tasks.keys.sorted() { trial.store.task(CancelTask(id)) }
         trial.store.advance(2 * Limits.finishedTaskMilliseconds)

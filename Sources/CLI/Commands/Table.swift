@@ -156,11 +156,16 @@ extension Table {
             ("TASK", "id"), ("STATE", "state"), ("KIND", "kind"), ("ATTEMPTS", "attempts"),
             ("WORKER", "worker"), ("ADDED", "created_at"), ("FINISHED", "finished_at"),
         ])
+    static let taskCounts = Table(
+        noun: "kind",
+        columns: ["kind", "waiting", "ready", "claimed", "completed", "failed", "cancelled"].map {
+            ($0.uppercased(), $0)
+        })
     static let schedules = Table(
         noun: "schedule",
         columns: [
             ("SCHEDULE", "schedule"), ("TIMES", "cron"), ("KIND", "task.kind"), ("NEXT", "next"),
-            ("SKIPPED", "skipped"),
+            ("SKIPPED", "skipped"), ("ZONE", "time_zone"),
         ])
     static let workers = Table(
         noun: "worker",

@@ -43,6 +43,10 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let namespaces = FormatLevel(3)
     /// Adds the operations behind the etcd API, and grants on key ranges.
     public static let etcdAPI = FormatLevel(3)
+    /// Adds the retry of failed and cancelled tasks.
+    public static let taskRetry = FormatLevel(3)
+    /// Adds time zones to schedules.
+    public static let timeZones = FormatLevel(3)
     /// The highest level that this build reads.
     public static let newest = FormatLevel(3)
 

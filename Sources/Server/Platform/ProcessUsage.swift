@@ -14,13 +14,18 @@ public struct ProcessUsage: Sendable {
 
     /// Returns the current usage.
     public static func now() -> ProcessUsage {
+        ProcessUsage(
+            cpuSeconds: cpuTime(), descriptors: openDescriptors(),
+            descriptorLimit: ProcessLimits.raiseDescriptorLimit(0), residentBytes: Memory.resident())
+    }
+
+    /// Returns only the CPU time in seconds, which is much cheaper than counting the descriptors.
+    package static func cpuTime() -> Double {
         var usage = rusage()
         getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage)
         let microseconds: Int = usage.ru_utime.tv_usec + usage.ru_stime.tv_usec
         let seconds: Int = usage.ru_utime.tv_sec + usage.ru_stime.tv_sec
-        return ProcessUsage(
-            cpuSeconds: Double(seconds) + Double(microseconds) / 1e6, descriptors: openDescriptors(),
-            descriptorLimit: ProcessLimits.raiseDescriptorLimit(0), residentBytes: Memory.resident())
+        return Double(seconds) + Double(microseconds) / 1e6
     }
 
     private static func openDescriptors() -> Int {

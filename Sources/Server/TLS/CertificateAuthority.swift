@@ -80,6 +80,24 @@ public struct CertificateAuthority {
         return KeyPair(certificate: try issued.pem(), key: try key.pem())
     }
 
+    /// Returns the subject of an existing certificate, for its renewal. Returns nil unless this authority has
+    /// signed it and can issue the same names again.
+    public func subject(of pem: [UInt8], source: String) throws(TLSError) -> Subject? {
+        let issued = try PEM(pem, source: source).certificates()[0]
+        defer { ERR_clear_error() }
+        guard issued != certificate, X509_verify(issued.pointer, key.pointer) == 1,
+            let name = issued.subject(NID_commonName).first
+        else { return nil }
+        let names = issued.alternativeNames(ofTypes: [GEN_DNS, GEN_IPADD])
+        let units = issued.subject(NID_organizationalUnitName)
+        if units.isEmpty, names.isEmpty { return .client(name: name) }
+        let hosts = names.compactMap(\.self).filter(Self.isHost)
+        guard units == [ClientCertificate.nodeUnit], !hosts.isEmpty, hosts.count == names.count else {
+            return nil
+        }
+        return .node(name: name, hosts: hosts)
+    }
+
     /// Returns whether a string is valid as a host name or IP address in a certificate.
     public static func isHost(_ text: String) -> Bool {
         if isAddress(text) { return true }

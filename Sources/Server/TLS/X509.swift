@@ -80,18 +80,22 @@ final class Certificate: @unchecked Sendable, Hashable {
     }
 
     /// The DNS names and URIs among the subject alternative names.
-    var alternativeNames: [String] {
+    var alternativeNames: [String] { alternativeNames(ofTypes: [GEN_DNS, GEN_URI]).compactMap(\.self) }
+
+    /// Returns each subject alternative name as text, or nil for one of another type.
+    func alternativeNames(ofTypes types: [Int32]) -> [String?] {
         guard let names = OpaquePointer(X509_get_ext_d2i(pointer, NID_subject_alt_name, nil, nil)) else {
             return []
         }
         defer { GENERAL_NAMES_free(names) }
-        return (0..<OPENSSL_sk_num(names)).compactMap { index in
+        return (0..<OPENSSL_sk_num(names)).map { index -> String? in
             var type: Int32 = 0
             let name = OPENSSL_sk_value(names, index).assumingMemoryBound(to: GENERAL_NAME.self)
-            guard let value = GENERAL_NAME_get0_value(name, &type), type == GEN_DNS || type == GEN_URI else {
+            guard let value = GENERAL_NAME_get0_value(name, &type), types.contains(type) else {
                 return nil
             }
-            return text(value.assumingMemoryBound(to: ASN1_STRING.self))
+            let string = value.assumingMemoryBound(to: ASN1_STRING.self)
+            return type == GEN_IPADD ? address(string) : text(string)
         }
     }
 }
@@ -200,6 +204,15 @@ struct Identity: Sendable, Equatable {
             SSL_CTX_use_cert_and_key(context, leaf.pointer, key.pointer, chain.count > 1 ? $0 : nil, 1) == 1
         }
     }
+}
+
+private func address(_ string: UnsafePointer<ASN1_STRING>) -> String? {
+    let bytes = UnsafeBufferPointer(
+        start: ASN1_STRING_get0_data(string), count: Int(ASN1_STRING_length(string)))
+    if bytes.count == 4 { return bytes.map { String($0) }.joined(separator: ".") }
+    guard bytes.count == 16 else { return nil }
+    let groups: [Int] = stride(from: 0, to: 16, by: 2).map { Int(bytes[$0]) * 256 + Int(bytes[$0 + 1]) }
+    return groups.map { String($0, radix: 16) }.joined(separator: ":")
 }
 
 private func wallTime(_ time: UnsafePointer<ASN1_TIME>?) -> WallTime? {

@@ -179,6 +179,13 @@ public struct Metrics: Sendable {
         buckets[histogram.firstBucket...(histogram.firstBucket + histogram.bounds)].reduce(0, &+)
     }
 
+    /// Returns a copy of a histogram's counts.
+    package func bucketCounts(of histogram: Histogram) -> BucketCounts {
+        BucketCounts(
+            bounds: Array(allBounds[boundsStart[histogram.slot]...].prefix(histogram.bounds)),
+            counts: Array(buckets[histogram.firstBucket...].prefix(histogram.bounds + 1)))
+    }
+
     /// Upper bounds in seconds from 50 µs to 10 s, for durations of requests, syncs and round trips.
     public static let latencyBounds: [Double] = [
         0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1,

@@ -18,6 +18,8 @@ struct ImportRun {
     private static let retryTimeout = Instant.TimeAmount.seconds(30)
 
     var client: ClusterClient<CurlTransport>
+    /// What messages count: lines, or the items of a JSON document.
+    private(set) var unit = "line"
     /// The number of non-empty lines read.
     private(set) var lines = 0
     private(set) var stored = 0
@@ -31,25 +33,50 @@ struct ImportRun {
     init(client: ClusterClient<CurlTransport>) { self.client = client }
 
     mutating func read(_ descriptor: Int32, _ name: String) throws(CommandFailure) {
-        var splitter = LineSplitter(limit: Self.maxLineBytes)
-        var chunk = [UInt8](repeating: 0, count: 1 << 20)
-        var number = 0
-        var isFirst = true
+        var buffer = [UInt8](repeating: 0, count: 1 << 20)
+        /// Reads at least `minimum` bytes, or all that are left.
+        func readChunk(minimum: Int) throws(CommandFailure) -> [UInt8] {
+            var bytes: [UInt8] = []
+            while bytes.count < minimum {
+                let count = try withSystemErrors("cannot read \(name)") { () throws(SystemError) in
+                    try systemCall("read") { Glibc.read(descriptor, &buffer, buffer.count) }
+                }
+                if count == 0 { break }
+                bytes += buffer[..<count]
+            }
+            return bytes
+        }
+        defer { progress.finish() }
+        var chunk = try removingByteOrderMark(try readChunk(minimum: ImportDocument.headBytes), name)
+        if ImportDocument.matches(chunk) {
+            chunk += try readChunk(minimum: ImportDocument.maxBytes)
+            return try add(ImportDocument(chunk, name: name))
+        }
         var status = stat()
         if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG { total = Int(status.st_size) }
-        defer { progress.finish() }
-        while true {
-            let count = try withSystemErrors("cannot read \(name)") { () throws(SystemError) in
-                try systemCall("read") { Glibc.read(descriptor, &chunk, chunk.count) }
-            }
-            var found = splitter.add(chunk[..<count])
-            if count == 0 { found = [splitter.finish()] }
-            for line in found {
+        var splitter = LineSplitter(limit: Self.maxLineBytes)
+        var number = 0
+        while !chunk.isEmpty {
+            for line in splitter.add(chunk) {
                 number += 1
-                try add(isFirst ? try removingByteOrderMark(line, name) : line, number)
-                isFirst = false
+                try add(line, number)
             }
-            if count == 0 { break }
+            chunk = try readChunk(minimum: 1)
+        }
+        try add(splitter.finish(), number + 1)
+        try send()
+    }
+
+    private mutating func add(_ document: ImportDocument) throws(CommandFailure) {
+        unit = "item"
+        if let warning = document.warning { Terminal.write("parley: \(warning)\n", to: STDERR_FILENO) }
+        for (number, entry) in zip(1..., document.entries) {
+            switch entry {
+            case .line(let line): try add(line, number)
+            case .rejected(let reason):
+                lines += 1
+                fail(number, reason)
+            }
         }
         try send()
     }
@@ -86,7 +113,7 @@ struct ImportRun {
         failed += 1
         guard failed <= Self.maxReportedFailures else { return }
         let rest = failed == Self.maxReportedFailures ? "; further failures are only counted" : ""
-        Terminal.write("parley: line \(line): \(reason)\(rest)\n", to: STDERR_FILENO)
+        Terminal.write("parley: \(unit) \(line): \(reason)\(rest)\n", to: STDERR_FILENO)
     }
 
     // MARK: Sending
@@ -116,7 +143,7 @@ struct ImportRun {
                     let failure = CommandFailure(error)
                     throw CommandFailure(
                         failure.code,
-                        "the import failed after storing \(formatCount(stored, "line")): \(failure.message)")
+                        "the import failed after storing \(formatCount(stored, unit)): \(failure.message)")
                 }
                 usleep(200_000)
             }

@@ -136,13 +136,14 @@ extension Consistency: ExpressibleByArgument {}
 
 struct Delete: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Delete a key.",
+        abstract: "Delete a key, or all keys with a prefix.",
         discussion: """
             Exits with 3 if there was no such key, and with 4 if the condition fails or a fencing token is \
-            not current.
+            not current. With --prefix, prints the number of deleted keys, and exits with 0 even for none.
             """)
 
-    @Argument(help: "The key.") var key: String
+    @Argument(help: "The key.") var key: String?
+    @Option(help: ArgumentHelp("Delete all keys with this prefix.", valueName: "text")) var prefix: String?
     @Option(
         help: ArgumentHelp("Delete only if the key was last changed at this revision.", valueName: "revision")
     )
@@ -150,8 +151,32 @@ struct Delete: ParsableCommand, AcceptsRawBytes {
     @OptionGroup(title: "Fences") var fences: FenceOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
+    func validate() throws {
+        guard (key == nil) != (prefix == nil) else {
+            throw ValidationError("specify either a <key> or --prefix")
+        }
+        // An unset shell variable must not delete every key.
+        if prefix == "" { throw ValidationError("--prefix is empty, which would delete every key") }
+        if prefix != nil, ifRevision != nil {
+            throw ValidationError("--if-revision needs a key, not --prefix")
+        }
+    }
+
     func run() throws {
-        let key = try keyBytes(key)
+        if let key { try delete(try keyBytes(key)) } else { try deletePrefix() }
+    }
+
+    private func deletePrefix() throws {
+        var client = try connection.client()
+        let request = ParleyRequest(
+            "DELETE", "/kv", query: queryItems(("prefix", prefix), ("fence", fences.list)))
+        let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+        if connection.json { return printResponse(response.body) }
+        let json = try withClientErrors { () throws(ClientError) in try response.json() }
+        Terminal.line("deleted \(formatCount(Int(json["deleted"]?.integer ?? 0), "key"))")
+    }
+
+    private func delete(_ key: [UInt8]) throws {
         var client = try connection.client()
         let condition = ifRevision.map { Condition.revision(Revision($0)) }
         let result = try withClientErrors { () throws(ClientError) in

@@ -1,14 +1,15 @@
 import ArgumentParser
 import CLISupport
 import ParleyClient
+import Platform
 
 struct TransactionCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "txn",
         abstract: "Run a conditional transaction on several keys.",
         discussion: """
-            The transaction is the JSON body of POST /txn, given as an argument or on standard input (-). \
-            The response is printed unchanged.
+            The transaction is the JSON body of POST /txn, given as an argument, in a file or on standard \
+            input (-). The response is printed unchanged.
 
               parley txn '{"if": [{"key":"a","value":"10"}],
                 "then": [{"put":{"key":"a","value":"5"}},{"incr":{"key":"b","by":5}}],
@@ -18,7 +19,7 @@ struct TransactionCommand: ParsableCommand {
             current. Exits with 5 if the cluster is unavailable or the outcome is unknown.
             """)
 
-    @Argument(help: "The transaction; - for standard input.") var transaction: String
+    @Argument(help: "The transaction or its file; - for standard input.") var transaction: String
     @Flag(help: "Show the result without applying any change.") var dryRun = false
     @OptionGroup(title: "Fences") var fences: FenceOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -28,10 +29,23 @@ struct TransactionCommand: ParsableCommand {
 
     func run() throws {
         var client = try connection.client()
-        let body = try readJSONArgument(transaction, limit: Self.limit)
+        let body = try readBody()
         let response = try withClientErrors { () throws(ClientError) in
             try client.transact(body, isDryRun: dryRun, fences: fences.list)
         }
         printResponse(response.body)
+    }
+
+    private func readBody() throws(CommandFailure) -> [UInt8] {
+        let argument = try readJSONArgument(transaction, limit: Self.limit)
+        guard transaction != "-", let first = argument.first(where: { $0 > 32 }), !"{[".utf8.contains(first)
+        else { return argument }
+        let name = Terminal.printable(transaction.rawBytes)
+        let bytes = try withSystemErrors("cannot read the file \(name)") { () throws(SystemError) in
+            let file = try openInput(transaction)
+            return try Terminal.readAll(file.number, limit: Self.limit)
+        }
+        guard let bytes else { throw CommandFailure(.failure, "\(name) holds more than \(Self.limit) bytes") }
+        return try removingByteOrderMark(bytes, name)
     }
 }

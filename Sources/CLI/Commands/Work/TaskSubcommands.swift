@@ -20,8 +20,8 @@ struct TaskSubcommand: ParsableCommand {
               parley task complete t-7 --token 9 done
             """,
         subcommands: [
-            Add.self, Batch.self, List.self, Show.self, Wait.self, Cancel.self, Claim.self, Heartbeat.self,
-            Complete.self, Fail.self, Release.self,
+            Add.self, Batch.self, List.self, Counts.self, Show.self, Wait.self, Cancel.self, Retry.self,
+            Claim.self, Heartbeat.self, Complete.self, Fail.self, Release.self,
         ])
 
     /// A task's options other than its kind and payload.
@@ -114,6 +114,16 @@ struct TaskSubcommand: ParsableCommand {
         }
     }
 
+    struct Counts: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Count the tasks by kind and state.")
+        @OptionGroup var page: PageOptions
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try list(ParleyRequest("GET", "/tasks/counts"), as: .taskCounts, output, connection, page: page)
+        }
+    }
+
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show a task.")
         @Argument(help: "The task's id.") var id: String
@@ -165,6 +175,15 @@ struct TaskSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/tasks", id)), connection)
+        }
+    }
+
+    struct Retry: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Run a failed or cancelled task again.")
+        @Argument(help: "The task's id.") var id: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("POST", ParleyRequest.path("/tasks", id, "/retry")), connection)
         }
     }
 
@@ -261,8 +280,11 @@ struct ScheduleSubcommand: ParsableCommand {
               parley schedule set nightly '30 4 * * *' backup '{"keep":7}' --skip-overlap
               parley schedule show nightly
 
-            Five fields as in crontab(5), in UTC: minute, hour, day of month, month, day of week; or \
+            Five fields as in crontab(5): minute, hour, day of month, month, day of week; or \
             @hourly, @daily, @weekly, @monthly, @yearly.
+
+            Times are in UTC, or in the zone of --time-zone. A time that daylight saving skips runs at the \
+            change, and a repeated one runs once.
             """,
         subcommands: [Configure.self, List.self, Show.self, Remove.self])
 
@@ -274,12 +296,15 @@ struct ScheduleSubcommand: ParsableCommand {
         @OptionGroup var work: TaskSubcommand.TaskArguments
         @OptionGroup var terms: TaskSubcommand.TaskOptions
         @Flag(help: "Skip a run while the previous task is unfinished.") var skipOverlap = false
+        @Option(help: ArgumentHelp("The time zone, such as Europe/Berlin. (default: UTC)", valueName: "zone"))
+        var timeZone: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
             var json = JSONWriter()
             json.beginObject()
             json.field("cron", cron)
+            if let timeZone { json.field("time_zone", timeZone) }
             if skipOverlap { json.field("overlap", "skip") }
             json.name("task")
             json.beginObject()

@@ -42,18 +42,27 @@ struct Certs: ParsableCommand {
     @Option(help: ArgumentHelp("The certificates' validity in days.", valueName: "number"))
     var days = 825
 
-    @Flag(help: "Replace existing certificates. Running nodes reload them.")
+    @Flag(
+        help: """
+            Replace existing certificates: those named, or else those of all nodes. A --node without hosts \
+            keeps its hosts. Running nodes reload them.
+            """)
     var renew = false
 
     /// The CA certificate's validity in days. No certificate that the CA signs is valid beyond it.
     private static let authorityDays = 3_650
 
     func run() throws {
-        let holders = try holders()
+        do { try issue() } catch let error as TLSError { throw CommandFailure(.failure, error.description) }
+    }
+
+    private var directory: String { folder.hasSuffix("/") ? String(folder.dropLast()) : folder }
+
+    private func issue() throws {
+        let holders = renew && node.isEmpty && client.isEmpty ? try existingNodes() : try holders()
         guard (1...Self.authorityDays).contains(days) else {
             throw CommandFailure.usage("--days \(days): it must be from 1 to \(Self.authorityDays)")
         }
-        let directory = folder.hasSuffix("/") ? String(folder.dropLast()) : folder
         if !renew {
             for holder in holders where access("\(directory)/\(holder.name).crt", F_OK) == 0 {
                 throw CommandFailure(
@@ -63,21 +72,45 @@ struct Certs: ParsableCommand {
         try withSystemErrors("cannot create \(directory)") { () throws(SystemError) in
             try Files.createDirectory(directory)
         }
-        do {
-            let authority = try authority(in: directory)
-            try checkExpiry(of: authority, in: directory)
-            for holder in holders {
-                try write(
-                    try authority.makeKeyPair(for: holder, days: days), as: "\(directory)/\(holder.name)")
-            }
-        } catch let error as TLSError {
-            throw CommandFailure(.failure, error.description)
+        let authority = try authority()
+        try checkExpiry(of: authority)
+        for holder in holders {
+            try write(try authority.makeKeyPair(for: holder, days: days), as: "\(directory)/\(holder.name)")
         }
     }
 
+    /// Returns the nodes that have a certificate in the directory. Clients are renewed only by name, because
+    /// their certificates may have been revoked, or left to expire.
+    private func existingNodes() throws -> [CertificateAuthority.Subject] {
+        let files = try withSystemErrors("cannot read \(directory)") { () throws(SystemError) in
+            try Files.list(directory)
+        }
+        var nodes: [CertificateAuthority.Subject] = []
+        for file in files.sorted() where file.hasSuffix(".crt") && file != "ca.crt" {
+            let reason: String
+            switch try existingSubject(String(file.dropLast(4))) {
+            case .node(let name, let hosts):
+                nodes.append(.node(name: name, hosts: hosts))
+                continue
+            case .client(let name): reason = "renew it with --client \(name)"
+            case nil: reason = "parley certs did not issue it with this name and authority"
+            }
+            Terminal.write("parley: skipped \(directory)/\(file): \(reason)\n", to: STDERR_FILENO)
+        }
+        guard !nodes.isEmpty else {
+            throw CommandFailure(.failure, "\(directory) has no node certificate to renew")
+        }
+        return nodes
+    }
+
+    private func existingSubject(_ name: String) throws -> CertificateAuthority.Subject? {
+        let path = "\(directory)/\(name).crt"
+        let subject = try existingAuthority().subject(of: try read(path), source: path)
+        return subject?.name == name ? subject : nil
+    }
+
     /// Checks the CA's expiry, because a certificate can't be valid for longer than its CA.
-    private func checkExpiry(of authority: CertificateAuthority, in directory: String) throws(CommandFailure)
-    {
+    private func checkExpiry(of authority: CertificateAuthority) throws(CommandFailure) {
         let remaining = authority.expiry.milliseconds - Clock.wallTime().milliseconds
         guard remaining > 0 else {
             throw CommandFailure(
@@ -94,43 +127,60 @@ struct Certs: ParsableCommand {
             to: STDERR_FILENO)
     }
 
-    private func holders() throws(CommandFailure) -> [CertificateAuthority.Subject] {
+    private func holders() throws -> [CertificateAuthority.Subject] {
         var holders: [CertificateAuthority.Subject] = []
         for text in node {
+            if renew, Serve.isNodeName(text) {
+                guard let existing = try existingSubject(text), case .node = existing else {
+                    throw CommandFailure(
+                        .failure,
+                        "\(directory)/\(text).crt is not this authority's certificate for the node \(text): "
+                            + "specify --node \(text)=host,host")
+                }
+                holders.append(existing)
+                continue
+            }
             let parts = text.split(separator: "=", maxSplits: 1).map(String.init)
             let hosts = parts.count == 2 ? parts[1].split(separator: ",").map(String.init) : []
             guard !hosts.isEmpty, Serve.isNodeName(parts[0]) else {
-                throw .usage("--node \"\(text)\" is not of the form name=host,host")
+                throw CommandFailure.usage("--node \"\(text)\" is not of the form name=host,host")
             }
             for host in hosts where !CertificateAuthority.isHost(host) {
-                throw .usage("--node \"\(text)\": \"\(host)\" is neither a host name nor an address")
+                throw CommandFailure.usage(
+                    "--node \"\(text)\": \"\(host)\" is neither a host name nor an address")
             }
             holders.append(.node(name: parts[0], hosts: hosts))
         }
         for name in client {
             guard Serve.isNodeName(name.replacing("@", with: "-")) else {
-                throw .usage(
+                throw CommandFailure.usage(
                     "--client \"\(name)\": the name must have 1 to 63 letters, digits, or any of .-_@")
             }
             holders.append(.client(name: name))
         }
-        guard !holders.isEmpty else { throw .usage("nothing to create: specify a --node or a --client") }
+        guard !holders.isEmpty else {
+            throw CommandFailure.usage("nothing to create: specify a --node or a --client")
+        }
         let names = holders.map(\.name)
         for (index, name) in names.enumerated() where name == "ca" || names[..<index].contains(name) {
-            throw .usage("\"\(name)\" is taken: each certificate needs a unique name")
+            throw CommandFailure.usage("\"\(name)\" is taken: each certificate needs a unique name")
         }
         return holders
     }
 
-    private func authority(in directory: String) throws -> CertificateAuthority {
+    private func authority() throws -> CertificateAuthority {
         let path = "\(directory)/ca"
         guard access(path + ".crt", F_OK) == 0 || access(path + ".key", F_OK) == 0 else {
             let created = try CertificateAuthority(named: "Parley authority", days: Self.authorityDays)
             try write(created.keyPair, as: path)
             return created
         }
-        return try CertificateAuthority(
-            KeyPair(certificate: try read(path + ".crt"), key: try read(path + ".key")))
+        return try existingAuthority()
+    }
+
+    private func existingAuthority() throws -> CertificateAuthority {
+        try CertificateAuthority(
+            KeyPair(certificate: try read("\(directory)/ca.crt"), key: try read("\(directory)/ca.key")))
     }
 
     private func read(_ path: String) throws -> [UInt8] {

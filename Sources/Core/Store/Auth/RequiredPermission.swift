@@ -292,6 +292,7 @@ extension OperationView {
 extension Operation {
     /// The format level that the cluster must have agreed on before this operation is proposed.
     public var minLevel: FormatLevel {
+        if case .fenced(_, let operation) = self { return operation.minLevel }
         guard case .coordinate(.act(let action)) = self else { return .first }
         return action.value.requiredLevel
     }

@@ -53,6 +53,7 @@ public struct Coordination: Sendable {
     public internal(set) var taskCounts = TaskCounts() { didSet { areTaskCountsDirty = true } }
     /// Whether the row of ``taskCounts`` is out of date. False between commands.
     var areTaskCountsDirty = false
+    var taskKinds = TaskKindIndex()
     /// The notifications since they were last drained.
     public internal(set) var notifications: [Notification] = []
 

@@ -49,9 +49,9 @@ extension RouteEntry {
             "renew", "heartbeat", "extend", "sync", "hold", "release", "resign", "leave", "ack", "nack",
             "complete", "fail", "cancel",
         ]
-        let probes = ["/livez", "/readyz", "/startupz", "/health", "/metrics"]
+        let probes = ["/livez", "/readyz", "/startupz", "/health"]
         if exemptSuffixes.contains(where: { pattern.hasSuffix("}/\($0)") }) { return true }
-        if probes.contains(where: { pattern.hasPrefix($0) }) { return true }
+        if pattern == "/metrics" || probes.contains(where: { pattern.hasPrefix($0) }) { return true }
         guard case .permission(let permission, let kind, _) = authorization else {
             return pattern.hasPrefix("/auth")
         }

@@ -128,5 +128,7 @@ extension RouteEntry {
             .errors(.noSuchRoute),
         route(.health, .get, "/health", .anonymous, [.full]),
         route(.metrics, .get, "/metrics", .anonymous),
+        route(.metricsHistory, .get, "/metrics/history", .authenticated),
+        route(.workMetrics, .get, "/metrics/work", .authenticated, Parameter.freshness),
     ]
 }

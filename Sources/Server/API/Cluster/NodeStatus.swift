@@ -116,6 +116,8 @@ public struct NodeStatus: Sendable {
     public var checks: [Check] = []
     /// The metrics, encoded in the requested format.
     public var metrics: [UInt8] = []
+    /// The last hour of the main metrics, if requested.
+    package var metricsHistory = MetricsHistory()
     /// The clock readings, if requested.
     public var clock: ClockStatus?
     /// The gossip state, if requested.

@@ -61,6 +61,7 @@ extension HTTPAPI {
             let accept = request.http.fieldText("accept")?.lowercased() ?? ""
             let full = try request.parameters.flag(.full)
             return .health(full: full || accept.contains("application/health+json"))
+        case .metricsHistory: return .metricsHistory
         case .metrics:
             let accept = request.http.fieldText("accept")?.lowercased() ?? ""
             return .metrics(openMetrics: accept.contains("application/openmetrics-text"))

@@ -62,6 +62,7 @@ extension HTTPAPI {
         case .transitions(let limit, _): return json { writeTransitions(status, limit: limit, to: &$0) }
         case .probe(let query): return render(query, status: status, traits: traits, context: context)
         case .health(let full): return render(health: status, full: full, traits: traits, context: context)
+        case .metricsHistory: return json { status.metricsHistory.write(to: &$0) }
         case .metrics(let openMetrics):
             return render(metrics: status.metrics, openMetrics: openMetrics, traits: traits, context: context)
         case .inbox(let query): return json { writeInbox(status, query, to: &$0) }

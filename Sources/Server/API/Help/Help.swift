@@ -240,6 +240,7 @@ enum Help {
             curl -X POST "$P/tasks/t-7/heartbeat?token=9"                         within timeout_ms (30s); also progress
             curl -X POST "$P/tasks/t-7/complete?token=9" -d result                fail: retry later; release: retry now
             curl "$P/tasks/t-7?wait=60s" ; curl "$P/tasks?state=failed"           wait until it finishes; list tasks
+            curl -X POST $P/tasks/t-7/retry ; curl $P/tasks/counts                rerun a failed task; count by kind
             curl -N $P/tasks/watch                                                stream every task's state changes
             curl -X PUT "$P/workers/w1?ttl=30s&capacity=4&labels=gpu"             requeues its tasks if its lease ends
 
@@ -257,9 +258,10 @@ enum Help {
             curl $P/schedules/backup ; curl $P/schedules          the next run time, and the last task created
             curl -X DELETE $P/schedules/backup                    existing tasks are kept
 
-            Five fields as in crontab(5), in UTC: minute, hour, day of month, month, day of week; or @hourly, @daily,
+            Five fields as in crontab(5): minute, hour, day of month, month, day of week; or @hourly, @daily,
             @weekly, @monthly, @yearly. If several runs were missed, only the latest one is run. With
             "overlap":"skip", no task is created while the previous one is unfinished.
+            Times are in UTC, unless the schedule has a "time_zone" such as "Europe/Berlin".
 
             """
         ),

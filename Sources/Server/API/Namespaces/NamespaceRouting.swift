@@ -35,6 +35,8 @@ package enum RouteScope: Sendable, Equatable {
         self =
             switch segments.first ?? "" {
             case let first where Self.namespaced.contains(first): .namespace
+            // These routes authenticate, so they need the namespace's current permissions.
+            case "metrics" where segments.count > 1: .namespace
             case "readyz", "health", "metrics": .replica
             case "members": method.isSafe ? .namespace : .unsupported
             case "auth": ["quotas", "check", "whoami"].contains(segments.last) ? .namespace : .cluster

@@ -88,6 +88,11 @@ extension ProblemCode {
             remedy: "Get the task's result from /tasks/{id}.",
             example: "curl -X DELETE $P/tasks/t-12"),
         entry(
+            .taskNotRetryable, "task_not_retryable", 409, "Task not retryable",
+            cause: "The task is not failed or cancelled, or one of its dependencies cannot complete.",
+            remedy: "Check the task's state at /tasks/{id}, and retry its failed dependencies first.",
+            example: "curl -X POST $P/tasks/t-12/retry"),
+        entry(
             .jobFinished, "job_finished", 409, "Job finished",
             cause:
                 """

@@ -113,6 +113,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case groupNotEmpty
     /// The task has already finished.
     case taskFinished
+    /// The task cannot be retried.
+    case taskNotRetryable
     /// The job is completed, failed or cancelled.
     case jobFinished
     /// Another worker completed this part of the job first.

@@ -32,6 +32,8 @@ public struct HTTPAPI: Sendable {
         public var pathPrefix: String?
         /// The size and time limits.
         public var limits = Limits()
+        /// Returns the TZif file of a time zone, or nil if the zone is unknown.
+        package var timeZoneFile: @Sendable (String) -> [UInt8]? = { _ in nil }
 
         /// Creates settings with default values.
         public init(nodeName: String, advertisedURL: String, clusterName: String, version: String) {
@@ -259,13 +261,15 @@ public struct HTTPAPI: Sendable {
         case .cancelRequest: return try planCancelRequest(requestContext)
         case .watch: return try planWatch(requestContext)
         case .watchMany: return try planWatches(requestContext)
-        case .listTasks, .getTask, .listWorkers, .listSchedules, .getSchedule:
+        case .listTasks, .countTasks, .getTask, .listWorkers, .listSchedules, .getSchedule:
             return try planTasks(route, requestContext)
         case .putSchedule: return try planPutSchedule(requestContext)
         case .deleteSchedule: return try planDeleteSchedule(requestContext)
         case .addTask: return try planAddTask(requestContext)
         case .claimTasks: return try planClaimTasks(requestContext)
         case .cancelTask: return try planCancelTask(requestContext)
+        case .retryTask: return try planRetryTask(requestContext)
+        case .workMetrics: return try planWorkMetrics(requestContext)
         case .heartbeatTask, .progressTask, .completeTask, .failTask, .releaseTask:
             return try planTaskReport(route, requestContext)
         case .registerWorker: return try planRegisterWorker(requestContext)
@@ -304,7 +308,7 @@ public struct HTTPAPI: Sendable {
             .readInbox,
             .streamInbox, .acknowledgeInbox, .readParticipantState, .writeParticipantState, .cluster,
             .members, .member, .leader, .raft, .raftLog, .raftTransitions, .livez, .livezCheck, .readyz,
-            .readyzCheck, .startupz, .startupzCheck, .health, .metrics:
+            .readyzCheck, .startupz, .startupzCheck, .health, .metrics, .metricsHistory:
             return .local(try planLocal(route, requestContext))
         }
     }

@@ -377,6 +377,8 @@ public struct LocalPlan: Sendable {
         case health(full: Bool)
         /// The metrics, in OpenMetrics or Prometheus text format.
         case metrics(openMetrics: Bool)
+        /// The last hour of the main metrics.
+        case metricsHistory
         /// The messages in a participant's inbox.
         case inbox(InboxQuery)
         /// Removes messages from an inbox.

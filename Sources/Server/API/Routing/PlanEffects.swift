@@ -35,7 +35,8 @@ extension LocalPlan.View {
     fileprivate var hasSideEffects: Bool {
         switch self {
         case .state, .gossip, .detector, .doctor, .cluster, .members, .member, .leader, .raft, .raftLog,
-            .transitions, .probe, .health, .metrics, .participantState, .clock(.read), .clock(.now),
+            .transitions, .probe, .health, .metrics, .metricsHistory, .participantState, .clock(.read),
+            .clock(.now),
             .clock(.skew), .backup(.list), .backup(.fetch(.some, _)):
             false
         // Reading an inbox has a side effect even if it acknowledges nothing: it increments the messages'
@@ -49,7 +50,8 @@ extension LocalPlan.View {
     fileprivate var isNodeStatus: Bool {
         switch self {
         case .state, .gossip, .detector, .doctor, .verify, .cluster, .members, .member, .leader, .raft,
-            .transitions, .probe, .health, .metrics, .clock(.read), .clock(.now), .clock(.skew):
+            .transitions, .probe, .health, .metrics, .metricsHistory, .clock(.read), .clock(.now),
+            .clock(.skew):
             true
         case .raftLog, .participantState, .backup, .inbox, .acknowledge, .publishState, .step, .snapshot,
             .clock(.tick), .clock(.observe):

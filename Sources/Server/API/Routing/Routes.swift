@@ -23,8 +23,9 @@ enum RouteID: UInt8, CaseIterable {
     case watch, watchMany
     case listLeases, grantLease, getLease, revokeLease, renewLease, holdLease
     case getRequest, cancelRequest
-    case listTasks, addTask, watchTasks, claimTasks, getTask, cancelTask, heartbeatTask, progressTask
-    case completeTask, failTask, releaseTask, listWorkers, registerWorker, removeWorker
+    case listTasks, addTask, watchTasks, countTasks, claimTasks, getTask, cancelTask, retryTask
+    case heartbeatTask, progressTask, completeTask, failTask, releaseTask
+    case listWorkers, registerWorker, removeWorker
     case listSchedules, putSchedule, getSchedule, deleteSchedule
     case listJobs, beginJob, getJob, cancelJob, claimPart, completePart, heartbeatPart, failPart, releasePart
     case listParticipants, registerParticipant, getParticipant, removeParticipant, readParticipantState
@@ -43,6 +44,7 @@ enum RouteID: UInt8, CaseIterable {
     case listFaults, setLinkFault, partition, pauseNode, slowDisk, healFaults, healFault
     case doctor, cluster, members, member, leader, transferLeadership, raft, raftLog, raftTransitions
     case livez, livezCheck, readyz, readyzCheck, startupz, startupzCheck, health, metrics
+    case metricsHistory, workMetrics
     case root, help, helpTopic, problems, problem, openAPI, version, info
 }
 

@@ -10,7 +10,23 @@ extension HTTPAPI {
     func planPutSchedule(_ request: RequestContext) throws(Problem) -> Plan {
         let name = try resourceName("schedule", request)
         try expectJSON(request.http)
-        return .write(try task(PutSchedule(name, try SchedulePlan(json: request.http.body)), request))
+        let plan = try SchedulePlan(json: request.http.body, api: self)
+        return .write(try task(PutSchedule(name, plan), request))
+    }
+
+    /// Returns a zone's rules from this node's tzdata; nil for UTC, which needs none.
+    fileprivate func timeZone(named name: String) throws(Problem) -> TimeZoneRules? {
+        if name == "UTC" { return nil }
+        let (zone, source) = (readable(name.utf8), "the tzdata of node \(settings.nodeName)")
+        guard let file = settings.timeZoneFile(name) else {
+            throw .invalid(
+                "time_zone",
+                "'\(zone)' is not in \(source): use a name such as Europe/Berlin, or install tzdata")
+        }
+        guard let rules = TZif.rules(named: name, from: file) else {
+            throw .invalid("time_zone", "'\(zone)' has a damaged or unsupported file in \(source)")
+        }
+        return rules
     }
 
     /// Parses `DELETE /schedules/{schedule}`.
@@ -37,11 +53,12 @@ extension HTTPAPI {
 }
 
 extension SchedulePlan {
-    private static let names = ["cron", "task", "overlap"]
+    private static let names = ["cron", "task", "overlap", "time_zone"]
 
-    /// Parses `{"cron":…,"task":{…},"overlap":…}`.
-    fileprivate init(json: [UInt8]) throws(Problem) {
+    /// Parses `{"cron":…,"task":{…},"overlap":…,"time_zone":…}`.
+    fileprivate init(json: [UInt8], api: HTTPAPI) throws(Problem) {
         var (text, skips): (String?, Bool) = (nil, false)
+        var zoneName = "UTC"
         var task = TaskReader(.scheduled)
         do {
             var reader = try JSONReader(json)
@@ -49,6 +66,7 @@ extension SchedulePlan {
             while let name = try reader.nextName() {
                 switch name {
                 case "cron": text = try reader.string()
+                case "time_zone": zoneName = try reader.string()
                 case "task": try task.readObject(&reader)
                 case "overlap":
                     let choice = try reader.string()
@@ -68,6 +86,7 @@ extension SchedulePlan {
         let times: Cron
         do throws(Cron.CronParseError) { times = try Cron(text) } catch { throw HTTPAPI.problem(error) }
         self.init(times, try task.finish(), skipsOverlap: skips)
+        zone = try api.timeZone(named: zoneName)
     }
 }
 
@@ -105,6 +124,7 @@ extension HTTPAPI {
         let (plan, task) = (schedule.plan, schedule.plan.task)
         json.field("schedule", schedule.name)
         json.field("cron", plan.times.text)
+        if let zone = plan.zone { json.field("time_zone", zone.name) }
         json.field("next", schedule.next.rfc3339)
         json.field("overlap", plan.skipsOverlap ? "skip" : "allow")
         if let last = schedule.last {

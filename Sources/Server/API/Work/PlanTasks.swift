@@ -26,12 +26,14 @@ public struct TaskQuery: Sendable {
     enum Target: Sendable {
         case one(TaskID)
         case all(state: TaskState?, kind: String?)
+        case counts
         case workers
         case schedule(String)
         case schedules
     }
 
     static let fingerprint = fnv1a("tasks".utf8)
+    static let counts = fnv1a("tasks/counts".utf8)
     static let workers = fnv1a("workers".utf8)
     static let schedules = fnv1a("schedules".utf8)
 
@@ -99,6 +101,11 @@ extension HTTPAPI {
         .write(try task(CancelTask(try taskID(request)), request))
     }
 
+    /// Parses `POST /tasks/{task}/retry`.
+    func planRetryTask(_ request: RequestContext) throws(Problem) -> Plan {
+        .write(try task(RetryTask(try taskID(request)), request))
+    }
+
     /// Parses `PUT /workers/{worker}`, which registers a worker or renews its registration.
     func planRegisterWorker(_ request: RequestContext) throws(Problem) -> Plan {
         let (name, parameters) = (try resourceName("worker", request), request.parameters)
@@ -120,6 +127,7 @@ extension HTTPAPI {
         let parameters = request.parameters
         let target: TaskQuery.Target
         switch route {
+        case .countTasks: target = .counts
         case .listWorkers: target = .workers
         case .listSchedules: target = .schedules
         case .getSchedule: target = .schedule(try resourceName("schedule", request))
@@ -138,6 +146,7 @@ extension HTTPAPI {
         }
         let list =
             switch route {
+            case .countTasks: TaskQuery.counts
             case .listWorkers: TaskQuery.workers
             case .listSchedules: TaskQuery.schedules
             default: TaskQuery.fingerprint

@@ -18,6 +18,15 @@ extension HTTPAPI {
         case .finished(let id, let state):
             Problem(.taskFinished, "task \(id) is already \(state.rawValue)")
                 .with("task", .text(id.description)).with("state", .text(state.rawValue))
+        case .notRetryable(let id, let state):
+            Problem(.taskNotRetryable, "task \(id) is \(state.rawValue), not failed or cancelled")
+                .with("task", .text(id.description)).with("state", .text(state.rawValue))
+        case .unmetDependency(let id, let dependency, let state):
+            Problem(
+                .taskNotRetryable,
+                "task \(id) depends on \(dependency), which is "
+                    + (state == .absent ? "no longer retained: add a new task" : "\(state): retry that first")
+            ).with("task", .text(id.description))
         case .unknownDependency(let id): .invalid("after", "names the unknown task \(id)")
         case .startTooLate: .invalid("run_at", "is more than a year ahead")
         case .tooMany(let count):
@@ -64,6 +73,7 @@ extension HTTPAPI {
         case .completed(let id): return respond { Self.write(id, .completed, to: &$0) }
         case .released(let id): return respond { Self.write(id, .ready, to: &$0) }
         case .cancelled(let id): return respond { Self.write(id, .cancelled, to: &$0) }
+        case .requeued(let id, let state): return respond { Self.write(id, state, to: &$0) }
         case .failed(let id, let retryAfter):
             return respond { json in
                 Self.write(id, retryAfter == nil ? .failed : .waiting, to: &json)
@@ -149,6 +159,8 @@ extension HTTPAPI {
         canWait: Bool
     ) -> ReadResult {
         switch query.target {
+        case .counts:
+            return .response(renderCounts(query, keyspace: keyspace, traits: traits, context: context))
         case .workers:
             return .response(renderWorkers(query, keyspace: keyspace, traits: traits, context: context))
         case .schedules:
@@ -189,6 +201,21 @@ extension HTTPAPI {
                     if let result { json.bytesField("result", result) }
                     json.endObject()
                 })
+        }
+    }
+
+    private func renderCounts(
+        _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+    ) -> HTTP.Response {
+        let kinds = keyspace.taskKinds(after: query.after, limit: query.limit + 1)
+        let last = kinds.count > query.limit ? kinds[query.limit - 1].kind : nil
+        return page(last, TaskQuery.counts, query.link, keyspace.revision, traits, context) { json in
+            for counts in kinds.prefix(query.limit) {
+                json.beginObject()
+                json.field("kind", counts.kind)
+                for state in TaskState.stored { json.field(state.rawValue, counts[state]) }
+                json.endObject()
+            }
         }
     }
 

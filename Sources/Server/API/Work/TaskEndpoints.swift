@@ -10,11 +10,14 @@ extension RouteEntry {
             Parameter.freshness + [.state, .kind, .limit, .cursor]),
         route(.addTask, .post, "/tasks", .of(AddTask.self, .some), Parameter.fenced)
             .errors(.badJSON, .invalid, .taskNotFound, .circularDependency),
-        // This route must precede `/tasks/{task}`, which would also match `/tasks/watch`.
+        // These two routes must precede `/tasks/{task}`, which would also match them.
         route(.watchTasks, .get, "/tasks/watch", .watch(.tasks), [.subject, .after, .max, .wait])
             .parameter(.wait, .streamDuration)
             .parameter(.after, .streamPosition)
             .errors(.tooManyWatchers),
+        route(
+            .countTasks, .get, "/tasks/counts", .read(.tasks, .some),
+            Parameter.freshness + [.limit, .cursor]),
         route(
             .claimTasks, .post, "/tasks/claim", .of(ClaimTasks.self, .some),
             [.worker, .kinds, .max, .wait] + Parameter.fenced
@@ -24,6 +27,8 @@ extension RouteEntry {
             .errors(.taskNotFound),
         route(.cancelTask, .delete, "/tasks/{task}", .of(CancelTask.self, .task), Parameter.fenced)
             .errors(.taskNotFound, .taskFinished),
+        route(.retryTask, .post, "/tasks/{task}/retry", .of(RetryTask.self, .task), Parameter.fenced)
+            .errors(.taskNotFound, .taskNotRetryable),
         route(
             .heartbeatTask, .post, "/tasks/{task}/heartbeat", .of(HeartbeatTask.self, .task),
             [.token] + Parameter.fenced

@@ -51,7 +51,7 @@ struct NodeComponents {
             longPolls: replica.longPolls, directory: messaging.directory, inboxReader: messaging.inboxReader,
             participants: messaging.participants, consistency: operations.consistency,
             statusReporter: operations.statusReporter, downloads: operations.downloads,
-            diagnostics: operations.diagnostics, exporter: operations.exporter)
+            diagnostics: operations.diagnostics, exporter: operations.exporter, sampler: operations.sampler)
         requestRouter = RequestRouter(
             environment: services.environment, core: services.core, transport: services.transport,
             inFlight: services.inFlight, callers: services.callers, gate: process.gate,
@@ -110,7 +110,7 @@ struct NodeComponents {
             // Diagnostics take their samples after the gossip timers have run, and before gossip publishes
             // its changes.
             operations.resources, ifRoot(operations.diagnostics), ifRoot(operations.collector),
-            ifRoot(cluster.gossip),
+            ifRoot(cluster.gossip), operations.sampler,
             services.auditor, ifRoot(auth.largeBodies), replica.imports,
             ifRoot(messaging.receiver), replica.holds, network.injector, replica.voteCheck,
             operations.consistency,

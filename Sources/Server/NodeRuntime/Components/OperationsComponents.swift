@@ -18,6 +18,7 @@ struct OperationsComponents {
     let diagnostics: DiagnosticsEndpoint
     let faultEndpoint: FaultEndpoint
     let exporter: MetricsExporter
+    let sampler: MetricsSampler
 
     init(
         services: RequestServices, network: NetworkComponents, replica: HostedReplica,
@@ -73,6 +74,9 @@ struct OperationsComponents {
             environment: services.environment, core: services.core, transport: services.transport,
             peerChannel: process.peerChannel, faultControl: process.faultControl, tracer: services.tracer,
             responder: services.responder, injector: network.injector)
+        sampler = MetricsSampler(
+            environment: services.environment, core: services.core, metrics: services.metrics,
+            http: process.http)
         exporter = MetricsExporter(
             environment: services.environment, core: services.core, metrics: services.metrics,
             streams: services.streams, waiters: services.waiters, outbox: services.outbox,

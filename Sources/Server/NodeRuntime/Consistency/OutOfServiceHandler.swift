@@ -16,7 +16,7 @@ extension Plan {
         case .local(let plan):
             switch plan.view {
             case .doctor, .metrics, .probe, .health, .cluster, .members, .member, .leader, .raft, .raftLog,
-                .transitions, .state, .gossip, .detector, .clock, .verify:
+                .transitions, .state, .gossip, .detector, .clock, .verify, .metricsHistory:
                 true
             default: false
             }

@@ -1,4 +1,5 @@
 import API
+import Consensus
 import Diagnostics
 import FaultInjection
 import Gossip
@@ -92,6 +93,12 @@ final class DiagnosticsEndpoint: LoopComponent {
         return consultation
     }
 
+    private var position: NodePosition {
+        NodePosition(
+            name: configuration.name, term: core.node.replica.raft.term.rawValue,
+            revision: core.node.replica.keyspace.revision.rawValue)
+    }
+
     /// Responds to a peer's request for this node's findings.
     func respondToPeer(_ request: Request, on handle: RequestHandle) {
         let peer = validator.sender(in: request)
@@ -114,6 +121,7 @@ final class DiagnosticsEndpoint: LoopComponent {
         var report = Report(of: configuration.name, collector.diagnose().local)
         report.hasClusterKey = !configuration.clusterKeys.isEmpty
         report.write(to: &json)
+        position.write(to: &json)
         json.endObject()
         let response = Response(status: 200, contentType: "application/json", body: json.take())
         transport.respond(to: handle, response)
@@ -125,6 +133,9 @@ final class DiagnosticsEndpoint: LoopComponent {
         switch event {
         case .responded(let peer, let number, let status, let body) where range.contains(number):
             let report = status == 200 ? Report(parsing: body) : nil
+            if report != nil, query?.pending[number] != nil, let position = NodePosition(report: body) {
+                query?.positions.append(position)
+            }
             let isForeign = validator.isHistoryRejected(status, body, by: peer)
             recordReply(
                 (isForeign ? .foreignHistory : Self.classify(status, body, isReport: report != nil), report),
@@ -177,7 +188,10 @@ final class DiagnosticsEndpoint: LoopComponent {
                 .init($0.name, .integer(Int64($0.bytes)))
             }
             responder.send(
-                handle, responder.nativeAPI.render(report, traits: traits, context: core.responseContext()))
+                handle,
+                responder.nativeAPI.render(
+                    report, nodes: consultation.positions + [position], traits: traits,
+                    context: core.responseContext()))
         }
     }
 }

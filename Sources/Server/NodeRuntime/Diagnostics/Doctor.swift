@@ -188,5 +188,6 @@ struct PeerHealthQuery {
     /// The peers that have not responded yet, by request number.
     var pending: [UInt64: NodeID] = [:]
     var responses: [NodeID: (answer: MembershipStats.QueryResult, report: Report?)] = [:]
+    var positions: [NodePosition] = []
     let deadline: Instant
 }

@@ -65,6 +65,7 @@ extension HTTPAPI {
         settings.limits.pageBytes = configuration.memory.share(of: .max)
         settings.limits.passwordHashBytes = PasswordHash.maxMemory(within: configuration.memory.limit)
         settings.memberNames = memberList.members.map(\.name)
+        settings.timeZoneFile = TimeZoneDatabase.file(named:)
         settings.algorithms =
             [.raft, .membership, .link, .clock, .event, .broadcast, .snapshot, .lease]
             + LockKind.allCases.map { .lock($0) } + [.task, .job, .group]

@@ -262,6 +262,27 @@ final class NodeMetrics {
 
     func recordPeerBytes(_ count: Int) { metrics.increment(peerBytesSent, by: UInt64(count)) }
 
+    /// The numbers of requests, and the latencies of keys and syncs, since the start.
+    struct Activity {
+        var reads: UInt64 = 0, writes: UInt64 = 0, errors: UInt64 = 0
+        let gets, puts, syncs: BucketCounts
+    }
+
+    func activity() -> Activity {
+        func keyLatency(_ method: String) -> BucketCounts {
+            let histogram = metrics.histogram(in: durationFamily, ["/kv/{key...}", method])
+            return metrics.bucketCounts(of: histogram)
+        }
+        var activity = Activity(
+            gets: keyLatency("get"), puts: keyLatency("put"), syncs: metrics.bucketCounts(of: syncs))
+        for (key, series) in series {
+            let count = metrics.value(of: series.count)
+            if key.method.isSafe { activity.reads += count } else { activity.writes += count }
+            if key.status >= 500 { activity.errors += count }
+        }
+        return activity
+    }
+
     func exposition(openMetrics: Bool, _ sample: StatusMetrics.Sample) -> [UInt8] {
         status.set(sample, in: &metrics)
         return metrics.exposition(openMetrics ? .openMetrics : .prometheus)

@@ -27,6 +27,7 @@ final class NodeQueryHandler: EnvironmentAccess {
     private let downloads: BackupDownloads
     private let diagnostics: DiagnosticsEndpoint
     private let exporter: MetricsExporter
+    private let sampler: MetricsSampler
     /// The reads of the Raft log that the disk thread has not returned yet.
     private var pendingLogReads = 0
     /// Each read may hold more than 1 MiB of entries, which no memory budget counts.
@@ -39,7 +40,7 @@ final class NodeQueryHandler: EnvironmentAccess {
         responder: Responder, longPolls: LongPollManager, directory: ParticipantDirectory,
         inboxReader: InboxReader, participants: ParticipantHandler, consistency: ConsistencyChecker,
         statusReporter: StatusReporter, downloads: BackupDownloads, diagnostics: DiagnosticsEndpoint,
-        exporter: MetricsExporter
+        exporter: MetricsExporter, sampler: MetricsSampler
     ) {
         self.environment = environment
         self.core = core
@@ -59,6 +60,7 @@ final class NodeQueryHandler: EnvironmentAccess {
         self.downloads = downloads
         self.diagnostics = diagnostics
         self.exporter = exporter
+        self.sampler = sampler
     }
 
     /// Resumes a request that waits for a Raft transition after the one numbered `known`.
@@ -139,6 +141,7 @@ final class NodeQueryHandler: EnvironmentAccess {
             datagrams.links.addStats(in: &status, memberList)
         case .clock(let question): status.clock = clocks.status(after: question)
         case .gossip, .detector: status.gossip = datagrams.status(memberList, at: now)
+        case .metricsHistory: status.metricsHistory = sampler.history
         case .metrics(let openMetrics):
             status.metrics = exporter.exposition(of: status, openMetrics: openMetrics)
         default: break

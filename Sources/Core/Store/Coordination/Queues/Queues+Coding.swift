@@ -73,6 +73,17 @@ extension Keyspace {
         coordination.resources(.queue, after: cursor, limit: limit)
     }
 
+    /// Returns the first queues that the calling user may read, in name order.
+    package func readableQueues(limit: Int) -> [Queue] {
+        var queues: [Queue] = []
+        coordination.forEach(RowKey(.queue)) { _, value in
+            let queue: Queue = Coordination.decode(value)
+            if allowsReader(RequiredPermission(.read, .queues, queue.name)) { queues.append(queue) }
+            return queues.count < limit
+        }
+        return queues
+    }
+
     /// Returns the next messages that would be delivered, up to `limit` and about ``Limits/receiveBytes``.
     package func peek(_ queue: Queue, limit: Int) -> [ReceivedMessage] {
         var messages: [ReceivedMessage] = []

@@ -145,6 +145,8 @@ public struct Cron: Sendable, Equatable {
         return sets[index] & 1 << UInt64(number) != 0
     }
 
+    var matchesEveryHour: Bool { sets[1].nonzeroBitCount == 24 }
+
     /// Whether any date matches. The weekday can be ignored: every date falls on each weekday within a few
     /// years, and 29 February within 40.
     private var canFire: Bool {

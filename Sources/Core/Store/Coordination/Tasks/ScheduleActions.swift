@@ -2,7 +2,7 @@
 
 package import Primitives
 
-/// Creates or changes a schedule. If its cron expression is unchanged it keeps its next due time, so that a
+/// Creates or changes a schedule. If its times are unchanged it keeps its next due time, so that a
 /// run that is due right now is not skipped.
 package struct PutSchedule: TaskAction {
     package static let code = ActionCode(8, 21), consumesSpace = true
@@ -17,6 +17,8 @@ package struct PutSchedule: TaskAction {
 
     package var permission: RequiredPermission { RequiredPermission(.write, .schedules, name) }
 
+    package var requiredLevel: FormatLevel { plan.zone == nil ? .first : .timeZones }
+
     /// Also requires the permission to add the task, because the schedule will add tasks on the caller's
     /// behalf.
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
@@ -25,8 +27,9 @@ package struct PutSchedule: TaskAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         let (known, time) = (state.coordination.schedule(name), state.lastTime)
-        let isSame = known?.plan.times == plan.times
-        guard let next = isSame ? known?.next : plan.times.next(after: time) else { throw .task(.neverFires) }
+        let isDue = known.map { $0.next <= time } ?? false
+        let isSame = known?.plan.times == plan.times && (known?.plan.zone == plan.zone || isDue)
+        guard let next = isSame ? known?.next : plan.next(after: time) else { throw .task(.neverFires) }
         guard state.hasCapacity else { throw .coordination(.full) }
         guard known != nil || state.coordination.count(RowKey(.schedule)) < Limits.schedules else {
             throw .task(.tooManySchedules(Limits.schedules))

@@ -14,12 +14,20 @@ public struct SchedulePlan: Sendable, Equatable {
     public var task: NewTask
     /// Whether a run is skipped while the previous task is unfinished.
     public var skipsOverlap: Bool
+    /// The time zone of `times`; nil for UTC.
+    package var zone: TimeZoneRules?
 
     /// Creates a schedule definition.
     public init(_ times: Cron, _ task: NewTask, skipsOverlap: Bool = false) {
         self.times = times
         self.task = task
         self.skipsOverlap = skipsOverlap
+    }
+
+    /// Returns the time of the first run after `time`, or nil if there is none.
+    func next(after time: WallTime) -> WallTime? {
+        guard let zone else { return times.next(after: time) }
+        return zone.next(times, after: time)
     }
 }
 
@@ -121,9 +129,9 @@ extension Coordination {
         }
         for existing in schedules {
             var schedule = existing
-            if var next = existing.plan.times.next(after: time), next < existing.next {
+            if var next = existing.plan.next(after: time), next < existing.next {
                 if let last = existing.last, next <= last.time,
-                    let following = existing.plan.times.next(after: next), following > last.time
+                    let following = existing.plan.next(after: next), following > last.time
                 {
                     next = following
                 }
@@ -155,7 +163,7 @@ extension Keyspace {
         var schedule = due
         var time = lastTime
         if isPlanted(.scheduleCatchesUp) { time = due.next }
-        guard let next = schedule.plan.times.next(after: time) else { return coordination.remove(due) }
+        guard let next = schedule.plan.next(after: time) else { return coordination.remove(due) }
         schedule.next = next
         let isBusy = schedule.last.flatMap { coordination.task($0.task) }?.state.isFinal == false
         // Nodes reject client writes when memory is full, but scheduled tasks are added inside the state
@@ -188,17 +196,25 @@ extension Keyspace {
 // MARK: - Binary encoding
 
 extension SchedulePlan: BinaryCodable {
+    /// Without a zone, the flags are encoded like the Boolean that earlier releases read.
+    private static let overlapFlag: UInt8 = 1, zoneFlag: UInt8 = 2
+
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         times = try Cron(reading: &reader)
         task = try NewTask(reading: &reader)
-        skipsOverlap = try reader.bool()
+        let flags = try reader.byte()
+        guard flags <= Self.overlapFlag | Self.zoneFlag else { throw .malformed }
+        skipsOverlap = flags & Self.overlapFlag != 0
+        if flags & Self.zoneFlag != 0 { zone = try TimeZoneRules(reading: &reader) }
         guard task.payload.count <= Limits.schedulePayloadBytes, task.after.isEmpty, task.dedupe == nil,
             case .after = task.start
         else { throw .malformed }
     }
 
     package func encode(into writer: inout ByteWriter) {
-        writer.values(times, task, skipsOverlap)
+        writer.values(times, task)
+        writer.byte((skipsOverlap ? Self.overlapFlag : 0) | (zone == nil ? 0 : Self.zoneFlag))
+        zone?.encode(into: &writer)
     }
 }
 

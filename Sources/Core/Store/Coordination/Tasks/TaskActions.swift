@@ -6,7 +6,7 @@ enum TaskActions {
     static let all: [any Action.Type] = [
         AddTask.self, AddTaskBatch.self, ClaimTasks.self, HeartbeatTask.self, ReportTaskProgress.self,
         CompleteTask.self, FailTask.self, ReleaseTask.self, CancelTask.self, RegisterWorker.self,
-        RemoveWorker.self, PutSchedule.self, DeleteSchedule.self,
+        RemoveWorker.self, PutSchedule.self, DeleteSchedule.self, RetryTask.self,
     ]
 }
 
@@ -162,6 +162,51 @@ package struct CancelTask: TaskAction {
             state.coordination.finish(&task, .cancelled, .cancelled, at: time)
         }
         return .cancelled(id)
+    }
+}
+
+/// Runs a failed or cancelled task again, under the same id.
+package struct RetryTask: TaskAction {
+    package static let code = ActionCode(8, 23), consumesSpace = true, minLevel = FormatLevel.taskRetry
+    package var id = TaskID(0)
+    package init() {}
+    package init(_ id: TaskID) { self.id = id }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&id) }
+
+    package var permission: RequiredPermission { RequiredPermission(.write, .tasks, .some) }
+
+    package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
+        guard let task = state.task(id) else { return [permission] }
+        return [permission.scoped(toTask: id, in: state)]
+            + AddTask(Self.equivalent(of: task)).dependencyPermissions(in: state, by: authorizer)
+    }
+
+    /// Returns a new task that is subject to the same limits and permissions as the retry.
+    private static func equivalent(of task: TaskRecord) -> NewTask {
+        var new = NewTask(kind: task.kind)
+        new.labels = task.labels
+        // If the task was ever claimed, all its dependencies have completed.
+        if task.lastToken == 0 { new.after = task.after }
+        return new
+    }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
+        guard var task = state.coordination.task(id) else { throw .task(.notFound(id)) }
+        guard task.state.isRetryable else { throw .task(.notRetryable(id, task.state)) }
+        let (new, time) = (Self.equivalent(of: task), state.lastTime)
+        var blockers: [TaskID] = []
+        for other in new.after {
+            let found = state.coordination.task(other)?.state ?? .absent
+            switch found {
+            case .completed: break
+            case .waiting, .ready, .claimed: blockers.append(other)
+            case .failed, .cancelled, .absent: throw .task(.unmetDependency(id, dependency: other, found))
+            }
+        }
+        if let rejection = state.rejection(of: [new]) { throw rejection }
+        state.coordination.requeue(&task, after: blockers, at: time)
+        return .requeued(id, task.state)
     }
 }
 

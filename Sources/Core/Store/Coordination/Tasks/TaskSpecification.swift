@@ -45,6 +45,12 @@ public enum TaskState: String, SpecifiedState {
     /// Whether this is a terminal state.
     public var isFinal: Bool { [.completed, .failed, .cancelled].contains(self) }
 
+    /// Whether a client can make a task in this state run again.
+    var isRetryable: Bool { self == .failed || self == .cancelled }
+
+    /// The states of a task that exists.
+    package static let stored = allCases.filter { $0 != .absent }
+
     /// The state's number in the binary encoding, which is also its index in `TaskCounts`.
     var ordinal: Int {
         switch self {
@@ -74,6 +80,7 @@ public enum TaskCause: String, SpecifiedCause {
     case dependencyFailed = "dependency_failed"
     case cancelled
     case forgotten
+    case requeued
 
     /// The condition that triggers the transition.
     public var condition: String {
@@ -94,6 +101,7 @@ public enum TaskCause: String, SpecifiedCause {
         case .workerGone: "the worker's lease ended; the task fails if no attempts remain"
         case .dependencyFailed: "a task that this task depends on failed or was cancelled"
         case .cancelled: "the task was cancelled"
+        case .requeued: "a client retried the task: it is ready unless it must wait for its dependencies"
         case .forgotten:
             """
             the finished task was deleted because its retention period ended or to free space for newer \
@@ -115,6 +123,8 @@ public enum TaskCause: String, SpecifiedCause {
         case .timedOut, .workerGone: [.init(.claimed, .ready), .init(.claimed, .failed)]
         case .dependencyFailed: [.init(.absent, .failed), .init(.waiting, .failed)]
         case .cancelled: Self.steps(from: [.waiting, .ready, .claimed], to: .cancelled)
+        case .requeued:
+            [TaskState.ready, .waiting].flatMap { Self.steps(from: [.failed, .cancelled], to: $0) }
         case .forgotten: Self.steps(from: [.completed, .failed, .cancelled], to: .absent)
         }
     }

@@ -43,6 +43,21 @@ extension Coordination {
         if areTooManyFinished { pruneFinishedTasks() }
     }
 
+    /// Exempts a task that runs again from the retention limits of finished tasks.
+    mutating func removeFromFinishedIndex(_ task: TaskRecord) {
+        // Entries, ids and tokens are numbered by one counter, so the entry follows the task's last claim.
+        let start = RowKey(.finishedTask, max(task.id.number, task.lastToken))
+        var found: (key: RowKey, bytes: UInt64)?
+        forEach(RowKey(.finishedTask), after: start) { key, value in
+            let entry: FinishedTask = Self.decode(value)
+            if entry.task == task.id.number { found = (key, entry.bytes) }
+            return found == nil
+        }
+        guard let found else { return }
+        remove(found.key)
+        taskCounts.finishedBytes -= found.bytes
+    }
+
     /// Notifies the tasks that depend on task `id` that it succeeded or failed. One call handles a bounded
     /// number of them, and a timer continues with the rest.
     mutating func notifyDependents(of id: TaskID, succeeded: Bool, at time: WallTime) {
@@ -123,7 +138,7 @@ extension Coordination {
         for part in TaskParts.all where task.parts.contains(part) { remove(.part(part, of: id)) }
         remove(.task(id))
         taskCounts.finishedBytes -= finished.bytes
-        count(task.state, .absent)
+        count(task, from: task.state, to: .absent)
         notifications.append(
             .transitioned(.task(id, worker: "", token: 0, from: task.state, to: .absent, .forgotten)))
         notifications.append(.changed(.task(id)))

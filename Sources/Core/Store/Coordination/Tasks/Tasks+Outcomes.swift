@@ -14,6 +14,7 @@ extension TaskOutcome: BinaryCodable {
         case .cancelled(let id): writer.tagged(7, id)
         case .registered(let worker, let isNew): writer.tagged(8, worker, isNew)
         case .removed(let name, let claims): writer.tagged(9, name, claims)
+        case .requeued(let id, let state): writer.tagged(10, id, state)
         case .addedMany(let tasks): writer.tagged(20, tasks)
         case .scheduled(let schedule, let isNew): writer.tagged(21, schedule, isNew)
         case .unscheduled(let name): writer.tagged(22, name)
@@ -40,6 +41,7 @@ extension TaskOutcome: BinaryCodable {
         case 7: self = .cancelled(try TaskID(reading: &reader))
         case 8: self = .registered(try Worker(reading: &reader), isNew: try reader.bool())
         case 9: self = .removed(try reader.string(), claims: try reader.count())
+        case 10: self = .requeued(try reader.next(), try reader.next())
         case 20:
             var tasks: [AddedTask] = []
             for _ in 0..<(try reader.count()) { tasks.append(try AddedTask(reading: &reader)) }
@@ -83,7 +85,7 @@ extension TaskRejection: BinaryCodable {
     var status: OutcomeStatus {
         switch self {
         case .notFound, .workerNotFound, .scheduleNotFound: .notFound
-        case .notHolder, .finished: .conflict
+        case .notHolder, .finished, .notRetryable, .unmetDependency: .conflict
         case .unknownDependency, .startTooLate, .neverFires: .invalid
         case .tooMany, .tooManyLanes, .tooManyWorkers, .tooManySchedules: .full
         }
@@ -100,6 +102,8 @@ extension TaskRejection: BinaryCodable {
         case .tooManyLanes(let count): writer.tagged(7, count)
         case .workerNotFound(let name): writer.tagged(8, name)
         case .tooManyWorkers(let count): writer.tagged(9, count)
+        case .notRetryable(let id, let state): writer.tagged(10, id, state)
+        case .unmetDependency(let id, let dependency, let state): writer.tagged(11, id, dependency, state)
         case .scheduleNotFound(let name): writer.tagged(20, name)
         case .tooManySchedules(let count): writer.tagged(21, count)
         case .neverFires: writer.byte(22)
@@ -117,6 +121,8 @@ extension TaskRejection: BinaryCodable {
         case 7: self = .tooManyLanes(try reader.count())
         case 8: self = .workerNotFound(try reader.string())
         case 9: self = .tooManyWorkers(try reader.count())
+        case 10: self = .notRetryable(try reader.next(), try reader.next())
+        case 11: self = .unmetDependency(try reader.next(), dependency: try reader.next(), try reader.next())
         case 20: self = .scheduleNotFound(try reader.string())
         case 21: self = .tooManySchedules(try reader.count())
         case 22: self = .neverFires

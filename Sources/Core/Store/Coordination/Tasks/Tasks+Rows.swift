@@ -104,7 +104,7 @@ extension Coordination {
             wakeWaiters(task.kind)
         }
         set(.task(task.id), task)
-        count(from, task.state)
+        count(task, from: from, to: task.state)
         var holder = (worker ?? "", worker == nil ? 0 : token)
         if case .claimed(let claim) = status { holder = (claim.worker, claim.token) }
         notifications.append(
@@ -118,7 +118,8 @@ extension Coordination {
         notifications.append(.changed(RowKey(.taskLane)))
     }
 
-    mutating func count(_ from: TaskState, _ to: TaskState) {
+    mutating func count(_ task: TaskRecord, from: TaskState, to: TaskState) {
+        taskKinds.move(of: Array(task.kind.utf8), from: from, to: to)
         if from != .absent { taskCounts[from] -= 1 }
         if to != .absent { taskCounts[to] += 1 }
     }
@@ -204,6 +205,16 @@ extension Coordination {
         return task
     }
 
+    /// Requeues a failed or cancelled task with all its attempts. `blockers` are its unfinished dependencies.
+    mutating func requeue(_ task: inout TaskRecord, after blockers: [TaskID], at time: WallTime) {
+        removeFromFinishedIndex(task)
+        task.lane = enterLane(task.kind, task.labels)
+        (task.attempts, task.due, task.finishedAt) = (0, time, nil)
+        for other in blockers { set(.dependents(other).followed(by: task.id.number)) }
+        let waiting = TaskRecord.Status.waiting(timer: 0, blockers: UInt32(blockers.count))
+        transition(&task, to: blockers.isEmpty ? .ready : waiting, .requeued)
+    }
+
     /// Stores a new task in its initial status.
     private mutating func enter(_ task: inout TaskRecord, _ cause: TaskCause) {
         if case .ready = task.status {
@@ -211,7 +222,7 @@ extension Coordination {
             wakeWaiters(task.kind)
         }
         set(.task(task.id), task)
-        count(.absent, task.state)
+        count(task, from: .absent, to: task.state)
         notifications.append(
             .transitioned(.task(task.id, worker: "", token: 0, from: .absent, to: task.state, cause)))
     }
@@ -410,6 +421,8 @@ extension Coordination {
             task.status = .waiting(timer: 0, blockers: blockers)
             if blockers == 0 { transition(&task, to: .ready, .due) } else { set(.task(task.id), task) }
         case .dependents(let number, let succeeded):
+            // A retry has undone the failure, so the remaining dependents keep waiting.
+            if !succeeded, task(TaskID(number))?.state.isRetryable == false { return }
             notifyDependents(of: TaskID(number), succeeded: succeeded, at: time)
         case .tick:
             taskCounts.tick += 1

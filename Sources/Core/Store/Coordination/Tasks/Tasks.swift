@@ -190,6 +190,8 @@ public enum TaskOutcome: Sendable, Equatable {
     case released(TaskID)
     /// The task was cancelled.
     case cancelled(TaskID)
+    /// The task was retried, and is now in this state.
+    case requeued(TaskID, TaskState)
     /// The worker is registered.
     case registered(Worker, isNew: Bool)
     /// The worker was removed. `claims` is the number of tasks that it had claimed.
@@ -229,6 +231,10 @@ public enum TaskRejection: Sendable, Equatable {
     case notHolder(TaskID, token: UInt64)
     /// The task has already finished.
     case finished(TaskID, TaskState)
+    /// The task cannot be retried in this state.
+    case notRetryable(TaskID, TaskState)
+    /// The task cannot be retried, because a dependency is failed, cancelled or absent.
+    case unmetDependency(TaskID, dependency: TaskID, TaskState)
     /// A dependency does not exist.
     case unknownDependency(TaskID)
     /// The start time is too far in the future.

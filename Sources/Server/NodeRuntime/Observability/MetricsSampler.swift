@@ -1,0 +1,69 @@
+import API
+import HTTPServer
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import Telemetry
+
+/// Adds a sample to the metrics history at each interval. It reads only a few counters, and never wakes an
+/// idle namespace.
+final class MetricsSampler: LoopComponent {
+    private struct Totals {
+        let time: Instant
+        let activity: NodeMetrics.Activity
+        let server: HTTPServer.Counters
+        let cpuSeconds = ProcessUsage.cpuTime()
+    }
+
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let metrics: NodeMetrics
+    private let http: HTTPTransport
+    private var previous: Totals?
+    private var nextSample = Instant.zero
+    private(set) var history = MetricsHistory()
+
+    init(environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, http: HTTPTransport) {
+        self.environment = environment
+        self.core = core
+        self.metrics = metrics
+        self.http = http
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.observe) { [self] in if nextSample <= now { sample() } }
+        if environment.isRoot { scheduler.addDeadline { [self] in nextSample } }
+    }
+
+    private func sample() {
+        // The first interval is short, so that a new node has something to show.
+        nextSample = now + (previous == nil ? .seconds(1) : MetricsHistory.interval)
+        let current = Totals(time: now, activity: metrics.activity(), server: http.counters)
+        defer { previous = current }
+        guard let earlier = previous else { return }
+        let (new, old) = (current.activity, earlier.activity)
+        let seconds = (current.time - earlier.time).seconds
+        history.record(at: Clock.wallTime()) { series -> Double? in
+            switch series {
+            case .reads: Double(new.reads - old.reads) / seconds
+            case .writes: Double(new.writes - old.writes) / seconds
+            case .errors: Double(new.errors - old.errors) / seconds
+            case .readMedian: new.gets.quantile(0.5, since: old.gets)
+            case .readTail: new.gets.quantile(0.99, since: old.gets)
+            case .writeMedian: new.puts.quantile(0.5, since: old.puts)
+            case .writeTail: new.puts.quantile(0.99, since: old.puts)
+            case .syncMedian: new.syncs.quantile(0.5, since: old.syncs)
+            case .syncTail: new.syncs.quantile(0.99, since: old.syncs)
+            case .cpu: (current.cpuSeconds - earlier.cpuSeconds) / seconds
+            case .received: Double(current.server.bytesReceived - earlier.server.bytesReceived) / seconds
+            case .sent: Double(current.server.bytesSent - earlier.server.bytesSent) / seconds
+            case .memory: Double(Memory.resident())
+            case .log: Double(metrics.logBytes)
+            case .store: Double(core.node.replica.keyspace.logicalBytes)
+            case .keys: Double(core.node.replica.keyspace.count)
+            }
+        }
+    }
+}

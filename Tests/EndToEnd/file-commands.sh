@@ -1,0 +1,54 @@
+#!/usr/bin/env bash
+# Imports of JSON documents, transaction files, prefix deletion and certificate renewal.
+. "$(dirname "$0")/lib.sh"
+NODES=1
+start 1
+wait_ready
+P=$(url 1) file=$WORK/input.json
+parley() { PARLEY_ENDPOINTS=$P "$PARLEY_BIN" "$@"; }
+values() { get "$P/kv?prefix=$1" | jq -c '[.items[] | .value // .value_b64]'; }
+# reports CODE TEXT ARGUMENT...: parley exits with the code and prints the text.
+reports() {
+    local code=0
+    parley "${@:3}" >"$WORK/output" 2>&1 || code=$?
+    [ "$code" = "$1" ] && grep -qF -- "$2" "$WORK/output"
+}
+
+printf '\xef\xbb\xbf[\r\n{"key":"a/1",\r\n"value":"YQ=="},{"key":"a/2"},{"key":"a/../b","value":"b"}]\r\n' >"$file"
+check "a bad item of an array is reported" reports 1 "item 2" import "$file"
+same "the others are stored as text" '["b","YQ=="]' "$(values a/)"
+same "encoded slashes address a key with dot segments" b "$(get "$P/kv/a%2F..%2Fb")"
+echo '[{"key":"c/","flags":0,"value":""},{"key":"c/1","flags":7,"value":"YQ=="}]' >"$file"
+check "Consul's flags cause a warning" reports 0 "Consul flags" import - <"$file"
+same "its values are decoded" '["","a"]' "$(values c/)"
+echo '{"header":{},"kvs":[{"key":"ZS8x","value":"/w=="},{"key":"ZS8y"},{"key":"ZS8z","lease":7}]}' >"$file"
+check "a truncated file is rejected" reports 1 "nothing was imported" import <(head -c 70 "$file")
+same "as a whole" '[]' "$(values e/)"
+check "a key with an etcd lease is reported" reports 1 "item 3: the key has an etcd lease" import "$file"
+check "keys without values are rejected" reports 1 --keys-only import <(jq 'del(.kvs[].value)' "$file")
+same "etcd's binary and empty values are kept" '["/w==",""]' "$(values e/)"
+
+printf '\xef\xbb\xbf{"then":\r\n[{"put":{"key":"..","value":"t"}}]}' >"$file"
+check "a transaction is read from a file" reports 0 '"succeeded":true' txn "$file"
+check "UTF-16 is named" reports 1 UTF-16 txn <(iconv -f UTF-8 -t UTF-16LE "$file")
+check "a missing file is named" reports 1 missing.json txn "$WORK/missing.json"
+
+check "an empty prefix is rejected" reports 2 "every key" delete --prefix ''
+check "so is a key with a prefix" reports 2 either delete a/1 --prefix c/
+check "a stale fence prevents the deletion" reports 4 token delete --prefix a/ --fence l:1
+same "a prefix is deleted" "deleted 2 keys" "$(parley delete --prefix a/)"
+same "and nothing else" 5 "$(values '' | jq length)"
+
+certs=$WORK/certs
+names() { openssl x509 -in "$1" -noout -subject -ext subjectAltName; }
+changed() { { diff -rq "$WORK/old" "$certs" || true; } | grep -oE '\w+\.crt' | sort -u | xargs; }
+parley certs "$certs" --node 'n1=10.0.0.1,::1,*.example' --node n2=n2 --client alice >/dev/null
+parley certs "$WORK/other" --node n3=n3 >/dev/null
+cp "$WORK/other/n3.crt" "$certs"
+cp -r "$certs" "$WORK/old"
+parley certs "$certs" --renew --node n2 >/dev/null
+same "one node is renewed by name" n2.crt "$(changed)"
+check "a client is not renewed as a node" reports 1 alice.crt certs "$certs" --renew --node alice
+check "another authority's certificate is skipped" reports 0 "skipped $certs/n3.crt" certs "$certs" --renew
+same "all nodes are renewed" "n1.crt n2.crt" "$(changed)"
+same "with their hosts" "$(names "$WORK/old/n1.crt")" "$(names "$certs/n1.crt")"
