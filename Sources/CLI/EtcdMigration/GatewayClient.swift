@@ -24,17 +24,20 @@ final class GatewayClient {
     private static let maxResponseBytes = 512 << 20
 
     let name: String
-    /// The cluster ID that responses must have; nil to accept that of the first.
+    /// The cluster ID in the responses so far.
     private(set) var clusterID: String?
     /// How often the last request was sent.
     private(set) var attempts = 0
     private let connection: EtcdConnection
     private var http: HTTPClient
+    /// Identifies a Parley namespace; nil for etcd. Unlike a cluster ID, it is random.
+    private let historyID: String?
     private var index = 0
+    private var verifiedIndex: Int?
     private var token: String?
 
-    init(name: String, _ connection: EtcdConnection, clusterID: String? = nil) {
-        (self.name, self.connection, self.clusterID) = (name, connection, clusterID)
+    init(name: String, _ connection: EtcdConnection, historyID: String? = nil) {
+        (self.name, self.connection, self.historyID) = (name, connection, historyID)
         var files = ClientFiles()
         (files.authorities, files.certificate, files.key) = (
             connection.ca, connection.certificate, connection.key
@@ -73,6 +76,7 @@ final class GatewayClient {
         while true {
             do {
                 if needsLogin { try logIn() }
+                try verifyEndpoint()
                 attempts = failures + 1
                 return try attempt()
             } catch let error as GatewayError {
@@ -122,6 +126,17 @@ final class GatewayClient {
         GatewayError(cluster: name, code: code, message: message)
     }
 
+    /// An address may lead to another namespace or cluster, whose keys must not be replaced.
+    private func verifyEndpoint() throws {
+        guard let historyID, verifiedIndex != index else { return }
+        guard try send("/parley/identity", [:]).text("history") == historyID else { throw wrongCluster }
+        verifiedIndex = index
+    }
+
+    private var wrongCluster: GatewayError {
+        failure(.unknown, "\(endpoint) belongs to another cluster or namespace")
+    }
+
     private func logIn() throws {
         guard let (user, password) = connection.login else { return }
         token = nil
@@ -149,9 +164,7 @@ final class GatewayClient {
         let json = (try? JSONValue(parsing: response.body)).map { $0["result"] ?? $0 }
         if response.status == 200, let json, let header = json["header"] {
             let id = header.text("cluster_id") ?? clusterID
-            guard clusterID == nil || clusterID == id else {
-                throw failure(.unknown, "\(endpoint) belongs to another cluster or namespace")
-            }
+            guard clusterID == nil || clusterID == id else { throw wrongCluster }
             clusterID = id
             return json
         }
@@ -159,9 +172,12 @@ final class GatewayClient {
             throw failure(GatewayError.Code(rawValue: code) ?? .unknown, Self.excerpt(Array(message.utf8)))
         }
         guard response.status != 404 else {
+            guard historyID == nil else {
+                throw failure(.unknown, "\(endpoint) is not an etcd port of Parley")
+            }
             throw failure(
                 .unknown,
-                "\(endpoint) does not serve /v3\(path); use a client URL, and start etcd with --enable-grpc-gateway"
+                "\(endpoint) does not serve /v3\(path): it needs --enable-grpc-gateway"
             )
         }
         throw failure(

@@ -1,4 +1,4 @@
-// The JSON form of etcd's messages: zero values are omitted, 64-bit integers are strings, and bytes are base64.
+// etcd's messages in JSON: zero values are omitted, 64-bit integers are strings, and bytes are base64.
 
 import JSON
 import ParleyClient

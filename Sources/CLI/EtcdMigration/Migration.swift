@@ -157,7 +157,7 @@ package struct Migration {
         let signals = try SignalSource([.interrupt, .terminate])
         try catchUp()
         log(
-            "following \(source.name) from revision \(reader.revision); to cut over, stop its clients and press Ctrl-C"
+            "following \(source.name); to cut over, stop its clients and press Ctrl-C"
         )
         while signals.next() == nil {
             usleep(UInt32(Self.pollInterval.milliseconds * 1_000))

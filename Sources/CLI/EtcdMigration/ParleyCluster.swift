@@ -36,9 +36,7 @@ struct ParleyCluster {
         (connection.ca, connection.certificate, connection.key) = (
             files.authorities, files.certificate, files.key
         )
-        // An address may lead to another namespace or cluster, whose keys must not be replaced.
-        let id = cluster.text("id").flatMap { UInt64($0, radix: 16) } ?? 0
-        return GatewayClient(name: "Parley", connection, clusterID: String(id))
+        return GatewayClient(name: "Parley", connection, historyID: cluster.text("history") ?? "")
     }
 
     /// Returns the time to live of a key's lease, which may have a name that the etcd API can't express.

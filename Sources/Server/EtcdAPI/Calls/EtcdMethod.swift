@@ -18,7 +18,7 @@ package enum EtcdMethod: String, CaseIterable, Sendable {
     case campaign = "Campaign", proclaim = "Proclaim", leader = "Leader", observe = "Observe", resign =
         "Resign"
     case healthCheck = "Check"
-    case importKeys = "Import"
+    case importKeys = "Import", identity = "Identity"
 
     /// The raw value is the service's name in gRPC.
     package enum Service: String, Sendable {
@@ -81,6 +81,7 @@ package enum EtcdMethod: String, CaseIterable, Sendable {
         case .resign: (.election, "/election/resign")
         case .healthCheck: (.health, "")
         case .importKeys: (.migration, "/parley/import")
+        case .identity: (.migration, "/parley/identity")
         }
     }
 

@@ -56,7 +56,7 @@ package final class EtcdServer {
             case .cluster: try cluster.serve(call, request)
             case .maintenance, .health: try maintenance.serve(call, request)
             case .auth: try auth.serve(call, request)
-            case .migration: try ImportService(executor: executor).serve(call, request)
+            case .migration: try MigrationService(executor: executor).serve(call, request)
             case .watch: break
             }
         } catch { call.finish(error) }

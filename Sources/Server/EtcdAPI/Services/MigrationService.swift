@@ -1,11 +1,19 @@
 import Primitives
 import Store
 
-/// Serves `parley import --from-etcd`. etcd has no such method.
-struct ImportService {
+/// Serves `parley import --from-etcd` and `export --to-etcd`. etcd has no such service.
+struct MigrationService {
     let executor: CallExecutor
 
     func serve(_ call: EtcdCall, _ fields: MessageReader) throws(EtcdError) {
+        guard call.method == .identity else { return try importKeys(call, fields) }
+        executor.read(call) {
+            let history = executor.replica.keyspace.historyID
+            executor.respond(call) { $0.string(2, "history", history?.description ?? "") }
+        }
+    }
+
+    private func importKeys(_ call: EtcdCall, _ fields: MessageReader) throws(EtcdError) {
         var action = ImportKeys()
         for item in try fields.messages(1, "kvs") { action.items.append(try Self.item(item)) }
         action.items.sort { $0.key.lexicographicallyPrecedes($1.key) }
