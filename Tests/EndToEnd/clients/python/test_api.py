@@ -29,6 +29,9 @@ class ClusterTest(unittest.IsolatedAsyncioTestCase):
         cls.addClassCleanup(cls.cluster.kill, *NODES)
         cls.cluster.start(*NODES)
 
+    async def asyncSetUp(self) -> None:
+        asyncio.get_running_loop().set_debug(False)  # It would report each blocking call to the cluster.
+
     def connect(self, **settings: Any) -> parley.Client:
         return self.enterContext(parley.Client(self.cluster.urls, ca=self.cluster.ca, **settings))
 

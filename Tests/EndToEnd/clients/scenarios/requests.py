@@ -35,7 +35,7 @@ def keys_transactions_and_queues(test: Context) -> None:
     same(test.cluster.call("GET", "/queues/mail")["in_flight"], 0)
 
 
-@scenario(quick=True)
+@scenario()
 def lists_have_all_pages(test: Context) -> None:
     keys = [f"page/{number:05}" for number in range(10100)]
     test.cluster.fill(keys)
