@@ -4,6 +4,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../../.." && pwd)
 clients=$root/Tests/EndToEnd/clients
 PARLEY_BIN=$(realpath "$PARLEY_BIN")
 export PARLEY_BIN PORT PIP_QUIET=1 PIP_DISABLE_PIP_VERSION_CHECK=1
+export PYTHONDONTWRITEBYTECODE=1 # TidyTests reads every file below Tests as text.
 cd "$WORK" || exit
 
 install_wheel() { # into the environment ./wheel
