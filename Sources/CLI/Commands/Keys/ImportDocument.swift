@@ -11,12 +11,18 @@ struct ImportDocument {
 
     /// Unlike NDJSON, a document is held in memory.
     static let maxBytes = 256 << 20
-    /// The number of leading bytes that suffice to recognise a document.
-    static let headBytes = 64
+    /// The number of leading bytes that are examined to recognise a document.
+    private static let headBytes = 1_024
 
     private(set) var entries: [Entry] = []
     /// What the import leaves out, although it stores the keys.
     private(set) var warning: String?
+
+    /// Whether the head may be too short for a byte order mark and `{"header"`. No valid line is that short,
+    /// so the lines of a slow pipe are not held back.
+    static func needsMore(than head: [UInt8]) -> Bool {
+        head.count < headBytes && head.count { $0 > 32 } < 12
+    }
 
     /// Whether a file that starts with these bytes is a document, and not NDJSON.
     static func matches(_ head: [UInt8]) -> Bool {

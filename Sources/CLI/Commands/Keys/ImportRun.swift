@@ -34,10 +34,10 @@ struct ImportRun {
 
     mutating func read(_ descriptor: Int32, _ name: String) throws(CommandFailure) {
         var buffer = [UInt8](repeating: 0, count: 1 << 20)
-        /// Reads at least `minimum` bytes, or all that are left.
-        func readChunk(minimum: Int) throws(CommandFailure) -> [UInt8] {
+        /// Reads until it has enough bytes, or the input ends.
+        func readChunk(while needsMore: ([UInt8]) -> Bool) throws(CommandFailure) -> [UInt8] {
             var bytes: [UInt8] = []
-            while bytes.count < minimum {
+            while needsMore(bytes) {
                 let count = try withSystemErrors("cannot read \(name)") { () throws(SystemError) in
                     try systemCall("read") { Glibc.read(descriptor, &buffer, buffer.count) }
                 }
@@ -47,9 +47,9 @@ struct ImportRun {
             return bytes
         }
         defer { progress.finish() }
-        var chunk = try removingByteOrderMark(try readChunk(minimum: ImportDocument.headBytes), name)
+        var chunk = try removingByteOrderMark(try readChunk(while: ImportDocument.needsMore), name)
         if ImportDocument.matches(chunk) {
-            chunk += try readChunk(minimum: ImportDocument.maxBytes)
+            chunk += try readChunk { $0.count < ImportDocument.maxBytes }
             return try add(ImportDocument(chunk, name: name))
         }
         var status = stat()
@@ -61,7 +61,7 @@ struct ImportRun {
                 number += 1
                 try add(line, number)
             }
-            chunk = try readChunk(minimum: 1)
+            chunk = try readChunk(while: \.isEmpty)
         }
         try add(splitter.finish(), number + 1)
         try send()
