@@ -85,7 +85,7 @@ struct DrainMember: ParsableCommand {
         guard options.wait?.span != .zero, (try? replicaCount(on: name, &client)) ?? 0 > 0,
             let member = try? client.sendChecked(ParleyRequest("GET", ParleyRequest.path("/members", name)))
                 .json(),
-            member.text("state") == "alive", (try? set(name, draining: true, &client)) != nil
+            member.text("alive") == "alive", (try? set(name, draining: true, &client)) != nil
         else { return }
         try waitUntilEmpty(name, for: options.wait?.span ?? defaultWait, &client)
     }
