@@ -37,14 +37,15 @@ make "$P/messages/ben?from=ann" --data-binary "$evil"
 make "$P/events/deploy" -d v42
 
 page go "$P/"
-sees "browsers are led to the page" 'location.pathname === "/ui/" && text("h1").includes("leads in term")'
-sees "the nodes are there" 'all("main tbody tr").length === 3 && all(".diagram .node").length === 3'
-sees "and the links, with their round trips" 'all(".diagram .link").length === 3 && text(".diagram .label").includes("ms")'
+sees "browsers are led to the overview" 'location.pathname === "/ui/" && /Leadern\dterm \d/.test(text(".tile"))'
+sees "the nodes are there, with their addresses" "all('main tbody tr').length === 3 && text('tbody').includes('127.0.0.1:$PORT')"
 sees "it weighs less than 200 kB" 'performance.getEntriesByType("resource").reduce((sum, file) => sum + file.transferSize, 0) < 200000'
-sees "the history has begun" 'all(".steps li").length > 0'
+sees "each node tells its term and revision" 'all("[data-label=Term]").every((cell) => cell.textContent > 0 && cell.nextSibling.textContent > 1)'
 sees "without namespaces there is no selector and no placement tab" '!document.querySelector("#namespace") && !text("#views").includes("Placement")'
-page do 'click("#ask-all")'
-sees "each node tells its term and revision" 'all("main tbody tr").every((row) => /^\d+$/.test(row.cells[7].textContent) && row.cells[8].textContent > 1)'
+view cluster
+sees "the topology has no fault controls" 'all(".diagram .node").length === 3 && !document.querySelector(".diagram .button")'
+sees "and the links, with their round trips" 'all(".diagram .link").length === 3 && text(".diagram .label").includes("ms")'
+sees "the history has begun" 'all(".steps li").length > 0'
 
 view keys
 sees "keys are a tree" 'text(".tree").includes("config/") && text("#changes ~ ul").includes("config/db")'
@@ -60,15 +61,19 @@ sees "who holds what" '["deploy", "alice", "scheduler", "w1", "gpu", "0 of 3", "
 page do 'click("#list-locks-part .open")'
 sees "and who waits for it" 'text("#list-locks-part .more").includes("bob")'
 view work
-sees "what is to be done" '["mail", "thumb", "0 of 4", "nightly", "shards", "w7"].every((word) => text("tbody").includes(word))'
-page do 'click("#list-tasks-part .open"), click("#list-queues-part .open")'
-sees "with what users wrote as text" 'text(".more").includes("<b>bold</b>") && text(".more").includes("<script>") && !document.querySelector("main b b, main img")'
+sees "what is to be done" '["0 of 4", "nightly", "shards", "w7"].every((word) => text("tbody").includes(word))'
+view tasks
+sees "tasks are listed and counted" 'text("tbody").includes("thumb") && /Ready[1-9]/.test(text(".tile"))'
+page do 'click("#list-tasks-part .open")'
+sees "a payload stays text" 'text(".more").includes("<b>bold</b>") && !document.querySelector(".more b")'
+view queues
+sees "queues are listed" 'text("#list-queues-part tbody").includes("mail")'
+page do 'click("#list-queues-part .open")'
+sees "a message stays text" 'text(".more").includes("<script>") && !document.querySelector("main img")'
 view messages
 sees "messages, states and events" '["ann", "ben", "in inbox", "n2", "v42"].every((word) => text("main").includes(word))'
 view algorithms/lock
 sees "an algorithm with those who are in its states" 'text(".states .taken").includes("deploy bob") && text(".states .taken").includes("deploy alice")'
-view figures
-sees "figures with a line each" 'all("figure").length === 8 && all(".plot .line").some((line) => line.getAttribute("d").includes("L"))'
 quiet "nothing was complained of"
 
 page do 'Object.defineProperty(document, "hidden", { value: true, configurable: true }), document.dispatchEvent(new Event("visibilitychange"))'
@@ -81,30 +86,32 @@ page do 'delete document.hidden, document.dispatchEvent(new Event("visibilitycha
 sees "until somebody does" 'performance.getEntriesByType("resource").length > 0'
 
 page size 360
-for name in cluster keys keys/config/db coordination work messages algorithms figures; do
+for name in overview cluster keys/config/db coordination keys tasks queues work messages algorithms metrics members namespaces backups users roles tokens audit; do
     view "$name"
-    page until "document.querySelector('main h1') && location.hash === '#$name'"
-    sleep 0.3
+    page until "document.querySelector('main h1') && document.querySelector('main').dataset.view === '${name%%/*}'"
     page do 'document.documentElement.scrollWidth - innerWidth'
     same "$name fits on a phone" 0 "$ANSWER"
 done
 page size 1200
 
 # An election, brought about by a click.
-view cluster
+view faults
 make -X POST "$P/leader/transfer?to=n2&wait=5s"
 l=2
-sees "the view of the cluster follows" 'text("h1").startsWith("n2 leads") && document.querySelector("[aria-label=\"Pause n2\"]")'
+sees "the view of the cluster follows" 'text(".summary").startsWith("n2 leads") && document.querySelector("[aria-label=\"Pause n2\"]")'
+view overview
 make -X PUT "$P/faults/links/n2/n3" --json '{"block":true,"ttl":"60s"}'
 make -X PUT "$P/kv/config/db" -d host=db3
-sees "a follower tells how far the others are behind" '/^\d+ entr/.test(all("main tbody tr")[2].cells[3].textContent)'
+sees "a follower tells how far the others are behind" '/^\d+ entr/.test(all("[data-label=Lag]")[2].textContent)'
 make -X DELETE "$P/faults"
-sees "until they are not" 'all("main tbody tr")[2].cells[3].textContent === "under 2 s"'
+sees "until they are not" 'all("[data-label=Lag]")[2].textContent === "under 2 s"'
+view faults
+page until 'document.querySelector(".faults select")'
 page do 'document.querySelector(".faults select").value = "5s", document.querySelector(".faults select").onchange({ target: { value: "5s" } })'
 page do "click('[aria-label=\"Pause n$l\"]')"
 sees "and what is wrong is told in words" "text('.findings').includes('n$l is not responding') || text('.findings').includes('n$l was paused')"
 sees "a pause is shown" "text('.node.paused .name') === 'n$l'"
-sees "another node is seen to lead" "/^n\\d leads/.test(text('h1')) && !text('h1').startsWith('n$l ')"
+sees "another node is seen to lead" "/^n\\d leads/.test(text('.summary')) && !text('.summary').startsWith('n$l ')"
 sees "with the steps and their causes" 'text(".steps").includes("found leader") || text(".steps").includes("election won")'
 page do 'all(".steps .time").at(-1).click()'
 sees "one can go back" 'text(".then").startsWith("As seen by n1") && document.querySelector(".picture.past")'
@@ -114,6 +121,8 @@ page do "click('[aria-label=\"Cut the link between n1 and n2\"]')"
 sees "a link is cut by a click" 'document.querySelector(".link.cut.both")'
 page do "click('[aria-label=\"Heal the link between n1 and n2\"]')"
 sees "and healed by another" '!document.querySelector(".link.cut")'
+view figures
+sees "charts have lines" 'all("figure").length === 9 && all(".plot .line").some((line) => line.getAttribute("d").includes("L"))'
 quiet "nothing was complained of meanwhile"
 
 # Two write the same key: the slower one is asked.
@@ -132,13 +141,13 @@ quiet "the browser tells of the refusal alone" 'contains("412") | not'
 
 # The node dies under the page, and comes back.
 view cluster
-page until 'document.querySelector(".condition.ok, .condition.degraded")'
+page until 'text(".summary") && document.querySelector(".condition.ok, .condition.degraded")'
 end KILL 1
 sees "a dead node is noticed, and others are offered" 'text(".condition.lost").includes("is not responding") && all(".condition a").length === 2'
 start 1 --enable-faults
-sees "and when it is back the page goes on" 'document.querySelector(".condition.ok") && text("h1").includes("leads")'
+sees "and when it is back the page goes on" 'document.querySelector(".condition.ok") && text(".summary").includes("leads")'
 make -X POST "$P/leader/transfer?to=n1&wait=5s"
-sees "also the stream" 'text("h1").startsWith("n1 leads") && text(".steps").includes("leadership transferred")'
+sees "also the stream" 'text(".summary").startsWith("n1 leads") && text(".steps").includes("leadership transferred")'
 quiet "only the network was complained of" 'startswith("network") | not'
 
 # Namespaces. Node 1 has no replica of "shop", so it relays the page's requests.
@@ -165,8 +174,10 @@ make -X PUT "$P/ns/orders/kv/e/total" -d 1
 sees "and follow writes" 'text(".tree").includes("e/") && document.querySelector("#shard")'
 choose shard orders.1
 sees "a single shard has recent changes" 'location.search === "?ns=orders.1" && text("#changes ~ ul").includes("/total")'
-page go "$P/ui/?ns=orders#work"
-sees "lists that need a namespace without shards say so" 'text("#list-queues-part").includes("invoices") && text("#list-tasks-part .cross-shard").includes("without shards")'
+page go "$P/ui/?ns=orders#queues"
+sees "the queues of all shards are merged" 'text("#list-queues-part").includes("invoices")'
+page do 'location.hash = "#tasks"'
+sees "lists that need a namespace without shards say so" 'text("#list-tasks-part .cross-shard").includes("without shards")'
 page do 'location.hash = "#placement"'
 page until 'document.querySelector(".placement")'
 # The move can't finish while its target is stopped.
@@ -183,8 +194,8 @@ page until 'text(".tree") === "cart"'
 make -X DELETE "$P/ns/shop?confirm=shop"
 sees "a deleted namespace's keys disappear" 'text("main .problem").includes("no namespace") && !document.querySelector(".tree")'
 view cluster
-page until 'text("h1").includes("leads")'
-quiet "namespaces cause only the expected errors" 'test("^network.*/ns/(orders/(tasks|jobs|schedules|groups|workers)|shop/)") | not'
+page until 'text(".summary").includes("leads")'
+quiet "namespaces cause only the expected errors" 'test("^network.*/ns/(orders/tasks|shop/)") | not'
 
 # Only what one may see.
 T=$(curl -s -X POST "$P/auth/bootstrap" | jq -r .token)
@@ -200,6 +211,8 @@ view keys/config/db
 sees "and no button for what he may not do" 'text("#value") === "host=mine" && !document.querySelector("#edit")'
 view coordination
 sees "nor lists of what is others'" 'all("main section .empty").length === 5'
-page go "$P/ui/?ns=orders#work"
-sees "a user who may not list namespaces can open one by its URL" 'text("#list-queues-part").includes("invoices") && text("#list-tasks-part").includes("Permission denied") && text("#head b") === "orders" && !document.querySelector("#namespace")'
+page go "$P/ui/?ns=orders#queues"
+sees "a user who may not list namespaces can open one by its URL" 'text("#list-queues-part").includes("invoices") && text("#head b") === "orders" && !document.querySelector("#namespace")'
+page do 'location.hash = "#tasks"'
+sees "but not its tasks" 'text("#list-tasks-part").includes("Permission denied")'
 quiet "without a request that would be refused"

@@ -8,9 +8,6 @@ import { stepList, who } from "./steps.js";
 import { facts, wideTable } from "./table.js";
 import { count, moment, words } from "./words.js";
 
-export const title = "Algorithms";
-export const kind = "cluster";
-
 const justNow = 4000;
 let place = null;
 let algorithms = [];
@@ -40,7 +37,7 @@ function draw() {
     if (!place || !current || !live.cluster) return;
     const steps = live.steps.filter((step) => step.algorithm === current.name);
     const isOwn = ownAlgorithms.includes(current.name);
-    const width = place.clientWidth > 900 ? place.clientWidth / 2 - 12 : place.clientWidth;
+    const width = place.clientWidth / (innerWidth >= 1100 ? 2 : 1) - 64;
     show(
         place,
         h("h1", current.title),

@@ -29,19 +29,22 @@ export const session = {
     /// A revision that reads have to show, so that everybody sees what he has written, and what kept him from
     /// it.
     least: undefined,
+    /// When a dialog or a conflict last showed a change. Reads are then briefly linearizable.
+    changedAt: -Infinity,
     /// Whether users count here, and who is signed in.
     isForUsers: false,
     user: null,
     /// The kinds of things that whoever is signed in may see all of; null: everything.
     visible: null,
     sees(kind) {
-        return !this.visible || this.visible.has(kind);
+        return !kind || !this.visible || this.visible.has(kind);
     },
 };
 
 /// The kinds of things that the page shows, but for keys, of which everybody sees his own.
 const kinds = [
     "cluster",
+    "auth",
     "leases",
     "locks",
     "elections",
@@ -76,6 +79,10 @@ export async function send(path, { method = "GET", headers = {}, body, signal = 
     if (isInNamespace(path) && !isValidSelection) {
         throw new Refusal({ code: "bad_request", detail: `"${selected}" is not a namespace name.` }, 400);
     }
+    // A browser resolves dot segments, so the request would reach another resource.
+    if (/\/(\.|%2e){1,2}(\/|$)/i.test(path.split("?")[0])) {
+        throw new Refusal({ code: "bad_request", detail: 'A browser cannot address "." or "..".' }, 400);
+    }
     const fields = { Accept: "application/json", ...headers };
     if (session.token) fields.Authorization = `Bearer ${session.token}`;
     let response;
@@ -97,8 +104,11 @@ export async function send(path, { method = "GET", headers = {}, body, signal = 
     }
     if (response.ok) return response;
     const problem = await response.json().catch(() => ({ detail: `HTTP status ${response.status}.` }));
+    // A proxy responds in place of a node that is down.
+    if (response.status >= 502) problem.code ??= "no_answer";
     if (response.status === 401) session.onunknown(problem);
     if (response.status === 412 && !isInNamespace(path)) session.least = problem.current_revision;
+    if (problem.code === "txn_failed") session.changedAt = performance.now();
     // The cluster has begun anew meanwhile.
     if (problem.code === "future_revision") session.least = undefined;
     throw new Refusal(problem, response.status);
@@ -120,6 +130,22 @@ export const tell = (method, path, document) =>
         body: JSON.stringify(document ?? {}),
     });
 
+/// The path of a named resource, as in route("auth/users", name).
+export const route = (collection, name) => `/${collection}/${encodeURIComponent(name)}`;
+
+export const remove = (collection, name) => ask(route(collection, name), { method: "DELETE" });
+
+/// Throws if a resource exists, for routes whose PUT would replace it.
+export async function requireAbsent(path) {
+    try {
+        await ask(path);
+    } catch (refusal) {
+        if (refusal.status === 404) return;
+        throw refusal;
+    }
+    throw new Refusal({ detail: "This name is already in use." }, 409);
+}
+
 /// A path with parameters. Those that are true stand without a value; those that are missing are left out.
 export function path(base, parameters = {}) {
     const parts = Object.entries(parameters)
@@ -132,7 +158,7 @@ export function path(base, parameters = {}) {
 /// Reads in a selected namespace are linearizable instead: this node may have no replica of it, and shards
 /// have no common revision for `min_revision`.
 export const look = (base, parameters) =>
-    isInNamespace(base)
+    isInNamespace(base) || performance.now() - session.changedAt < 500
         ? ask(path(base, parameters))
         : ask(path(base, { consistency: "stale", min_revision: session.least, ...parameters }));
 

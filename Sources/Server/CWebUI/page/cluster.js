@@ -1,28 +1,20 @@
-// The view of the cluster: a picture of it, its history, and a table of the nodes.
+// The view of the cluster: a picture of it, and its history.
 
-import { ask, may, path, session } from "./api.js";
-import { copyBehind, findings, loadFindings } from "./findings.js";
+import { faultBanner, faults } from "./faults.js";
+import { findings, loadFindings } from "./findings.js";
 import { h, show } from "./html.js";
 import { live, ownAlgorithms } from "./live.js";
 import { knownAfter } from "./past.js";
-import { here, loadPicture, ownLag, picture, roundTrip } from "./picture.js";
+import { here, loadPicture, picture } from "./picture.js";
 import { stepList } from "./steps.js";
 import { strip } from "./strip.js";
-import { wideTable } from "./table.js";
-import { count, moment, span } from "./words.js";
-
-export const title = "Cluster";
-export const kind = "cluster";
+import { moment } from "./words.js";
 
 const rowsShown = 60;
 let place = null;
-let mayLead = false;
 /// The step whose moment is looked at; null: now.
 let chosen = null;
 let minutes = 5;
-let problem = null;
-/// What each node said of itself when all were asked, and when that was.
-let survey = null;
 
 export async function open(main) {
     place = main;
@@ -35,7 +27,6 @@ export function close() {
 }
 
 export async function refresh() {
-    mayLead = await may("admin", "cluster");
     loadFindings(draw);
     await loadPicture();
     draw();
@@ -51,7 +42,7 @@ function draw() {
     const last = chosen ? steps.findIndex((step) => step.id === chosen) : steps.length - 1;
     if (last < 0) chosen = null;
     const past = chosen && last >= 0 ? knownAfter(steps.slice(0, last + 1)) : null;
-    const width = place.clientWidth > 900 ? place.clientWidth / 2 - 12 : place.clientWidth;
+    const width = place.clientWidth / (innerWidth >= 1100 ? 2 : 1) - 64;
     const then =
         past &&
         h(
@@ -62,14 +53,15 @@ function draw() {
         );
     show(
         place,
-        h("h1", sentence(live.cluster)),
-        !past && findings(),
+        h("h1", faults.isModeOpen ? "Fault injection" : "Topology"),
+        faults.isModeOpen && faultBanner(),
+        h("p.summary", sentence(live.cluster)),
         h(
             "div.columns",
             h("section", { "aria-label": "Cluster diagram" }, then, picture(width, past, refresh)),
             timeline(steps, last, width),
         ),
-        nodes(live.cluster.members),
+        !past && findings(),
     );
     // What a slider shows does not follow its attributes once somebody has moved it.
     const slider = place.querySelector("#moment");
@@ -79,8 +71,7 @@ function draw() {
 /// How the cluster is, which a node that is cut off can only say for itself.
 function sentence({ leader, term, members, quorum, fault_tolerance: spare }) {
     const reached = members.filter((member) => member.role === "voter" && member.alive === "alive").length;
-    if (reached < quorum)
-        return `${here()} cannot reach a quorum, so writes through this node fail.`;
+    if (reached < quorum) return `${here()} cannot reach a quorum, so writes through this node fail.`;
     if (!leader) return `${here()} has no leader in term ${term}; an election may be in progress.`;
     return `${leader} leads in term ${term}. Fault tolerance: ${spare} of ${members.length} nodes.`;
 }
@@ -147,103 +138,4 @@ function timeline(steps, last, width) {
         stepList(steps.slice(Math.max(0, last + 1 - rowsShown), last + 1), choose),
         steps.length === 0 && h("p.empty", "No transitions since this node started."),
     );
-}
-
-// MARK: Nodes
-
-const headings = [
-    "Node",
-    "Role",
-    "State",
-    "Lag",
-    "Round trip",
-    "Last contact",
-    "Version",
-    "Term",
-    "Revision",
-    "",
-];
-
-/// Asks each node for its term and revision. All of them take part in that, so it is done when somebody wants it.
-async function askAll() {
-    problem = null;
-    try {
-        const { states } = await ask("/state/snapshot", { method: "POST" });
-        survey = { states, time: Date.now() };
-    } catch (refusal) {
-        problem = refusal.message;
-    }
-    draw();
-}
-
-function nodes(members) {
-    return h(
-        "section",
-        { "aria-labelledby": "nodes" },
-        h("h2", { id: "nodes" }, "Nodes"),
-        wideTable("nodes", headings, members.map(row)),
-        problem && h("p.problem", { role: "alert" }, problem),
-        session.sees("participants") &&
-            h(
-                "div.bar",
-                h("button", { id: "ask-all", onclick: askAll }, "Query each node's term and revision"),
-                survey && `As of ${moment(survey.time)}.`,
-            ),
-    );
-}
-
-function row(member) {
-    const { name, role, wanted, state, health, version } = member;
-    const isHere = name === here();
-    const told = survey?.states[name]?.state;
-    const canLead = mayLead && role === "voter" && state !== "leader" && health === "ok";
-    const cells = [
-        wanted ? `${role}, becoming ${wanted}` : role,
-        health === "ok" ? state : `${state}, ${health}`,
-        lag(member),
-        (!isHere && roundTrip(here(), name)) || "–",
-        isHere ? "this node" : heard(member),
-        version ?? "–",
-        told ? count(told.term) : "–",
-        told ? count(told.revision) : "–",
-        canLead && h("button", { onclick: () => handOver(name) }, "Make leader"),
-    ];
-    return h(
-        "tr",
-        { "data-key": name },
-        h("th", { scope: "row" }, isHere ? name : link(member)),
-        cells.map((cell) => h("td", cell)),
-    );
-}
-
-const link = ({ name, url }) => h("a", { href: `${url}/ui/` }, name);
-
-/// Followers hear each other only by the way, so that says nothing.
-function heard({ last_contact_ms: ms, match_index: match, state }) {
-    return ms === null || (match === null && state !== "leader") ? "–" : `${span(ms)} ago`;
-}
-
-/// The leader knows how far each node is behind. Others know it of themselves, and hear from the leader who is
-/// behind for more than two seconds.
-function lag({ name, state, health, lag_entries: entries, lag_ms: ms }) {
-    if (state === "leader") return "0";
-    if (entries !== null) return missing(entries, ms);
-    if (name === here()) return span(ownLag());
-    if (health === "ok") return "under 2 s";
-    const told = copyBehind(name);
-    if (told) return missing(told.entries, told.lag_ms);
-    return health === "behind" ? "over 2 s" : "–";
-}
-
-const missing = (entries, ms) =>
-    entries === 0 ? "0" : `${count(entries)} ${entries === 1 ? "entry" : "entries"}, ${span(ms)}`;
-
-async function handOver(name) {
-    problem = null;
-    try {
-        await ask(path("/leader/transfer", { to: name }), { method: "POST" });
-    } catch (refusal) {
-        problem = refusal.message;
-    }
-    await refresh();
 }

@@ -1,10 +1,12 @@
 // Who holds what, and who waits for it.
 
-import { look } from "./api.js";
+import { ask, look, remove, route } from "./api.js";
 import { bytesOf, pathOf, readable } from "./bytes.js";
+import { actionButton } from "./dialog.js";
 import { h } from "./html.js";
 import { List, viewOf } from "./lists.js";
 import { facts, smallTable } from "./table.js";
+import { searchBox } from "./widgets.js";
 import { count, moment, span } from "./words.js";
 
 const at = (kind, name) => look(`/${kind}/${encodeURIComponent(name)}`, { limit: 50 });
@@ -42,6 +44,22 @@ const locks = new List({
         ["Expires in", (lock) => left(lock.holder ?? {})],
         ["Waiting", (lock) => count(lock.queue_length)],
     ],
+    filter: ({ prefix }, update) => searchBox("Filter by prefix", prefix, (prefix) => update({ prefix })),
+    permission: "write",
+    resource: named,
+    actions: ({ name, held, holder }) =>
+        held &&
+        actionButton("Break", {
+            title: `Break lock ${name}, held by ${holder?.owner ?? "readers"}?`,
+            text: "The next waiter acquires it. The holder may keep running; only fencing tokens stop its writes.",
+            isDestructive: true,
+            async run() {
+                const current = await ask(route("locks", name));
+                if (current.holder?.token !== holder?.token)
+                    throw new Error("Not broken: the holder has changed.");
+                await remove("locks", name);
+            },
+        }),
     async more({ name }) {
         const lock = await at("locks", name);
         return () => [
@@ -153,6 +171,6 @@ function keyLink(key) {
     return h("a", { href: `#keys/${pathOf(bytes)}` }, readable(bytes));
 }
 
-export default viewOf("Coordination", [locks, elections, semaphores, barriers, leases], {
+export default viewOf("Locks and leases", [locks, elections, semaphores, barriers, leases], {
     isNamespaced: true,
 });

@@ -7,6 +7,7 @@ import { span } from "./words.js";
 export const faults = {
     /// Whether the nodes take faults, and whoever is signed in may make them.
     isAllowed: false,
+    isModeOpen: false,
     /// Those that act.
     items: [],
     /// How long a new one is to act.
@@ -93,9 +94,17 @@ async function attempt(done, act) {
     await done();
 }
 
+export const faultBanner = () =>
+    h(
+        "p.banner",
+        faults.isAllowed
+            ? "These controls disrupt the running cluster immediately. Each fault expires by itself."
+            : 'Fault injection needs nodes started with --enable-faults, and admin permission on "cluster".',
+    );
+
 /// Says what the buttons do, and lists what acts.
 export function faultBar(done) {
-    if (!faults.isAllowed) return null;
+    if (!faults.isModeOpen || !faults.isAllowed) return null;
     const times = [
         ["5s", "5 s"],
         ["15s", "15 s"],

@@ -5,7 +5,7 @@ import { ask } from "./api.js";
 import { h } from "./html.js";
 import { live } from "./live.js";
 
-const askEvery = 15_000;
+const askEvery = () => (live.cluster?.members.length > 7 ? 15_000 : 5_000);
 const leastPause = 3_000;
 
 let report = { findings: [], unknown: [] };
@@ -17,16 +17,20 @@ let lastState;
 export async function loadFindings(redraw) {
     const state = `${live.steps.at(-1)?.id} ${live.cluster?.health}`;
     const age = Date.now() - askedAt;
-    if (age < leastPause || (age < askEvery && state === lastState)) return;
+    if (age < leastPause || (age < askEvery() && state === lastState)) return;
     askedAt = Date.now();
     lastState = state;
     try {
-        report = await ask("/doctor");
+        report = { ...(await ask("/doctor")), time: Date.now() };
         redraw();
     } catch {
         // Whether the node answers is told elsewhere; what it found last stays for now.
     }
 }
+
+/// A node's term and revision, if it responded.
+export const nodeReport = (name) => report.nodes?.find((node) => node.name === name);
+export const reportTime = () => report.time;
 
 /// How much a node lacks of the log, if that was found.
 export const copyBehind = (name) =>

@@ -1,9 +1,10 @@
 // One key: its value, its history, and changes of it that are made only if nobody else was faster.
 
-import { ask, look, may, Refusal } from "./api.js";
+import { ask, look, may, Refusal, tell } from "./api.js";
 import { bytesOf, bytesOfPath, dump, readable, textOf } from "./bytes.js";
 import { difference } from "./difference.js";
 import { h } from "./html.js";
+import { formatJSON } from "./json.js";
 import { count, moment, size, span } from "./words.js";
 
 const longestShown = 64 << 10;
@@ -60,11 +61,27 @@ async function history(path, revision) {
 
 // MARK: Writing
 
+/// Slashes are escaped, because a browser would turn a/../b into b.
+const keyRoute = (path) => `/kv/${path.replaceAll("/", "%2F")}`;
+
+/// Proxies normalize even escaped dot segments and repeated slashes, so such keys go in a transaction.
+const isUnsafeInURL = (path) => /(^|\/)\.\.?(\/|$)|(^|\/)\//.test(path);
+
+function transact(path, revision, operation, fields) {
+    const key_b64 = btoa(String.fromCharCode(...bytesOfPath(path)));
+    const guard = revision === null ? { key_b64, absent: true } : { key_b64, revision };
+    return tell("POST", "/txn", { if: [guard], then: [{ [operation]: { key_b64, ...fields } }] });
+}
+
 /// Writes a value if the key is still at this revision; null: if there is no such key.
 export async function write(path, value, revision, item) {
+    // A transaction would drop the content type.
+    if (isUnsafeInURL(path) && !item?.content_type) {
+        return transact(path, revision, "put", { value, keep_lease: Boolean(item?.lease) });
+    }
     const condition = revision === null ? { "If-None-Match": "*" } : { "If-Match": `"${revision}"` };
     const type = item?.content_type ? { "Content-Type": item.content_type } : {};
-    return ask(`/kv/${path}${item?.lease ? "?keep_lease" : ""}`, {
+    return ask(`${keyRoute(path)}${item?.lease ? "?keep_lease" : ""}`, {
         method: "PUT",
         headers: { ...condition, ...type },
         // As bytes, for the browser would name a type for text.
@@ -101,10 +118,9 @@ async function save(value, revision, redraw) {
 async function remove(redraw) {
     const mine = key;
     try {
-        await ask(`/kv/${mine.path}`, {
-            method: "DELETE",
-            headers: { "If-Match": `"${mine.item.revision}"` },
-        });
+        const { path, item } = mine;
+        if (isUnsafeInURL(path)) await transact(path, item.revision, "delete");
+        else await ask(keyRoute(path), { method: "DELETE", headers: { "If-Match": `"${item.revision}"` } });
         mine.isLeaving = false;
         await loadKey(mine.path);
     } catch (refusal) {
@@ -145,7 +161,7 @@ function about(item) {
 }
 
 function value(redraw) {
-    const { item, mayWrite, isLeaving } = key;
+    const { item, mayWrite, isLeaving, isRaw } = key;
     const text = item?.value;
     const change = (changes) => () => {
         Object.assign(key, { problem: null }, changes);
@@ -156,16 +172,22 @@ function value(redraw) {
         text === undefined
             ? item && dump(bytesOf(item, "value").slice(0, 1024))
             : text.slice(0, longestShown);
+    const formatted = text?.length <= longestShown && formatJSON(text);
     return [
-        item && h("pre", { id: "value", tabindex: 0, "aria-label": "Value" }, shown),
-        text?.length > longestShown &&
-            h("p.hint", "The value is truncated, and too long to edit here."),
+        formatted &&
+            h(
+                "button",
+                { id: "raw", onclick: change({ isRaw: !isRaw }) },
+                isRaw ? "Show formatted" : "Show raw",
+            ),
+        item && h("pre", { id: "value", tabindex: 0, "aria-label": "Value" }, (!isRaw && formatted) || shown),
+        text?.length > longestShown && h("p.hint", "The value is truncated, and too long to edit here."),
         mayWrite &&
             h(
                 "div.bar",
                 (!item || isEditable(text)) &&
                     h("button", { id: "edit", onclick: begin }, item ? "Edit" : "Create"),
-                item && !isLeaving && h("button", { onclick: change({ isLeaving: true }) }, "Delete"),
+                item && !isLeaving && h("button.danger", { onclick: change({ isLeaving: true }) }, "Delete"),
                 item &&
                     isLeaving && [
                         "Delete this key permanently? ",
@@ -226,11 +248,7 @@ function conflict(redraw) {
         item && [h("p", "Current value (−) and your edit (+):"), difference(theirs, edit.mine)],
         h(
             "div.bar",
-            h(
-                "button",
-                { onclick: () => save(edit.mine, item?.revision ?? null, redraw) },
-                "Overwrite",
-            ),
+            h("button", { onclick: () => save(edit.mine, item?.revision ?? null, redraw) }, "Overwrite"),
             h("button", { onclick: () => stop(redraw) }, "Discard my edit"),
         ),
     );

@@ -1,13 +1,13 @@
 // The view of the keys: a tree, and beside it one key, or what has changed of late.
 
 import { look } from "./api.js";
-import { bytesOf, pathOf, readable } from "./bytes.js";
+import { bytesOf, bytesOfPath, pathOf, readable } from "./bytes.js";
 import { h, show } from "./html.js";
 import { chooseKey, drawKey, loadKey, write } from "./key.js";
+import { keySearch, searchResults } from "./search.js";
 import { isTreeMerged, loadTree, reveal, tree, treeRevision } from "./tree.js";
 import { count, moment } from "./words.js";
 
-export const title = "Keys";
 export const isNamespaced = true;
 
 let place = null;
@@ -19,7 +19,7 @@ let problem = null;
 
 export async function open(main, path) {
     place = main;
-    current = path;
+    current = path = pathOf(bytesOfPath(path));
     chooseKey(path || null);
     reveal(path);
     await refresh(true);
@@ -59,7 +59,12 @@ function draw() {
         h(
             "div",
             { class: `columns keys${current ? " one" : ""}` },
-            h("nav", { "aria-label": "All keys" }, tree(current, draw)),
+            h(
+                "nav",
+                { "aria-label": "All keys" },
+                keySearch(draw),
+                searchResults(current) || tree(current, draw),
+            ),
             current ? drawKey(draw) : h("div", { "data-key": "overview" }, latest(), newKey()),
         ),
     );

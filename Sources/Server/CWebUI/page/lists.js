@@ -1,6 +1,6 @@
 // Lists of things, a page at a time, whose rows open to tell more.
 
-import { look, session } from "./api.js";
+import { look, may, session } from "./api.js";
 import { h, show } from "./html.js";
 import { baseURL } from "./scope.js";
 import { wideTable } from "./table.js";
@@ -15,9 +15,12 @@ const crossShardRetry = 30_000;
 /// - `title`, `hint`: what it is called, and the request that makes such a thing
 /// - `id`: what names a thing; `columns`: pairs of a heading and what stands there for a thing
 /// - `more`: loads what an open row tells, and gives elements
+/// - `fetch(cursor)`: replaces the request for a page; `empty`: replaces the hint
+/// - `tiles(answer, parameters, update)`, `filter(parameters, update)`: controls above the table
+/// - `create()`, `actions(item)`: buttons for users with `permission` on the kind, or on `resource(item)`
 export class List {
     constructor(form) {
-        Object.assign(this, { path: `/${form.kind}`, parameters: {}, ...form });
+        Object.assign(this, { path: `/${form.kind}`, parameters: {}, limit: pageLength, ...form });
         /// The cursors of the pages before this one, and its own last.
         this.cursors = [undefined];
         this.opened = new Map();
@@ -26,14 +29,36 @@ export class List {
         this.crossShard = null;
     }
 
+    id(item) {
+        return item.name;
+    }
+
+    fetch(cursor) {
+        return look(this.path, { ...this.parameters, limit: this.limit, cursor });
+    }
+
+    async checkPermissions(items) {
+        this.mayChange = !this.permission || (await may(this.permission, this.kind));
+        for (const item of items) {
+            item.mayChange =
+                this.mayChange ||
+                (this.resource && (await may(this.permission, `${this.kind}:${this.resource(item)}`)));
+        }
+    }
+
     async load() {
         if (!session.sees(this.kind)) return;
         if (this.crossShard && Date.now() < this.crossShard.retryAt) return;
         this.problem = null;
         this.crossShard = null;
+        const { parameters } = this;
+        const cursor = this.cursors.at(-1);
         try {
-            const cursor = this.cursors.at(-1);
-            this.answer = await look(this.path, { ...this.parameters, limit: pageLength, cursor });
+            const answer = await this.fetch(cursor);
+            await this.checkPermissions(answer.items);
+            // The user has chosen another filter or page meanwhile.
+            if (parameters !== this.parameters || cursor !== this.cursors.at(-1)) return;
+            this.answer = answer;
             const there = new Set(this.answer.items.map(this.id));
             for (const id of this.opened.keys()) if (!there.has(id)) this.opened.delete(id);
             await Promise.all([...this.opened.keys()].map((id) => this.tell(id)));
@@ -58,13 +83,22 @@ export class List {
     /// Shows it; `redraw` is called when something was loaded by a click.
     draw(redraw) {
         const name = `list-${this.path.slice(1).replaceAll("/", "-")}`;
-        return h(
-            "section",
-            { "aria-labelledby": name, "data-key": name, id: `${name}-part` },
-            h("h2", { id: name }, this.title),
-            this.filter?.(redraw),
-            this.body(name, redraw),
+        const update = async (changes) => {
+            this.parameters = { ...this.parameters, ...changes };
+            this.cursors = [undefined];
+            await this.load();
+            redraw();
+        };
+        const label = this.title ? name : "title";
+        const tiles = this.answer && !this.problem && this.tiles?.(this.answer, this.parameters, update);
+        const header = h(
+            "header",
+            this.title && h("h2", { id: name }, this.title),
+            this.answer && this.filter?.(this.parameters, update),
+            this.mayChange && this.create?.(),
         );
+        const attributes = { "aria-labelledby": label, "data-key": name, id: `${name}-part` };
+        return [tiles && h("div.tiles", tiles), h("section", attributes, header, this.body(label, redraw))];
     }
 
     body(name, redraw) {
@@ -75,7 +109,10 @@ export class List {
         if (this.problem) return h("p.problem", { role: "alert" }, this.problem);
         if (!this.answer) return null;
         const { items, next } = this.answer;
-        if (items.length === 0 && this.cursors.length === 1) {
+        if (items.length === 0 && this.cursors.length === 1 && !next) {
+            if (Object.values(this.parameters).some(Boolean))
+                return h("p.empty", "Nothing matches the filter.");
+            if (this.empty) return h("p.empty", this.empty);
             return h(
                 "p.empty",
                 "None yet. To create one: ",
@@ -85,7 +122,7 @@ export class List {
         return [
             wideTable(
                 name,
-                this.columns.map(([heading]) => heading),
+                this.columns.map(([heading]) => heading).concat(this.actions ? [""] : []),
                 items.map((item) => this.row(item, redraw)),
             ),
             (next || this.cursors.length > 1) &&
@@ -120,12 +157,13 @@ export class List {
                 { "data-key": id },
                 h("th", { scope: "row" }, name),
                 others.map(([, value]) => h("td", value(item))),
+                this.actions && h("td.actions", item.mayChange && this.actions(item)),
             ),
             isOpen &&
                 h(
                     "tr.more",
                     { "data-key": `${id} more` },
-                    h("td", { colspan: this.columns.length }, this.opened.get(id)()),
+                    h("td", { colspan: this.columns.length + 1 }, this.opened.get(id)()),
                 ),
         ];
     }
@@ -138,26 +176,25 @@ export class List {
     }
 }
 
-/// A view that is made of parts, which are lists or alike: they have `load()` and `draw(redraw)`.
-export function viewOf(title, parts, { isNamespaced = false } = {}) {
+/// A view that is made of parts, which are lists or alike: they have `load(redraw)` and `draw(redraw)`.
+export function viewOf(title, parts, { isNamespaced = false, maxAge = 10_000 } = {}) {
     let place = null;
     let loaded = 0;
     const redraw = () =>
         place &&
         show(
             place,
-            h("h1", title),
+            h("h1", { id: "title" }, title),
             parts.map((part) => part.draw(redraw)),
         );
     async function refresh(hasNews) {
         // What only time changes is brought up to date by and by.
-        if (!hasNews && Date.now() - loaded < 10_000) return;
-        await Promise.all(parts.map((part) => part.load()));
+        if (!hasNews && Date.now() - loaded < maxAge) return;
+        await Promise.all(parts.map((part) => part.load(redraw)));
         loaded = Date.now();
         redraw();
     }
     return {
-        title,
         isNamespaced,
         refresh,
         open(main) {

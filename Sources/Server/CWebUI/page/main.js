@@ -5,36 +5,28 @@ import { h, show } from "./html.js";
 import { live, rest, wake } from "./live.js";
 import { namespaceSelector, refreshCatalogue } from "./namespaces.js";
 import { selected } from "./scope.js";
+import { isPermitted, loadView, navigation, views } from "./views.js";
 import { count, span } from "./words.js";
 
-import * as algorithms from "./algorithms.js";
-import * as cluster from "./cluster.js";
-import coordination from "./coordination.js";
-import * as figures from "./figures.js";
-import * as keys from "./keys.js";
-import messages from "./messages.js";
-import * as placement from "./placement.js";
-import work from "./work.js";
-
-const views = { cluster, placement, keys, coordination, work, messages, algorithms, figures };
 const place = (name) => document.getElementById(name);
 let view = null;
 let opening = 0;
+let isMenuOpen = false;
 /// What the node said to a click that could not be done.
 let notice = null;
 /// Why the open view could not be refreshed, while it stays visible because of an unsaved edit.
 let refreshError = null;
-
-/// Whether whoever is signed in may see what a view is made of.
-const isOpenTo = ({ kind }) => !kind || session.sees(kind);
 
 /// Whether a view shows a namespace other than the default one.
 const showsNamespace = (view) => Boolean(selected && view?.isNamespaced);
 
 /// The view that the address names, and what of it.
 function address() {
-    const [name, ...rest] = location.hash.slice(1).split("/");
-    const first = isOpenTo(cluster) && !selected ? "cluster" : "keys";
+    const [name, ...rest] = location.hash
+        .slice(1)
+        .replace(/^figures$/, "metrics")
+        .split("/");
+    const first = isPermitted("overview") && !selected ? "overview" : "keys";
     return { name: Object.hasOwn(views, name) ? name : first, rest: rest.join("/") };
 }
 
@@ -42,21 +34,25 @@ function address() {
 async function openView() {
     const turn = ++opening;
     const { name, rest } = address();
-    const next = views[name];
-    if (view && view !== next) view.close?.();
-    const isSame = view === next;
-    view = next;
+    const [title, kind] = views[name];
+    const main = place("main");
+    if (main.dataset.view !== name) {
+        view?.close?.();
+        view = null;
+        main.dataset.view = name;
+        main.replaceChildren();
+    }
     refreshError = null;
     frame();
-    place("views").querySelector("[aria-current]")?.scrollIntoView({ block: "nearest", inline: "nearest" });
-    document.title = `${next.title}${showsNamespace(next) ? ` – ${selected}` : ""} – Parley`;
-    const main = place("main");
-    if (!isSame) main.replaceChildren();
-    if (!isOpenTo(next)) {
-        view = null;
-        return show(main, h("p.empty", `Permission denied: you need read permission on "${next.kind}".`));
+    if (!isPermitted(name)) {
+        return show(main, h("p.empty", `Permission denied: you need read permission on "${kind}".`));
     }
     try {
+        const next = await loadView(name);
+        if (turn !== opening || place("signin")) return;
+        view = next;
+        frame();
+        document.title = `${title}${showsNamespace(next) ? ` – ${selected}` : ""} – Parley`;
         await next.open(main, rest);
     } catch (refusal) {
         if (turn === opening && refusal.status !== 401) complain(refusal);
@@ -71,7 +67,7 @@ function complain(refusal) {
     const isEditing = [...main.querySelectorAll("textarea")].some((area) => area.value !== area.defaultValue);
     if (main.childElementCount === 0 || (showsNamespace(view) && !isEditing)) {
         show(main, h("p.problem", { role: "alert" }, refusal.message));
-    } else if (showsNamespace(view)) {
+    } else {
         refreshError = refusal.message;
         frame();
     }
@@ -108,32 +104,33 @@ function frame() {
     const { name } = address();
     show(
         place("head"),
-        h("a.brand", { href: "#cluster" }, live.cluster?.name ?? "Parley"),
+        h("a.brand", { href: "#" }, live.cluster?.name ?? "Parley"),
+        h(
+            "button.menu",
+            { "aria-expanded": String(isMenuOpen), onclick: () => setMenu(!isMenuOpen) },
+            "Menu",
+        ),
         !place("signin") && namespaceSelector(),
-        condition(),
-        live.cluster &&
-            !showsNamespace(views[name]) &&
-            h("span.figure", `revision ${count(live.cluster.revision)}`),
+        !place("signin") && condition(),
+        live.cluster && !showsNamespace(view) && h("span.figure", `revision ${count(live.cluster.revision)}`),
         session.user &&
             h("span.who", session.user, " ", session.token && h("button", { onclick: signOut }, "Sign out")),
         notice && h("span.problem", { role: "alert" }, notice),
         refreshError && h("span.problem", { role: "alert" }, `This view is out of date: ${refreshError}`),
     );
-    show(
-        place("views"),
-        Object.entries(views)
-            .filter(([key, view]) => isOpenTo(view) && (key === name || (view.isListed?.() ?? true)))
-            .map(([key, { title }]) =>
-                h("a", { href: `#${key}`, "aria-current": key === name && "page" }, title),
-            ),
-    );
+    show(place("views"), !place("signin") && navigation(name));
+}
+
+function setMenu(isOpen) {
+    isMenuOpen = isOpen;
+    frame();
 }
 
 function condition() {
     if (live.isAnswered) {
         const health = live.cluster?.health ?? "ok";
         const text = {
-            ok: "healthy",
+            ok: live.cluster ? "healthy" : "connected",
             degraded: "a node is unreachable or lagging",
             no_quorum: "this node has no leader",
         }[health];
@@ -162,21 +159,17 @@ session.onunknown = () => {
 };
 
 function askName(problem) {
-    show(place("views"));
+    document.querySelector("dialog")?.close();
     show(
         place("main"),
         h(
             "form",
             { id: "signin", onsubmit: signIn },
             h("h1", "Sign in"),
+            h("label", "User", h("input", { name: "user", autocomplete: "username", autofocus: true })),
             h(
                 "label",
-                "User",
-                h("input", { name: "user", autocomplete: "username", required: true, autofocus: true }),
-            ),
-            h(
-                "label",
-                "Password",
+                "Password, or a token without a user",
                 h("input", {
                     name: "password",
                     type: "password",
@@ -185,9 +178,12 @@ function askName(problem) {
                 }),
             ),
             problem && h("p.problem", { role: "alert" }, problem),
-            h("button", "Sign in"),
+            h("button.main", "Sign in"),
+            // Users, roles and tokens need credentials even while authentication is disabled.
+            live.cluster && !session.isForUsers && h("a", { href: "./" }, "Back to the overview"),
         ),
     );
+    frame();
     place("main").querySelector("input").focus();
 }
 
@@ -197,9 +193,14 @@ async function signIn(event) {
     const { user, password } = event.target.elements;
     session.token = null;
     try {
-        session.token = (
-            await tell("POST", "/auth/login", { user: user.value, password: password.value })
-        ).token;
+        let token = password.value.trim();
+        if (user.value)
+            ({ token } = await tell("POST", "/auth/login", { user: user.value, password: password.value }));
+        else if (/^[!-~]+$/.test(token))
+            await ask("/auth/whoami", { headers: { Authorization: `Bearer ${token}` } });
+        else return askName("Enter a user name, or a valid token.");
+        session.token = token;
+        sessionStorage.setItem("parley-pasted-token", !user.value);
         location.reload();
     } catch (refusal) {
         askName(refusal.message);
@@ -207,7 +208,10 @@ async function signIn(event) {
 }
 
 async function signOut() {
-    await ask("/auth/logout", { method: "POST" }).catch(() => {});
+    // Logging out revokes the token, and a pasted one is also used elsewhere.
+    if (sessionStorage.getItem("parley-pasted-token") !== "true") {
+        await ask("/auth/logout", { method: "POST" }).catch(() => {});
+    }
     session.token = null;
     location.reload();
 }
@@ -233,6 +237,13 @@ addEventListener("unhandledrejection", (event) => {
     frame();
     setTimeout(() => (notice = null), 8000);
 });
+addEventListener("clusterchange", () => live.onbeat(true));
+place("views").onclick = () => setMenu(false);
+document.querySelector(".skip").onclick = (event) => {
+    // The fragment names the view, so it must not change.
+    event.preventDefault();
+    place("main").focus();
+};
 addEventListener("hashchange", () => {
     if (!place("signin")) openView();
 });

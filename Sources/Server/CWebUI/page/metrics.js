@@ -1,62 +1,58 @@
-// What this node counts and measures, and what follows from two looks at it.
+// Charts of the last hour, from the samples that this node keeps.
 
-import { send } from "./api.js";
+import { ask } from "./api.js";
+import { chart } from "./chart.js";
+import { h } from "./html.js";
+import { viewOf } from "./lists.js";
+import { count, size, span } from "./words.js";
 
-const line = /^(\w+)(?:\{(.*)\})? (\S+)$/;
+/** @param {number} value */
+const number = (value) => count(Number(value.toFixed(value < 10 ? 2 : 0)));
 
-/// Reads GET /metrics: for each name a list of `{ labels, value }`.
-export async function readMetrics() {
-    const text = await (await send("/metrics", { headers: { Accept: "text/plain" } })).text();
-    const values = new Map();
-    for (const row of text.split("\n")) {
-        const found = line.exec(row);
-        if (!found) continue;
-        const [, name, labels, value] = found;
-        if (!values.has(name)) values.set(name, []);
-        values.get(name).push({ labels: labels ?? "", value: Number(value) });
-    }
-    return { time: Date.now(), values };
-}
+/** @type {(title: string, name: string) => Parameters<typeof chart>[0]} */
+const latency = (title, name) => [
+    title,
+    (seconds) => span(seconds * 1000),
+    { p50: `${name}_p50_seconds`, p99: `${name}_p99_seconds` },
+];
 
-/// The sum of all values of a name whose labels have these texts.
-export const sum = (sample, name, ...texts) =>
-    (sample.values.get(name) ?? [])
-        .filter(({ labels }) => texts.every((text) => labels.includes(text)))
-        .reduce((total, { value }) => total + value, 0);
+const definitions = [
+    [
+        "Requests per second",
+        number,
+        { reads: "reads_per_second", writes: "writes_per_second", errors: "errors_per_second" },
+    ],
+    latency("Write latency", "write"),
+    latency("Read latency", "read"),
+    latency("WAL fsync latency", "fsync"),
+    ["CPU", (cores) => `${number(cores * 100)}%`, { "of one core": "cpu_cores" }],
+    ["Memory", size, { resident: "memory_bytes" }],
+    ["Traffic per second", size, { received: "received_bytes_per_second", sent: "sent_bytes_per_second" }],
+    ["Storage", size, { WAL: "wal_bytes", "keys and values": "store_bytes" }],
+    ["Keys", number, { keys: "keys" }],
+];
 
-/// How much such a sum has grown a second.
-export function rate(before, now, name, ...texts) {
-    const grown = sum(now, name, ...texts) - sum(before, name, ...texts);
-    // A node that was started anew counts from zero.
-    return grown < 0 ? null : grown / ((now.time - before.time) / 1000);
-}
+let history = null;
+let reloadAt = 0;
 
-/// The time, in milliseconds, within which this share of what was measured between two looks was done; null
-/// if nothing was.
-export function quantile(before, now, share, name, ...texts) {
-    const buckets = new Map();
-    for (const [sample, sign] of [
-        [now, 1],
-        [before, -1],
-    ]) {
-        for (const { labels, value } of sample.values.get(`${name}_bucket`) ?? []) {
-            if (!texts.every((text) => labels.includes(text))) continue;
-            const bound = /le="([^"]+)"/.exec(labels)[1];
-            buckets.set(bound, (buckets.get(bound) ?? 0) + sign * value);
-        }
-    }
-    const all = buckets.get("+Inf") ?? 0;
-    if (all <= 0) return null;
-    const sorted = [...buckets]
-        .filter(([bound]) => bound !== "+Inf")
-        .map(([bound, value]) => [Number(bound), value])
-        .sort(([a], [b]) => a - b);
-    let [lowest, below] = [0, 0];
-    for (const [bound, value] of sorted) {
-        // Within a bucket all times are taken for equally likely.
-        if (value >= share * all)
-            return 1000 * (lowest + (bound - lowest) * ((share * all - below) / (value - below || 1)));
-        [lowest, below] = [bound, value];
-    }
-    return 1000 * lowest;
-}
+/** Returns a part of a view with the first charts. @param {number} limit */
+export const charts = (limit) => ({
+    async load() {
+        if (performance.now() < reloadAt) return;
+        history = await ask("/metrics/history");
+        if (history.times_ms.length > 1) reloadAt = performance.now() + history.interval_ms;
+    },
+    draw: (redraw) =>
+        history && [
+            h("h2", "This node in the last hour"),
+            history.times_ms.length === 0
+                ? h("p.empty", "The node has just started, and has no samples yet.")
+                : h(
+                      "div.charts",
+                      { "data-key": "charts" },
+                      definitions.slice(0, limit).map((one) => chart(one, history, redraw)),
+                  ),
+        ],
+});
+
+export default viewOf("Metrics", [charts(definitions.length)], { maxAge: 0 });

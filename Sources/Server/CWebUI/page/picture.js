@@ -24,12 +24,14 @@ export const here = () => state?.participant.replace(/^node:/, "") ?? "";
 /// How old this node's copy of everything may be, in milliseconds.
 export const ownLag = () => state?.store.lag_ms;
 
+export const ownStore = () => state.store;
+
 /// Draws it into a place of this width. `past` is what `knownAfter` gave, or null for now; `redraw` is called
 /// when a button has changed something.
 export function picture(width, past, redraw) {
     const members = live.cluster?.members ?? [];
     const nodes = members.map((member) => (past ? asKnown(member, past) : asIs(member)));
-    const buttons = !past && faults.isAllowed ? actions(redraw) : null;
+    const buttons = !past && faults.isModeOpen && faults.isAllowed ? actions(redraw) : null;
     const drawing = diagram(
         nodes,
         past ? () => ({ cut: "none" }) : link,

@@ -9,10 +9,6 @@ import { nodeURL, pageURL } from "./scope.js";
 import { wideTable } from "./table.js";
 import { count, span } from "./words.js";
 
-export const title = "Placement";
-export const kind = "cluster";
-export const isListed = () => catalogue.items.length > 0;
-
 /// The symbol and description of each state of a replica.
 const replicaStates = {
     voting: ["●", "voting"],
@@ -154,7 +150,7 @@ function draw() {
     if (!container || !(placement || problem)) return;
     show(
         container,
-        h("h1", title),
+        h("h1", "Placement"),
         problem ? h("div", h("p.problem", { role: "alert" }, problem)) : [summary(), grid(), moves()],
     );
 }

@@ -16,6 +16,8 @@ export const isValidSelection = !selected || /^[\w-]+(\.\d+)?$/.test(selected);
 /// the views that use /cluster, /leader, /transitions and /metrics describe the whole cluster.
 const namespaced = new Set([
     "kv",
+    "txn",
+    "snapshots",
     "diff",
     "leases",
     "locks",

@@ -11,12 +11,23 @@ const head = (headings) =>
         ),
     );
 
+/// On a phone, each cell is shown with its column's heading.
+function labelled(headings, rows) {
+    for (const row of rows.flat()) {
+        for (const cell of row?.cells ?? []) {
+            const heading = headings[cell.cellIndex];
+            if (cell.colSpan === 1 && typeof heading === "string") cell.dataset.label = heading;
+        }
+    }
+    return rows;
+}
+
 /// A table that scrolls in itself where it is too wide; `name` is the id of its heading.
 export const wideTable = (name, headings, rows) =>
     h(
         "div.scroll",
         { tabindex: 0, role: "group", "aria-labelledby": name },
-        h("table", head(headings), h("tbody", rows)),
+        h("table", head(headings), h("tbody", labelled(headings, rows))),
     );
 
 /// A small table of what `cells` gives for each item, or a sentence if there is none.

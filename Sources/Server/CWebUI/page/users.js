@@ -1,0 +1,48 @@
+// Users, their roles and their passwords.
+
+import { remove, requireAbsent, route, session, tell } from "./api.js";
+import { actionButton, field, splitList } from "./dialog.js";
+import { List, viewOf } from "./lists.js";
+import { badge } from "./widgets.js";
+import { moment } from "./words.js";
+
+/** @param {{name: string, roles: string[]}} [user] */
+const editor = (user) => ({
+    title: user ? `Edit user ${user.name}` : "New user",
+    fields: [
+        !user && field("Name", "name", { required: true }),
+        field("Roles, separated by commas", "roles", { value: user?.roles.join(", ") }),
+        field("New password (optional)", "password", { type: "password", autocomplete: "new-password" }),
+    ],
+    async run({ name = user.name, roles, password }) {
+        const target = route("auth/users", name);
+        if (!user) await requireAbsent(target);
+        await tell("PUT", target, { roles: splitList(roles), password: password || undefined });
+    },
+});
+
+const users = new List({
+    kind: "auth",
+    path: "/auth/users",
+    hint: "parley auth bootstrap",
+    filter: () => ["Authentication", session.isForUsers ? badge("enabled") : badge("disabled", "warn")],
+    columns: [
+        ["User", ({ name }) => name],
+        ["Roles", ({ roles }) => roles.map((role) => badge(role, "plain"))],
+        ["Password", (user) => (user.has_password ? "set" : "none")],
+        ["Created", (user) => moment(user.created_at)],
+    ],
+    permission: "admin",
+    create: () => actionButton("Create user", editor()),
+    actions: (user) => [
+        actionButton("Edit", { ...editor(user), submitLabel: "Save" }),
+        actionButton("Delete", {
+            title: `Delete user ${user.name}?`,
+            text: "The user's tokens are revoked.",
+            isDestructive: true,
+            run: () => remove("auth/users", user.name),
+        }),
+    ],
+});
+
+export default viewOf("Users", [users]);

@@ -1,0 +1,70 @@
+// The console's views and the navigation between them. A view's module is loaded when it is first opened.
+
+import { Refusal, session } from "./api.js";
+import { h } from "./html.js";
+import { catalogue } from "./namespaces.js";
+
+/** Each view's title, and the resource kind that a user must be able to read. */
+const sections = {
+    Cluster: {
+        overview: ["Overview", "cluster"],
+        metrics: ["Metrics"],
+        members: ["Members", "cluster"],
+        namespaces: ["Namespaces", "cluster"],
+        placement: ["Placement", "cluster"],
+        backups: ["Backups", "cluster"],
+    },
+    Data: {
+        keys: ["Keys"],
+        coordination: ["Locks and leases"],
+        tasks: ["Tasks"],
+        queues: ["Queues"],
+        work: ["Jobs and workers"],
+        messages: ["Messages"],
+    },
+    Access: {
+        users: ["Users", "auth"],
+        roles: ["Roles", "auth"],
+        tokens: ["Tokens"],
+        audit: ["Audit log", "cluster"],
+    },
+    Diagnostics: {
+        cluster: ["Topology", "cluster"],
+        algorithms: ["Algorithms", "cluster"],
+        faults: ["Fault injection", "cluster"],
+    },
+};
+/** Modules that are not named after their view. */
+const modules = { namespaces: "namespace-list", faults: "fault-mode" };
+
+/** @type {Record<string, [title: string, kind?: string]>} */
+export const views = Object.assign({}, ...Object.values(sections));
+
+/** @param {string} name */
+export const isPermitted = (name) => !views[name][1] || session.sees(views[name][1]);
+
+/** @param {string} name */
+export async function loadView(name) {
+    const module = await import(`./${modules[name] ?? name}.js`).catch(() => {
+        throw new Refusal(
+            { code: "no_answer", detail: "This view could not be loaded. Reload the page." },
+            0,
+        );
+    });
+    return module.default ?? module;
+}
+
+/** @param {string} current */
+export function navigation(current) {
+    const isListed = (name) => isPermitted(name) && (name !== "placement" || catalogue.items.length > 0);
+    const link = (name) =>
+        h(
+            "a",
+            { href: `#${name}`, "data-key": name, "aria-current": name === current && "page" },
+            views[name][0],
+        );
+    return Object.entries(sections).map(([title, entries]) => {
+        const names = Object.keys(entries).filter(isListed);
+        return names.length > 0 && h("div", h("small", title), names.map(link));
+    });
+}

@@ -1,0 +1,246 @@
+#!/usr/bin/env bash
+# The console's searches, filters and actions in a real browser, behind nginx with a path prefix.
+# shellcheck source=Tests/EndToEnd/lib.sh
+. "$(dirname "$0")/lib.sh"
+# shellcheck source=Tests/EndToEnd/browser.sh
+. "$(dirname "$0")/browser.sh"
+mkdir "$WORK/backups" "$WORK/downloads"
+start_all --backup-to "$WORK/backups"
+wait_ready
+PROXY=$(url 9)/parley
+TOKEN=
+
+# With a URI in proxy_pass, nginx decodes and normalizes paths, which is the harder case for keys.
+cat >"$WORK/nginx.conf" <<EOF
+daemon off; master_process off; pid nginx.pid; events {}
+http {
+    access_log off;
+    $(printf '%s_temp_path temp; ' client_body proxy fastcgi uwsgi scgi)
+    server {
+        listen 127.0.0.1:$((PORT + 8));
+        location /parley/ {
+            proxy_pass $(url 1)/;
+            proxy_http_version 1.1;
+            proxy_set_header Host \$http_host;
+            proxy_buffering off;
+        }
+    }
+}
+EOF
+PATH=$PATH:/usr/sbin nginx -p "$WORK" -c nginx.conf -e "$WORK/nginx.log" &
+PID[9]=$!
+within 20 get -o /dev/null "$PROXY/readyz" 2>/dev/null
+
+api() { get ${TOKEN:+--oauth2-bearer "$TOKEN"} -H 'Accept: application/json' -X "$1" "$(url 1)$2" "${@:3}"; }
+send() { api "$@" >/dev/null; }
+field() { api GET "$1" | jq -cr "$2"; }
+sees() { check "$1" page until "$2"; }
+view() { page go "$PROXY/ui/#$1"; page until "all('main')[0].dataset.view === '${1%%/*}' && text('h1')"; }
+# press LABEL [ROW]: waits for the button, and clicks it.
+press() { page until "all('main ${2:+[data-key=\"$2\"]} button').find((b) => b.textContent.startsWith('$1')).click() ?? true"; }
+# fill SELECTOR TEXT [EVENT]
+fill() { page until "Object.assign(all('$1')[0], { value: '$2' }).dispatchEvent(new Event('${3:-input}'))"; }
+submit() { page until "all('${1:-dialog form}')[0].requestSubmit() ?? true"; }
+confirm() { submit; page until '!text("dialog")'; }
+dismiss() { page until 'click("dialog [type=button]")'; page until '!text("dialog")'; }
+
+# The console is served by a follower, whose replica can lag behind an action.
+send POST '/leader/transfer?to=n2&wait=10s'
+page go "$PROXY/"
+sees "the overview opens below the proxy's path" 'location.pathname === "/parley/ui/" && all("figure").length === 6'
+view faults
+sees "fault injection names the flag that it needs" 'text(".banner").includes("--enable-faults") && !all(".diagram .button").length'
+
+say "keys"
+send PUT /kv/b -d untouched
+for key in a/../b .. x//y; do
+    view keys
+    fill '.new [name=name]' "$key"
+    fill '.new textarea' one
+    submit .new
+    press Edit
+    fill textarea two
+    submit form
+    page until 'text("#value") === "two"'
+    same "$key is created and edited" "$key=two" "$(field "/kv?prefix=$key" '.items[] | "\(.key)=\(.value)"')"
+    press Delete
+    press Yes
+    sees "$key is deleted" 'text("main").includes("does not exist")'
+done
+same "no other key has changed" b=untouched "$(field /kv '.items[] | "\(.key)=\(.value)"')"
+seq 2500 | jq -c '{key: "filler/\(.)", value: ""}' | send POST /kv -H 'Content-Type: application/x-ndjson' --data-binary @-
+send PUT /kv/service/Billing -d '{"id":12345678901234567890,"s":"<i>,\"{","e":[]}'
+fill '[type=search]' billing
+sees "search finds a substring beyond the first page" 'text(".tree a") === "service/Billing"'
+page until 'click(".tree a")'
+sees "JSON is indented without changing numbers or strings" 'text("#value") === "{\n  \"id\": 12345678901234567890,\n  \"s\": \"<i>,\\\"{\",\n  \"e\": []\n}"'
+press "Show raw"
+sees "the raw value is available" 'text("#value").startsWith("{\"id\":1")'
+
+say "tasks, jobs, queues and locks"
+many 30 "$(url 1)/tasks" --json '{"kind":"thumb"}'
+task=$(api POST /tasks --json '{"kind":"mail","max_attempts":1}' | jq -r .id)
+send POST "/tasks/$task/fail?token=$(api POST '/tasks/claim?worker=w&kinds=mail' | jq .token)" -d '<i>no route</i>'
+view tasks
+sees "a failure comes first, with its reason" 'text("tbody tr:first-child").includes("<i>no route</i>") && text(".tile b") === "1\n0\n30\n0\n0\n0"'
+press Next
+sees "the next page has the rest" 'all("tbody tr").length === 6'
+press Failed
+sees "a count filters by state" "text('tbody th') === '$task'"
+press Retry "$task"
+confirm
+same "a task is retried" ready "$(field "/tasks/$task" .state)"
+press Failed
+fill 'main select' mail change
+sees "tasks are filtered by kind" "text('tbody th') === '$task' && text('.badge') === 'ready'"
+press Cancel "$task"
+confirm
+same "a task is cancelled" cancelled "$(field "/tasks/$task" .state)"
+
+job=$(api POST /jobs --json '{"split":{"range":[0,10],"size":5},"combine":"sum"}' | jq -r .id)
+view work
+press Cancel "$job"
+confirm
+same "a job is cancelled" cancelled "$(field "/jobs/$job" .state)"
+
+send POST /queues/events -d 1
+send PUT /queues/mail --json '{"max_attempts":1,"dead_letter":"undelivered"}'
+printf '\xff\x00' | send POST /queues/mail --data-binary @-
+send POST "/queues/mail/nack?receipt=$(api POST /queues/mail/receive | jq -r '.items[0].receipt')"
+view queues
+sees "queues with failures come first" 'all("tbody tr").map((row) => row.dataset.key).join() === "undelivered,mail,events"'
+press Retry undelivered
+submit
+page until 'text("dialog").includes("moved: 1")'
+dismiss
+same "a binary dead letter moves back to its queue" "/wA= 0" "$(field /queues/mail/peek '.items[].body_b64') $(field /queues/undelivered '.ready + .in_flight')"
+fill '[type=search]' vent
+sees "queues are filtered by name" 'text("tbody th").trim() === "events"'
+press Purge events
+submit
+sees "a purge needs the queue's name" 'text("dialog .problem").includes("does not match")'
+fill '[name=confirm]' events
+confirm
+same "a queue is purged" 0 "$(field /queues/events .ready)"
+
+fence=$(api POST '/locks/deploy/acquire?owner=alice&ttl=1h' | jq .token)
+view coordination
+press Break deploy
+send POST "/locks/deploy/release?token=$fence"
+send POST '/locks/deploy/acquire?owner=bob&ttl=1h'
+submit
+sees "a confirmation does not apply to a later holder" 'text("dialog .problem").includes("holder has changed")'
+dismiss
+same "the later holder keeps the lock" bob "$(field /locks/deploy .holder.owner)"
+page until 'text("#list-locks-part").includes("bob")'
+press Break deploy
+confirm
+same "a lock is broken" false "$(field /locks/deploy .held)"
+
+view namespaces
+press Create
+fill '[name=name]' shop
+confirm
+sees "a namespace is created" 'text("[data-key=shop] .badge") === "ready"'
+send POST '/ns/shop/locks/stock/acquire?owner=carol&ttl=1h'
+page go "$PROXY/ui/?ns=shop#coordination"
+press Break stock
+confirm
+same "actions apply to the selected namespace" false "$(field /ns/shop/locks/stock .held)"
+view namespaces
+press Delete shop
+fill '[name=confirm]' shop
+confirm
+same "a namespace is deleted" '[]' "$(field /ns .items)"
+
+say "access control"
+TOKEN=$(api POST /auth/bootstrap | jq -r .token)
+view users
+sees "users need credentials even while authentication is disabled" 'text("#signin a").includes("Back")'
+send PUT '/auth?enabled=true'
+fill '[name=password]' wrong
+submit '#signin'
+sees "a wrong token is rejected" 'text("#signin .problem")'
+fill '[name=password]' "$TOKEN"
+submit '#signin'
+sees "a token signs in" 'text(".who").includes("root")'
+view roles
+press Create
+fill '[name=name]' viewer
+fill textarea 'read everything'
+submit
+sees "a malformed grant is named" 'text("dialog .problem").includes("read everything")'
+fill textarea 'allow read=*\ndeny read="kv:a b "'
+confirm
+press Edit viewer
+confirm
+same "a role survives an edit unchanged" '[["*",false],["kv:a b ",true]]' "$(field /auth/roles/viewer '.grants | map([.resource, .deny == true])')"
+view users
+press Create
+fill '[name=name]' root
+submit
+sees "creating a user does not replace one" 'text("dialog .problem").includes("already in use")'
+fill '[name=name]' zoe
+fill '[name=password]' correct-horse
+confirm
+press Edit zoe
+fill '[name=roles]' viewer
+confirm
+same "a user is created and edited" 200 "$(status -u zoe:correct-horse "$PROXY/kv/b")"
+view tokens
+press Create
+fill '[name=user]' zoe
+submit
+page until 'text(".secret")'
+page "do" 'text(".secret")'
+secret=$(jq -r . <<<"$ANSWER")
+dismiss
+same "a new token works" zoe "$(TOKEN=$secret field /auth/whoami .user)"
+press Revoke "$(TOKEN=$secret field /auth/whoami .token.id)"
+confirm
+same "a revoked token does not" 401 "$(status --oauth2-bearer "$secret" "$PROXY/kv/b")"
+status -u zoe:correct-horse -X DELETE "$PROXY/kv/payroll" >/dev/null
+view audit
+fill 'main select' denied change
+sees "the audit log shows denials, newest first" '/zoe.*payroll.*403/.test(text("tbody tr:first-child")) && !all(".badge.plain").length'
+
+say "backups and members"
+page downloads "$WORK/downloads"
+view backups
+sees "scheduled backups are reported" 'text(".tile").includes("Interval60 min")'
+press "Back up now"
+confirm
+is_backup_valid() { "$PARLEY_BIN" backup verify "$WORK"/downloads/*.parley &>/dev/null; }
+check "a downloaded backup is valid" within 20 is_backup_valid
+send POST '/leader/transfer?to=n2&wait=10s'
+view members
+press "Make leader" n1
+confirm
+sees "leadership is transferred" 'text("[data-key=n1] th").includes("leader")'
+for step in Drain:draining Demote:learner Promote:voter; do
+    press "${step%:*}" n3
+    confirm
+    sees "${step%:*} changes a member" "text('[data-key=n3]').includes('${step#*:}')"
+done
+press Remove n3
+fill '[name=confirm]' n3
+confirm
+sees "a member is removed" 'all("tbody tr").length === 2'
+
+page until 'click(".who button")'
+fill '#signin [name=user]' zoe
+same "signing out does not revoke a pasted token" root "$(field /auth/whoami .user)"
+fill '[name=password]' correct-horse
+submit '#signin'
+page until 'text(".who").includes("zoe")'
+for name in members tasks queues backups; do
+    view "$name"
+    sees "a reader has no actions in $name" 'text("tbody") && !text(".actions button, main header button")'
+done
+view overview
+end KILL 2
+sees "the overview shows a lost quorum" 'text(".tile.bad").includes("No quorum") && text(".findings").includes("n2")'
+page console
+same "only the expected requests failed" '[]' "$(jq -c 'map(select(test("^network.* 40[14] .*/parley/") | not))' <<<"$ANSWER")"
+end KILL 1
+sees "a dead node is noticed behind the proxy" 'text(".condition.lost")'
