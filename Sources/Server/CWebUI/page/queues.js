@@ -52,7 +52,7 @@ const queues = new List({
             const total = all.reduce((sum, queue) => sum + queue[name], 0);
             const onclick = () => update({ state: state === name ? "" : name });
             return tile(label, count(total), {
-                tone: name === "dead" && total > 0 && "bad",
+                tone: name === "dead" && all.some((queue) => queue.needsRetry) && "bad",
                 onclick,
                 isPressed: state === name,
             });
