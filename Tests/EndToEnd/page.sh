@@ -145,6 +145,7 @@ page until 'text(".summary") && document.querySelector(".condition.ok, .conditio
 end KILL 1
 sees "a dead node is noticed, and others are offered" 'text(".condition.lost").includes("is not responding") && all(".condition a").length === 2'
 start 1 --enable-faults
+wait_ready
 sees "and when it is back the page goes on" 'document.querySelector(".condition.ok") && text(".summary").includes("leads")'
 make -X POST "$P/leader/transfer?to=n1&wait=5s"
 sees "also the stream" 'text(".summary").startsWith("n1 leads") && text(".steps").includes("leadership transferred")'

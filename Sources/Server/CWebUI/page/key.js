@@ -35,7 +35,8 @@ export async function loadKey(path) {
     mine.item = item;
     mine.mayWrite = await may("write", `kv:${readable(bytesOfPath(path))}`);
     // Somebody who is quick has opened another one meanwhile.
-    if (wanted === path) key = mine;
+    // An overlapping load must not discard an edit.
+    if (wanted === path && !key?.edit) key = mine;
 }
 
 /// The newest versions, each found by the one after it.

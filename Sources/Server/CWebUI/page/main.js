@@ -14,7 +14,7 @@ let opening = 0;
 let isMenuOpen = false;
 /// What the node said to a click that could not be done.
 let notice = null;
-/// Why the open view could not be refreshed, while it stays visible because of an unsaved edit.
+/// Why the open view could not be refreshed, while it stays visible.
 let refreshError = null;
 
 /// Whether a view shows a namespace other than the default one.

@@ -13,7 +13,7 @@ import { count, moment, size, span } from "./words.js";
 
 function tiles() {
     const { health, leader, term, members, quorum, revision, commit_index, fault_tolerance } = live.cluster;
-    const alive = members.filter((member) => member.alive === "alive").length;
+    const healthy = members.filter((member) => member.health === "ok").length;
     const [status, tone, note] = {
         ok: ["Healthy", "good", `fault tolerance: ${fault_tolerance}`],
         degraded: ["Degraded", "warn", `fault tolerance: ${fault_tolerance}`],
@@ -22,7 +22,7 @@ function tiles() {
     return h(
         "div.tiles",
         tile("Status", status, { tone, note }),
-        tile("Nodes up", `${alive} of ${members.length}`, { note: `quorum: ${quorum}` }),
+        tile("Healthy nodes", `${healthy} of ${members.length}`, { note: `quorum: ${quorum}` }),
         tile("Leader", leader ?? "none", { note: `term ${count(term)}` }),
         tile("Revision", count(revision), { note: `commit index ${count(commit_index)}` }),
         tile("Keys", count(ownStore().keys), { note: size(ownStore().bytes) }),
