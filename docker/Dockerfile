@@ -21,7 +21,7 @@ RUN apt-get update \
 COPY --from=build /out/parley /usr/local/bin/parley
 USER 970:970
 WORKDIR /var/lib/parley
-ENV PARLEY_DATA_DIR=/var/lib/parley/data PARLEY_LISTEN=0.0.0.0:7070
+ENV PARLEY_DATA_DIR=/var/lib/parley/data PARLEY_LISTEN=0.0.0.0:7070 PARLEY_ENDPOINTS=http://127.0.0.1:7070
 EXPOSE 7070/tcp 7070/udp
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=2s --timeout=2s --start-period=5s --retries=15 \

@@ -29,6 +29,8 @@ x-settings: &settings
   PARLEY_TLS_CERT: /var/lib/parley/tls/node.crt
   PARLEY_TLS_KEY: /var/lib/parley/tls/node.key
   PARLEY_TLS_CLIENT_CA: /var/lib/parley/tls/ca.crt
+  PARLEY_ENDPOINTS: https://127.0.0.1:7070
+  PARLEY_CA: /var/lib/parley/tls/ca.crt
 services:
   # Creates the CA, whose private key no node can read, and issues a certificate to each node.
   certificates:

@@ -1,0 +1,29 @@
+# shellcheck shell=bash
+# The chart puts this file before each of the other scripts. SERVICE_URL leads to the ready nodes.
+set -euo pipefail
+# Process 1 ignores signals that it does not handle.
+trap 'exit 143' TERM
+
+# log_in TIMEOUT: exports a token of root, if the release uses authentication.
+log_in() {
+    [ -n "${PASSWORD_FILE:-}" ] || return 0
+    local token
+    token=$(parley login root --ttl 1h --endpoints "$SERVICE_URL" --timeout "$1" <"$PASSWORD_FILE") || return
+    export PARLEY_AUTH_TOKEN=$token
+}
+
+# get PATH RETRIES
+get() {
+    local tls=()
+    [ -z "${PARLEY_CA:-}" ] || tls=(--cacert "$PARLEY_CA" --cert "$PARLEY_CLIENT_CERT" --key "$PARLEY_CLIENT_KEY")
+    # The token goes through a pipe to stay out of the process list.
+    echo "${PARLEY_AUTH_TOKEN:+Authorization: Bearer $PARLEY_AUTH_TOKEN}" |
+        curl -fsS --noproxy '*' --max-time 3 --retry "$2" --retry-delay 1 --retry-all-errors \
+            "${tls[@]}" --header @- "$SERVICE_URL$1"
+}
+
+# is_serving RETRIES
+is_serving() { get /readyz "$1" >/dev/null 2>&1; }
+
+# Prints one name per line. Fails unless a quorum confirms the list.
+member_names() { get '/members?consistency=linearizable' 2 | grep -o '"name":"[^"]*"' | cut -d '"' -f 4; }

@@ -1,0 +1,36 @@
+# shellcheck shell=bash
+# Removes the members whose pods the StatefulSet is about to delete. A failure stops the upgrade.
+
+max_replicas=9 # as in values.schema.json
+
+# The login fails if this is the upgrade that enables authentication.
+if is_serving 5; then log_in 10s || true; fi
+if ! member_names >/dev/null; then
+    # An upgrade that deletes no pod may be the repair of an unavailable cluster, so it must go ahead.
+    for ((ordinal = REPLICAS; ordinal < max_replicas; ordinal++)); do
+        if getent hosts "$STATEFUL_SET-$ordinal.$PEER_DOMAIN" >/dev/null; then
+            echo "cannot scale down to $REPLICAS: the cluster has no quorum, or rejects the chart's credentials" >&2
+            exit 1
+        fi
+    done
+    echo "the member list is unavailable, but this upgrade stops no surplus pod"
+    exit 0
+fi
+
+remove_surplus() {
+    local members name
+    members=$(member_names | sort -ruV) || return
+    for name in $members; do
+        if [[ $name =~ ^$STATEFUL_SET-([1-9][0-9]*)$ ]] && ((BASH_REMATCH[1] >= REPLICAS)); then
+            # A drain fails if no node can take the replicas. The removal then decides whether it is safe without one.
+            parley members drain "$name" --wait 3m || true
+            parley members remove "$name" --wait 1m || return
+        fi
+    done
+}
+
+# The cluster rejects a removal while the namespaces of the previous member are still moving.
+until remove_surplus; do
+    ((SECONDS < 100)) || exit 1
+    sleep 2
+done

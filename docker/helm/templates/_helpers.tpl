@@ -1,0 +1,49 @@
+{{- define "parley.name" -}}
+{{ contains "parley" .Release.Name | ternary .Release.Name (print .Release.Name "-parley") }}
+{{- end }}
+
+{{/* Selects the nodes and the pods of the hooks. */}}
+{{- define "parley.releaseSelector" -}}
+app.kubernetes.io/name: parley
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "parley.serverSelector" -}}
+{{ include "parley.releaseSelector" . }}
+app.kubernetes.io/component: server
+{{- end }}
+
+{{- define "parley.labels" -}}
+{{ include "parley.releaseSelector" . }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
+{{- end }}
+
+{{- define "parley.scheme" -}}
+{{ if .Values.tls.secretName }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{- define "parley.serviceHost" -}}
+{{ include "parley.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "parley.peerDomain" -}}
+{{ include "parley.name" . }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* Takes a list of the root context and a pod's name. */}}
+{{- define "parley.podURL" -}}
+{{ include "parley.scheme" (first .) }}://{{ last . }}.{{ include "parley.peerDomain" (first .) }}:7070
+{{- end }}
+
+{{/* NAME=URL of every pod, as --cluster takes them. */}}
+{{- define "parley.members" -}}
+{{- range $ordinal := until (int .Values.replicas) }}
+{{- $pod := printf "%s-%d" (include "parley.name" $) $ordinal }}
+{{- if $ordinal }},{{ end }}{{ $pod }}={{ include "parley.podURL" (list $ $pod) }}
+{{- end }}
+{{- end }}
+
+{{- define "parley.endpoints" -}}
+{{ regexReplaceAll "[^,]+=" (include "parley.members" .) "" }}
+{{- end }}

@@ -1,0 +1,64 @@
+{{/* The parts that the pods of the nodes and of the hooks share. */}}
+
+{{- define "parley.podSettings" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $key := list "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" }}
+{{- with get $.Values $key }}
+{{ $key }}: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+Takes a list of the root context and a script's name. Scripts are inline because a pre-upgrade hook runs before the
+release's ConfigMaps are updated. Kubernetes turns $$ back into $.
+*/}}
+{{- define "parley.container" -}}
+{{- $root := first . }}
+{{- $image := $root.Values.image }}
+{{- $script := print ($root.Files.Get "scripts/common.sh") "\n" ($root.Files.Get (printf "scripts/%s.sh" (last .))) -}}
+image: {{ printf "%s:%s" $image.repository ($image.tag | default $root.Chart.AppVersion) | quote }}
+imagePullPolicy: {{ $image.pullPolicy }}
+command:
+  - bash
+  - -c
+  - | {{- $script | replace "\r" "" | replace "$" "$$" | trim | nindent 4 }}
+  - {{ last . }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{- define "parley.clientEnv" -}}
+- {name: SERVICE_URL, value: "{{ include "parley.scheme" . }}://{{ include "parley.serviceHost" . }}:7070"}
+{{- if .Values.tls.secretName }}
+- {name: PARLEY_CA, value: /run/parley/tls/ca.crt}
+- {name: PARLEY_CLIENT_CERT, value: /run/parley/tls/tls.crt}
+- {name: PARLEY_CLIENT_KEY, value: /run/parley/tls/tls.key}
+{{- end }}
+{{- if .Values.auth.secretName }}
+- {name: PASSWORD_FILE, value: /run/parley/auth/password}
+{{- end }}
+{{- end }}
+
+{{- define "parley.secretMounts" -}}
+{{- if .Values.tls.secretName }}
+- {name: tls, mountPath: /run/parley/tls, readOnly: true}
+{{- end }}
+{{- if .Values.auth.secretName }}
+- {name: auth, mountPath: /run/parley/auth, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{- define "parley.secretVolumes" -}}
+{{- range $name := list "tls" "auth" }}
+{{- with (get $.Values $name).secretName }}
+- name: {{ $name }}
+  secret: {secretName: {{ quote . }}, defaultMode: 0440}
+{{- end }}
+{{- end }}
+{{- end }}

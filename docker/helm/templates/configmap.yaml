@@ -1,0 +1,11 @@
+# Outside the pod template, so that scaling restarts no pod. Listing every pod means that a new cluster bootstraps
+# only if all volumes are empty.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "parley.name" . }}-members
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "parley.labels" . | nindent 4 }}
+data:
+  PARLEY_CLUSTER: {{ include "parley.members" . | quote }}
+  PARLEY_JOIN: {{ include "parley.endpoints" . | quote }}

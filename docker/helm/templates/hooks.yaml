@@ -1,0 +1,42 @@
+{{- $hooks := dict "scale-down" "pre-upgrade,pre-rollback" }}
+{{- if .Values.auth.secretName }}
+{{- $_ := set $hooks "enable-auth" "post-install,post-upgrade" }}
+{{- end }}
+{{- range $script, $events := $hooks }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "parley.name" $ }}-{{ $script }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "parley.labels" $ | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ $events }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 1
+  {{- /* Members must not be removed after Helm has given up, by default after 300 s. */}}
+  activeDeadlineSeconds: {{ eq $script "scale-down" | ternary 280 1800 }}
+  template:
+    metadata:
+      labels: {{- include "parley.releaseSelector" $ | nindent 8 }}
+        app.kubernetes.io/component: {{ $script }}
+    spec:
+      {{- include "parley.podSettings" $ | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: {{ $script }}
+          {{- include "parley.container" (list $ $script) | nindent 10 }}
+          env:
+            {{- include "parley.clientEnv" $ | nindent 12 }}
+            - {name: PARLEY_ENDPOINTS, value: {{ include "parley.endpoints" $ | quote }}}
+            - {name: PARLEY_TIMEOUT, value: 30s}
+            - {name: STATEFUL_SET, value: {{ include "parley.name" $ }}}
+            - {name: PEER_DOMAIN, value: {{ include "parley.peerDomain" $ }}}
+            - {name: REPLICAS, value: {{ $.Values.replicas | quote }}}
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+            limits: {memory: 128Mi}
+          volumeMounts: {{- include "parley.secretMounts" $ | indent 12 }}
+      volumes: {{- include "parley.secretVolumes" $ | indent 8 }}
+{{- end }}

@@ -1,0 +1,29 @@
+{{- /* Rules that values.schema.json cannot express with a clear message. */}}
+{{- $name := include "parley.name" . }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,50}$" $name) }}
+{{- fail (printf "choose another release name: %q must start with a letter, and have no dots and at most 51 characters" $name) }}
+{{- end }}
+{{- if and .Values.backup.url .Values.backup.claimName }}
+{{- fail "set either backup.url or backup.claimName, not both" }}
+{{- end }}
+{{- if and .Values.backup.secretName (not .Values.backup.url) }}
+{{- fail "backup.secretName needs backup.url" }}
+{{- end }}
+{{- if and .Values.restore.claimName (not .Values.restore.args) }}
+{{- fail "restore.claimName needs restore.args" }}
+{{- end }}
+{{- if and .Release.IsInstall .Values.restore.args (not .Values.restore.claimName) }}
+{{- fail "restore.args needs restore.claimName" }}
+{{- end }}
+{{- if and .Values.serviceMonitor.enabled .Values.tls.secretName }}
+{{- if not (or .Values.auth.secretName .Values.serviceMonitor.clientSecretName) }}
+{{- fail "with TLS but without authentication, Prometheus needs a certificate: set serviceMonitor.clientSecretName" }}
+{{- end }}
+{{- end }}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members") }}
+{{- $old := splitList "," .data.PARLEY_JOIN | first }}
+{{- $new := include "parley.podURL" (list $ (print $name "-0")) }}
+{{- if ne $old $new }}
+{{- fail (printf "TLS and clusterDomain are fixed after installation: the member at %s cannot move to %s" $old $new) }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,93 @@
+# Sources/Manual/Kubernetes.md explains these values.
+
+# The number of voters. Change it with `helm upgrade`, which removes surplus members before their pods stop.
+replicas: 3
+
+image:
+  repository: parley
+  # Defaults to the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The DNS suffix of the Kubernetes cluster. Fixed after installation.
+clusterDomain: cluster.local
+
+# Each pod's volume. Fixed after installation.
+storage:
+  size: 8Gi
+  # Empty for the default StorageClass.
+  className: ""
+
+# A node derives its memory budget from the limit.
+resources:
+  requests: {cpu: 250m, memory: 1Gi}
+  limits: {memory: 1Gi}
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. TLS cannot be turned on or off after installation.
+  secretName: ""
+
+auth:
+  # A Secret whose key `password` is the password of the user root. Enables authentication.
+  secretName: ""
+
+# Set either `url` or `claimName` to enable scheduled backups.
+backup:
+  # A bucket, such as s3://my-bucket/parley.
+  url: ""
+  # A Secret with the bucket's AWS_* variables.
+  secretName: ""
+  # A ReadWriteMany PersistentVolumeClaim.
+  claimName: ""
+  every: 1h
+  keep: 24
+
+# Starts a new release from a backup. Clear `claimName` once the pods are ready.
+restore:
+  # A PersistentVolumeClaim that every pod can mount.
+  claimName: ""
+  # The arguments of `parley restore`, with paths relative to that volume, such as [cluster.parley].
+  args: []
+
+etcd:
+  # Also serves the etcd API, on port 2379.
+  enabled: false
+
+networkPolicy:
+  enabled: true
+  # NetworkPolicy peers that may connect. The default is every pod in the release's namespace; [] admits no client.
+  clients:
+    - podSelector: {}
+
+serviceMonitor:
+  # Needs the Prometheus Operator.
+  enabled: false
+  interval: 30s
+  labels: {}
+  # A Secret with a client's tls.crt and tls.key. Needed with TLS but without authentication.
+  clientSecretName: ""
+
+# How long a node may take to load its data, and how long it may be unresponsive afterwards, before it is restarted.
+probes:
+  startupSeconds: 600
+  livenessSeconds: 60
+
+# Further options of `parley serve`, such as {name: PARLEY_LOG_FORMAT, value: json}.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+podAnnotations: {}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 970
+  runAsGroup: 970
+  fsGroup: 970
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+priorityClassName: ""
+nodeSelector: {}
+tolerations: []
+# Replaces the default, which prefers a different machine and zone for each pod.
+affinity: {}
