@@ -71,3 +71,13 @@ upgrade --set restore.claimName=,backup.url=s3://bucket/parley,backup.secretName
 expect_cluster "it runs on without the restore volume" 3
 has_uploaded() { grep -q '\.parley$' <(get http://127.0.0.1:9000/_keys); }
 check "backups reach a bucket" within 60 has_uploaded
+quietly helm uninstall $RELEASE
+
+RELEASE=parley-mutual service=https://parley-mutual.test.svc.cluster.local:7070
+create_certificate
+install_chart --set "tls.secretName=$RELEASE-tls"
+quietly in_pod 0 parley put greeting hello
+same "without authentication, a client needs a certificate" certificate_needed \
+    "$(via_service "${client[@]}" $service/kv/greeting | jq -r .code)"
+upgrade --set replicas=1
+expect_cluster "and the hook has one" 1
