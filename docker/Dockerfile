@@ -15,7 +15,7 @@ RUN swift build -c release --static-swift-stdlib -debug-info-format none --produ
 
 FROM debian:bookworm-slim
 RUN apt-get update \
- && apt-get install -y --no-install-recommends ca-certificates curl libcurl4 libnghttp2-14 libssl3 \
+ && apt-get install -y --no-install-recommends ca-certificates curl libcurl4 libnghttp2-14 libssl3 tzdata \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/log/apt /var/log/dpkg.log \
  && useradd --system --uid 970 --user-group --home-dir /var/lib/parley --create-home --shell /usr/sbin/nologin parley
 COPY --from=build /out/parley /usr/local/bin/parley

@@ -85,7 +85,7 @@ same "a grant on all resources covers all keys in etcd" '[{"key":"AA==","range_e
 "$PARLEY_BIN" import --from-etcd "$(etcd_url 20)" --etcd-ca "$certs/ca.crt" --etcd-user root --endpoints "$(url 1)" --replace --follow \
     <<<secret >"$WORK/follow.log" 2>&1 &
 PID[follow]=$!
-within 60 grep -q following "$WORK/follow.log"
+within 60 grep -qs following "$WORK/follow.log"
 root user delete alice >/dev/null
 end TERM follow
 check "a role that may do more in Parley is given to no user" grep -q "user carol: .* role viewer was not copied" "$WORK/follow.log"

@@ -43,7 +43,7 @@ create_objects() { # create_objects FROM TO
 objects() { kubectl get configmaps -o json | jq -c ".items[] | ${1:-.}"; }
 has_pods() { [ "$(kubectl get pods --field-selector spec.nodeName=n -o name | wc -l)" = "$1" ]; }
 scales_to() { kubectl scale deployment web --replicas "$1" >/dev/null && within 150 has_pods "$1"; }
-follow() { run follow "$PARLEY_BIN" "$@" --follow; within 120 grep -q following "$WORK/follow.log"; }
+follow() { : >"$WORK/follow.log"; run follow "$PARLEY_BIN" "$@" --follow; within 120 grep -q following "$WORK/follow.log"; }
 cut_over() {
     local start
     end KILL api

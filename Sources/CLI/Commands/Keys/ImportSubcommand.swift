@@ -16,7 +16,8 @@ struct Import: ParsableCommand, AcceptsRawBytes {
 
             Each line is a JSON object as export writes it: key and value, or key_b64 and value_b64 for \
             binary data. With ttl_ms or remaining_ms, the key expires after that time unless it is put \
-            again. Empty lines are ignored.
+            again. Empty lines are ignored. The file may also be a JSON array of such objects, or the \
+            output of consul kv export or etcdctl get -w json.
 
             A line that can't be stored is reported with its number, and the import continues; the exit \
             code is then 1. An import can safely be repeated.
@@ -57,11 +58,11 @@ struct Import: ParsableCommand, AcceptsRawBytes {
             printResponse(
                 Array("{\"lines\":\(run.lines),\"stored\":\(run.stored),\"failed\":\(run.failed)}".utf8))
         } else {
-            Terminal.line("\(run.stored) of \(formatCount(run.lines, "line")) stored")
+            Terminal.line("\(run.stored) of \(formatCount(run.lines, run.unit)) stored")
         }
         guard run.failed == 0 else {
             throw CommandFailure(
-                .failure, "\(run.failed) \(run.failed == 1 ? "line" : "lines") of \(name) failed")
+                .failure, "\(formatCount(run.failed, run.unit)) of \(name) failed")
         }
     }
 }

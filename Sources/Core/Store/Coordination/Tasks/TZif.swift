@@ -6,7 +6,7 @@ package enum TZif {
     /// Returns nil if the file is malformed, counts leap seconds, or has a yearly rule without a weekday.
     package static func rules(named name: String, from file: [UInt8]) -> TimeZoneRules? {
         guard let legacy = Block(file[...], timeBytes: 4), let block = Block(legacy.rest, timeBytes: 8),
-            block.rest.first == 10, block.rest.last == 10,
+            block.rest.count >= 2, block.rest.first == 10, block.rest.last == 10,
             let yearly = yearlyChanges(String(decoding: block.rest.dropFirst().dropLast(), as: UTF8.self))
         else { return nil }
         var rules = TimeZoneRules()

@@ -210,6 +210,8 @@ extension Coordination {
         removeFromFinishedIndex(task)
         task.lane = enterLane(task.kind, task.labels)
         (task.attempts, task.due, task.finishedAt) = (0, time, nil)
+        // A completed dependency may still be notifying its dependents, which must not unblock this task.
+        for other in task.after { remove(.dependents(other).followed(by: task.id.number)) }
         for other in blockers { set(.dependents(other).followed(by: task.id.number)) }
         let waiting = TaskRecord.Status.waiting(timer: 0, blockers: UInt32(blockers.count))
         transition(&task, to: blockers.isEmpty ? .ready : waiting, .requeued)
