@@ -48,6 +48,11 @@ dismiss() { page until 'click("dialog [type=button]")'; page until '!text("dialo
 send POST '/leader/transfer?to=n2&wait=10s'
 page go "$PROXY/"
 sees "the overview opens below the proxy's path" 'location.pathname === "/parley/ui/" && all("figure").length === 6'
+end KILL 3
+sees "a follower's overview shows that another follower is down" 'text(".tile.warn").includes("tolerance: 0") && text(".badge.bad") === "dead"'
+start 3
+wait_ready
+sees "and that it is back" 'text(".tile.good").includes("tolerance: 1")'
 view faults
 sees "fault injection names the flag that it needs" 'text(".banner").includes("--enable-faults") && !all(".diagram .button").length'
 

@@ -4,6 +4,7 @@ import { ask, look, path, remove, route, tell } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./html.js";
 import { List, viewOf } from "./lists.js";
+import { clusterStatus } from "./live.js";
 import { badge } from "./widgets.js";
 import { count } from "./words.js";
 
@@ -46,7 +47,7 @@ const members = new List({
     kind: "cluster",
     path: "/members",
     async fetch() {
-        const [{ items }, { nodes }] = await Promise.all([look("/members"), look("/placement")]);
+        const [{ members: items }, { nodes }] = await Promise.all([clusterStatus(), look("/placement")]);
         return {
             items: items.map((member) => ({ ...nodes.find(({ name }) => name === member.name), ...member })),
         };
