@@ -70,3 +70,5 @@ same "parley clock skew" 3 "$("$PARLEY_BIN" clock skew | jq '.skew | length')"
 # An orderly end.
 end TERM 3
 check "who is told to stop has left" within 10 is 1 gossip 3 state left
+is_reported_dead() { [ "$(get "$(url 1)/members/n3" "$(url 2)/members/n3" | jq -r .alive | xargs)" = "dead dead" ]; }
+check "the leader and the other follower both report it as dead" within 30 is_reported_dead

@@ -42,6 +42,7 @@ check "a drain moves its replicas away" within 30 hosts 0
 root -o /dev/null -X PUT "$(url 4)/ns/s/kv/later" -d x
 same "it then relays writes and reads" 13 "$(count)"
 
+parley members drain n4 --cancel >/dev/null
 parley ns create single --nodes n3 >/dev/null
 parley put --ns single k kept >/dev/null
 check "a removal first drains a node that has an only replica" parley members remove n3

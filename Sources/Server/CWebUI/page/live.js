@@ -69,27 +69,12 @@ async function beat(turn) {
     }
 }
 
-/// In GET /cluster, a follower does not notice that another follower has died. Gossip does.
-export async function clusterStatus(signal) {
-    const [cluster, gossip] = await Promise.all([ask("/cluster", { signal }), ask("/gossip", { signal })]);
-    const dead = new Set(gossip.members.filter(({ state }) => state === "dead").map(({ name }) => name));
-    for (const member of cluster.members) {
-        const hasRaftContact = member.match_index !== null || member.state === "leader";
-        if (hasRaftContact || !dead.has(member.name)) continue;
-        if (member.role === "voter" && member.health === "ok" && cluster.fault_tolerance > 0)
-            cluster.fault_tolerance -= 1;
-        member.alive = member.health = "dead";
-        if (cluster.health === "ok") cluster.health = "degraded";
-    }
-    return cluster;
-}
-
 /// Asks how the cluster is, and gives whether its log has grown.
 async function question() {
     const signal = AbortSignal.timeout(4000);
     try {
         if (session.sees("cluster")) {
-            live.cluster = await clusterStatus(signal);
+            live.cluster = await ask("/cluster", { signal });
         } else {
             live.cluster = null;
             await send("/livez", { signal });

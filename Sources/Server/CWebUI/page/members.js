@@ -4,7 +4,6 @@ import { ask, look, path, remove, route, tell } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./html.js";
 import { List, viewOf } from "./lists.js";
-import { clusterStatus } from "./live.js";
 import { badge } from "./widgets.js";
 import { count } from "./words.js";
 
@@ -47,7 +46,7 @@ const members = new List({
     kind: "cluster",
     path: "/members",
     async fetch() {
-        const [{ members: items }, { nodes }] = await Promise.all([clusterStatus(), look("/placement")]);
+        const [{ members: items }, { nodes }] = await Promise.all([ask("/cluster"), look("/placement")]);
         return {
             items: items.map((member) => ({ ...nodes.find(({ name }) => name === member.name), ...member })),
         };

@@ -45,7 +45,8 @@ struct OperationsComponents {
             environment: services.environment, core: services.core, metrics: services.metrics,
             inboxes: services.inboxes, gate: process.gate, faultControl: process.faultControl,
             lagTracker: services.lagTracker, quorum: services.quorum, clocks: services.clocks,
-            formatLevels: network.formatLevels, resources: resources, serviceState: serviceState)
+            formatLevels: network.formatLevels, resources: resources, serviceState: serviceState,
+            datagrams: process.datagrams)
         backups = BackupCoordinator(
             environment: services.environment, core: services.core, mailbox: process.queues.mailbox,
             diskQueue: process.queues.disk, backupQueue: process.queues.backups, writer: process.backupWriter,

@@ -1,6 +1,7 @@
 import API
 import Consensus
 import Diagnostics
+import Gossip
 import NodeCore
 import Platform
 import Primitives
@@ -21,13 +22,14 @@ final class StatusReporter: EnvironmentAccess {
     private let formatLevels: FormatLevelManager
     private let resources: ResourceLimitEnforcer
     private let serviceState: OutOfServiceHandler
+    private let datagrams: DatagramTransport
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, inboxes: Inboxes,
         gate: ConnectionAdmission,
         faultControl: FaultControl?, lagTracker: ReplicaLagTracker, quorum: QuorumMonitor,
         clocks: ClockService, formatLevels: FormatLevelManager, resources: ResourceLimitEnforcer,
-        serviceState: OutOfServiceHandler
+        serviceState: OutOfServiceHandler, datagrams: DatagramTransport
     ) {
         self.environment = environment
         self.core = core
@@ -41,6 +43,7 @@ final class StatusReporter: EnvironmentAccess {
         self.formatLevels = formatLevels
         self.resources = resources
         self.serviceState = serviceState
+        self.datagrams = datagrams
     }
 
     func status() -> NodeStatus {
@@ -55,7 +58,7 @@ final class StatusReporter: EnvironmentAccess {
             missingVote: core.missingVote,
             isRemoved: core.node.isRemoved,
             shortage: resources.shortage, copies: copies,
-            late: laggingNodes
+            late: laggingNodes, gone: membersGoneByGossip
         ).status(
             leaderSince: core.leaderSince, startedAt: environment.startedAt, logBytes: metrics.logBytes,
             inboxDepth: inboxes[configuration.name].messages.count,
@@ -78,6 +81,15 @@ final class StatusReporter: EnvironmentAccess {
             status.members[member].version = formatLevels.levels[index]?.version
         }
         return status
+    }
+
+    /// Empty unless gossip reaches the leader, because a firewall may block all datagrams.
+    private var membersGoneByGossip: Set<NodeID> {
+        guard environment.isRoot, let leader = core.node.replica.raft.leader,
+            datagrams.membership.state(of: leader) == .alive
+        else { return [] }
+        return Set(
+            memberList.peers.map(\.id).filter { datagrams.membership.state(of: $0) ?? .alive > .suspect })
     }
 
     /// Why this node's state may be stale, taken from the first relevant `/readyz` check that fails; nil if
@@ -108,6 +120,8 @@ private struct NodeView {
     let copies: ReplicaLagMonitor
     /// The nodes that are lagging or have no vote.
     let late: Set<NodeID>
+    /// The nodes that gossip has declared dead or departed.
+    let gone: Set<NodeID>
 
     func status(
         leaderSince: WallTime?, startedAt: Instant, logBytes: Int, inboxDepth: Int,
@@ -212,11 +226,12 @@ private struct NodeView {
     }
 
     /// Returns a peer's liveness: suspect after two election timeouts of silence, and dead after six.
-    /// Followers rarely contact each other, so a follower judges another follower only by failed requests.
+    /// Followers rarely contact each other, so they judge each other by failed requests and by gossip.
     private func aliveness(of link: PeerLink) -> NodeStatus.Member.Liveness {
         let hasContact = node.replica.raft.role == .leader || memberList.name(of: link.id) == leaderHint?.name
-        guard hasContact || link.isFailing else { return .alive }
-        guard let lastHeard = link.lastContact else { return link.isFailing ? .dead : .suspect }
+        let isFailing = link.isFailing || gone.contains(link.id)
+        guard hasContact || isFailing else { return .alive }
+        guard let lastHeard = link.lastContact else { return isFailing ? .dead : .suspect }
         let silence = now - lastHeard
         if silence > configuration.electionTimeout * 6 { return .dead }
         return silence > configuration.electionTimeout * 2 ? .suspect : .alive
