@@ -73,6 +73,10 @@ for key in a/../b .. x//y; do
     sees "$key is deleted" 'text("main").includes("does not exist")'
 done
 same "no other key has changed" b=untouched "$(field /kv '.items[] | "\(.key)=\(.value)"')"
+view keys/b
+press Delete
+send PUT /kv/b -d newer
+sees "a change of the key withdraws the confirmation" 'text("#value") === "newer" && !text("main").includes("Yes, delete")'
 seq 2500 | jq -c '{key: "filler/\(.)", value: ""}' | send POST /kv -H 'Content-Type: application/x-ndjson' --data-binary @-
 send PUT /kv/service/Billing -d '{"id":12345678901234567890,"s":"<i>,\"{","e":[]}'
 fill '[type=search]' billing

@@ -31,6 +31,7 @@ export async function loadKey(path) {
     if (mine.item === undefined || item?.revision !== mine.item?.revision) {
         mine.versions = item ? await history(path, item.revision) : [];
         mine.seen = null;
+        mine.isLeaving = false;
     }
     mine.item = item;
     mine.mayWrite = await may("write", `kv:${readable(bytesOfPath(path))}`);
@@ -118,6 +119,8 @@ async function save(value, revision, redraw) {
 
 async function remove(redraw) {
     const mine = key;
+    // The confirmation applies to one version of one key.
+    if (!mine?.isLeaving) return redraw();
     try {
         const { path, item } = mine;
         if (isUnsafeInURL(path)) await transact(path, item.revision, "delete");

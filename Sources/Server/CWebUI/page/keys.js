@@ -19,7 +19,10 @@ let problem = null;
 
 export async function open(main, path) {
     place = main;
-    current = path = pathOf(bytesOfPath(path));
+    path = pathOf(bytesOfPath(path));
+    // The previous key's buttons would act on the new one.
+    if (path !== current) main.querySelector("[aria-labelledby=key]")?.remove();
+    current = path;
     chooseKey(path || null);
     reveal(path);
     await refresh(true);

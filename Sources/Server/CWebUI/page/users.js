@@ -17,7 +17,9 @@ const editor = (user) => ({
     async run({ name = user.name, roles, password }) {
         const target = route("auth/users", name);
         if (!user) await requireAbsent(target);
-        await tell("PUT", target, { roles: splitList(roles), password: password || undefined });
+        // Sending unchanged roles could undo another administrator's revocation.
+        const edited = roles === user?.roles.join(", ") ? undefined : splitList(roles);
+        await tell("PUT", target, { roles: edited, password: password || undefined });
     },
 });
 
