@@ -16,6 +16,14 @@ package final class PollingMultiHandle {
         /// Whether any part of the request may have been sent.
         package var hasStarted: Bool { sink.hasStarted }
 
+        private static var openSocket: curl_opensocket_callback {
+            { _, _, address in
+                guard let address = address?.pointee else { return CURL_SOCKET_BAD }
+                return socket(
+                    address.family, address.socktype | Int32(SOCK_CLOEXEC.rawValue), address.protocol)
+            }
+        }
+
         fileprivate init(_ request: CurlRequest, _ files: ClientFiles) {
             headers = HeaderList(HTTPClient.lines(of: request))
             sink = StreamSink(slot: 0, ready: ready, tls: easy.use(files), for: easy)
@@ -28,6 +36,8 @@ package final class PollingMultiHandle {
             easy.set(CURLOPT_QUICK_EXIT, 1)
             // Only a new connection reads renewed certificates.
             easy.set(CURLOPT_MAXLIFETIME_CONN, 600)
+            // A child process that inherited the socket would keep a cancelled request alive.
+            easy.set(CURLOPT_OPENSOCKETFUNCTION, unsafeBitCast(Self.openSocket, to: UnsafeRawPointer.self))
             guard let body = request.body else { return }
             easy.set(CURLOPT_POSTFIELDSIZE, body.count)
             // The extra byte gives an empty body an address.

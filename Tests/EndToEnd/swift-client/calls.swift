@@ -120,6 +120,20 @@ func checkFullQueue(_ parley: AsyncParley) async throws {
     same(try await second, try await parley.receive(from: "full")?.id)
 }
 
+/// A child process that inherits a connection keeps a cancelled request alive.
+func checkChildProcess(_ parley: AsyncParley) async throws {
+    let receiver = Task { try await parley.receive(from: "inherited", wait: .seconds(60)) }
+    try await Task.sleep(for: .milliseconds(500))
+    var child = pid_t()
+    same(0, posix_spawnp(&child, "sleep", nil, nil, [strdup("sleep"), strdup("10"), nil], [nil]))
+    defer { kill(child, SIGKILL) }
+    receiver.cancel()
+    _ = await receiver.result
+    try await Task.sleep(for: .milliseconds(500))
+    try await parley.send("a", to: "inherited")
+    same(1, try await parley.receive(from: "inherited", wait: .seconds(5))?.attempt)
+}
+
 func checkTasks(_ parley: AsyncParley) async throws {
     let small = try await parley.addTask("zeros", payload: 2, priority: 9, timeout: .seconds(20), dedupe: "d")
     let large = try await parley.addTask("zeros", payload: 200_000, after: [small], maxAttempts: 1)
@@ -148,6 +162,7 @@ for client in [parley, sharded] {
 }
 try await checkQueuesAndTransactions(parley)
 try await checkFullQueue(parley)
+try await checkChildProcess(parley)
 try await checkTasks(parley)
 same(["sharded"], try await collect(sharded.namespaces()))
 try await sharded.deleteNamespace("sharded")

@@ -106,7 +106,23 @@ class Calls(ClusterTest):
             client.ack(first)
         self.cluster.call("PUT", "/queues/q", {"max_length": 1})
         with self.rejected("queue_full"):
-            client.send("q", "b")
+            self.connect(timeout=4).send("q", "b")
+
+    async def test_send_succeeds_once_a_full_queue_has_room(self) -> None:
+        self.cluster.call("PUT", "/queues/full", {"max_length": 1})
+        async with parley.AsyncClient(self.cluster.urls, timeout=DEADLINE) as client:
+            await client.send("full", "first", delay=2)
+            second = asyncio.create_task(client.send("full", "second"))
+            first = await client.receive("full", wait=DEADLINE)
+            assert first
+            await client.ack(first)
+            sent, message = await second, await client.receive("full")
+            same(message and message.id, sent)
+
+    async def test_burst_of_calls_does_not_starve_renewals(self) -> None:
+        async with parley.AsyncClient(self.cluster.urls, timeout=300) as client, client.lock("burst", ttl=5):
+            sums = await asyncio.gather(*(client.increment("burst") for _ in range(2000)))
+        same(sorted(sums), list(range(1, 2001)))
 
     def test_locks_and_elections(self) -> None:
         client = self.connect()
@@ -185,6 +201,37 @@ class Interruptions(ClusterTest):
                     await asyncio.wait([task], timeout=20)
                     assert task.cancelled(), f"{call.__name__} after {steps} steps"
         same(self.cluster.call("GET", "/locks/any")["held"], False)
+
+    async def test_cancellation_during_the_release_frees_the_lock(self) -> None:
+        async with parley.AsyncClient(self.cluster.urls) as client:
+            with self.assertRaises(TimeoutError):
+                async with asyncio.timeout(None) as scope, client.lock("release", ttl=600):
+                    scope.reschedule(0)
+        same(self.cluster.call("GET", "/locks/release")["held"], False)
+
+    async def test_sleep_ends_at_the_loss_without_the_loop(self) -> None:
+        async with parley.AsyncClient(self.cluster.urls) as client:
+            with self.assertRaises(parley.LostError):
+                async with client.lock("blocked", ttl=3) as lock:
+                    started = time.monotonic()
+                    lock.sleep(20)
+        self.assertLess(time.monotonic() - started, 15)
+
+    async def test_queued_calls_keep_their_deadline(self) -> None:
+        async with parley.AsyncClient(self.cluster.urls[0], timeout=1) as client:
+            with self.cluster.paused(0):
+                calls = (client.put(f"queued/{number}", "") for number in range(200))
+                errors = await asyncio.gather(*calls, return_exceptions=True)
+        unsent = [isinstance(error, parley.UnavailableError) for error in errors].index(True)
+        self.assertIn("too many calls", str(errors))
+        same(self.cluster.call("GET", f"/kv/queued/{unsent}"), None)
+
+    async def test_another_loop_sends_nothing(self) -> None:
+        async with parley.AsyncClient(self.cluster.urls) as client:
+            await client.increment("loops")
+            with self.assertRaisesRegex(RuntimeError, "one event loop"):
+                await asyncio.to_thread(asyncio.run, client.increment("loops"))
+            same(await client.increment("loops"), 2)
 
     async def test_waiters_keep_their_order(self) -> None:
         order: list[int] = []

@@ -51,7 +51,10 @@ class Hold:
 
     def sleep(self, seconds: float) -> None:
         """Blocks the thread, and raises `LostError` as soon as the resource is lost. Not for coroutines."""
-        self._ended.wait(min(seconds, threading.TIMEOUT_MAX))
+        end = now() + seconds
+        # Nothing sets the event if the loop is blocked, or in a forked process.
+        while not self.lost and now() < end:
+            self._ended.wait(min(end - now(), self._remaining))
         self.check()
 
     @property

@@ -101,10 +101,14 @@ async def _granted(transport: Transport, leases: str, ttl: float) -> AsyncGenera
     try:
         yield lease
     finally:
-        try:
-            await transport.send(
-                Request("DELETE", f"{leases}/{lease.id}"), timeout=min(ttl, transport.timeout)
-            )
-        except ParleyError as error:
-            if not (isinstance(error, APIError) and error.code == "lease_not_found"):
-                logger.warning("cannot revoke the lease %s, so it will expire: %s", lease.id, error)
+        await transport.shield(_revoke(transport, leases, lease))
+
+
+async def _revoke(transport: Transport, leases: str, lease: Lease) -> None:
+    try:
+        await transport.send(
+            Request("DELETE", f"{leases}/{lease.id}"), timeout=min(lease._ttl, transport.timeout)
+        )
+    except ParleyError as error:
+        if not (isinstance(error, APIError) and error.code == "lease_not_found"):
+            logger.warning("cannot revoke the lease %s, so it will expire: %s", lease.id, error)

@@ -2,6 +2,7 @@
 
 import random
 import time
+import uuid
 
 import httpx
 
@@ -27,10 +28,18 @@ def rejection(response: httpx.Response) -> APIError:
 def is_transient(failure: Failure) -> bool:
     if not isinstance(failure, APIError):
         return True
-    if "Idempotent-Replayed" in failure.headers or failure.problem.get("outcome") == "expired":
+    is_replay = "Idempotent-Replayed" in failure.headers
+    if (is_replay and not _needs_new_key(failure)) or failure.problem.get("outcome") == "expired":
         return False  # This idempotency key will always get the same response.
     return failure.problem.get("retry") != "no" and (
         failure.status >= 500 or failure.status in (408, 421, 429)
+    )
+
+
+def _needs_new_key(failure: Failure) -> bool:
+    """Whether the cluster has stored a rejection such as `queue_full`, so the key can never be applied."""
+    return (
+        isinstance(failure, APIError) and failure.status == 429 and "Idempotent-Replayed" in failure.headers
     )
 
 
@@ -48,7 +57,7 @@ class Attempts:
     def __init__(self, timeout: float, endpoints: int, idempotency_key: str | None = None) -> None:
         self._deadline = time.monotonic() + timeout
         self._endpoints = endpoints
-        self._idempotency_key = idempotency_key
+        self.idempotency_key = idempotency_key
         self._reasons: dict[str, str] = {}
         self._in_doubt = False
         self.failures = 0
@@ -56,6 +65,10 @@ class Attempts:
     @property
     def remaining(self) -> float:
         return max(0, self._deadline - time.monotonic())
+
+    @property
+    def until_last_start(self) -> float:
+        return max(0, self.remaining - _MIN_ATTEMPT)
 
     @property
     def backoff_factor(self) -> int:
@@ -66,7 +79,9 @@ class Attempts:
         """Returns the delay before the next attempt, or raises the request's final error."""
         self.failures += 1
         self._reasons[endpoint] = f"{endpoint}: {str(failure) or type(failure).__name__}"
-        self._in_doubt |= self._idempotency_key is not None and _may_have_applied(failure)
+        self._in_doubt |= self.idempotency_key is not None and _may_have_applied(failure)
+        if _needs_new_key(failure):
+            self.idempotency_key, self._in_doubt = uuid.uuid4().hex, False
         tried_all = self.failures % self._endpoints == 0
         delay = random.uniform(0.025, 0.05) * self.backoff_factor if tried_all else 0
         if isinstance(failure, APIError):
@@ -80,13 +95,18 @@ class Attempts:
             return delay
         raise self._final_error(failure)
 
-    def _final_error(self, failure: Failure) -> ParleyError:
+    def overload_error(self) -> ParleyError:
+        """The final error of a request whose deadline passed while it waited for a connection."""
+        self._reasons[""] = "the client has too many calls in progress"
+        return self._final_error(None)
+
+    def _final_error(self, failure: Failure | None) -> ParleyError:
         reasons = "; ".join(self._reasons.values())
         # These statuses come from the store, which would have replayed the response of an applied attempt.
         if isinstance(failure, APIError) and failure.status in (404, 409, 412, 422) and failure.code:
             return failure
         if self._in_doubt:
-            return OutcomeUnknownError(f"the write may have been applied: {reasons}", self._idempotency_key)
+            return OutcomeUnknownError(f"the write may have been applied: {reasons}", self.idempotency_key)
         if isinstance(failure, APIError) and (failure.status in (429, 507) or not is_transient(failure)):
             return failure
         return UnavailableError(f"no node served the request: {reasons}")

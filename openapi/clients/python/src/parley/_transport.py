@@ -5,9 +5,9 @@ import json
 import ssl
 import time
 import uuid
-from collections.abc import AsyncGenerator, Iterator, Mapping
-from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
+from collections.abc import AsyncGenerator, Coroutine, Iterator, Mapping
+from contextlib import asynccontextmanager, nullcontext
+from dataclasses import dataclass, field, replace
 from urllib.parse import quote
 
 import httpx
@@ -20,13 +20,15 @@ from ._tokens import TokenSource
 # A paused node looks like one that has nothing to report, so long waits are split into short polls.
 POLL_SECONDS = 3.0
 _FIRST_ATTEMPT_SECONDS = 2.0
+# httpx's work for each request grows with its connections, so an unlimited burst would starve renewals.
+_MAX_SHORT_REQUESTS = 16
 
 Query = Mapping[str, str | int | None]
 
 
 @dataclass(frozen=True)
 class Request:
-    """A request. However often it is sent, it has the same idempotency key."""
+    """A request. It keeps its idempotency key until its outcome is settled."""
 
     method: str
     path: str
@@ -89,33 +91,63 @@ class Transport:
         # Each call in progress has a connection. With a smaller pool, watches could starve renewals.
         limits = httpx.Limits(max_connections=None, max_keepalive_connections=32)
         self._http = httpx.AsyncClient(verify=tls, limits=limits, trust_env=False)
+        self._slots = asyncio.Semaphore(_MAX_SHORT_REQUESTS)
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._shielded: set[asyncio.Task[None]] = set()
 
     async def close(self) -> None:
-        await self._http.aclose()
+        try:
+            if self._shielded:
+                await asyncio.wait(self._shielded)
+        finally:
+            await self._http.aclose()
+
+    async def shield(self, cleanup: Coroutine[None, None, None]) -> None:
+        """Runs `cleanup` to its end even if the caller is cancelled. `close` waits for it."""
+        task = asyncio.create_task(cleanup)
+        self._shielded.add(task)
+        task.add_done_callback(self._shielded.discard)
+        await asyncio.shield(task)
 
     async def send(self, request: Request, timeout: float | None = None) -> Response:
+        # A request with its own timeout must arrive before a TTL ends, so it does not queue.
+        needs_slot = timeout is None and not request.is_renewal and not request.wait
         timeout = self.timeout if timeout is None else timeout
         # A long poll may spend its whole wait at a paused node, and then again at the next one.
         attempts = Attempts(timeout + 2 * request.wait, len(self.endpoints), request.idempotency_key)
         first_limit = min(_FIRST_ATTEMPT_SECONDS, timeout / 3)
         while True:
-            endpoint = self.endpoint
-            limit = min(first_limit * attempts.backoff_factor, attempts.remaining * 0.9)
-            failure: Failure
-            try:
-                async with (
-                    asyncio.timeout(attempts.remaining),
-                    self.open(request, endpoint, limit) as response,
-                ):
-                    body = await response.aread()
-                    return Response(
-                        {} if response.status_code == 204 else parse_object(body), response.headers
-                    )
-            except TimeoutError:
-                failure = httpx.ReadTimeout("the deadline passed")
-            except (APIError, httpx.RequestError) as error:
-                failure = error
+            async with self._slot(attempts) if needs_slot else nullcontext():
+                endpoint = self.endpoint
+                limit = min(first_limit * attempts.backoff_factor, attempts.remaining * 0.9)
+                failure: Failure
+                try:
+                    async with (
+                        asyncio.timeout(attempts.remaining),
+                        self.open(request, endpoint, limit) as response,
+                    ):
+                        body = await response.aread()
+                        return Response(
+                            {} if response.status_code == 204 else parse_object(body), response.headers
+                        )
+                except TimeoutError:
+                    failure = httpx.ReadTimeout("the deadline passed")
+                except (APIError, httpx.RequestError) as error:
+                    failure = error
             await self.prepare_retry(failure, endpoint, attempts)
+            request = replace(request, id=attempts.idempotency_key or request.id)
+
+    @asynccontextmanager
+    async def _slot(self, attempts: Attempts) -> AsyncGenerator[None, None]:
+        try:
+            async with asyncio.timeout(attempts.until_last_start):
+                await self._slots.acquire()
+        except TimeoutError:
+            raise attempts.overload_error() from None
+        try:
+            yield
+        finally:
+            self._slots.release()
 
     async def pages(self, path: str, query: Query) -> AsyncGenerator[JSONObject, None]:
         """Yields the items of all pages of a list."""
@@ -134,6 +166,12 @@ class Transport:
         """Makes one attempt, which fails if the node is silent for `limit` beyond the request's wait."""
         if self._http.is_closed:
             raise ClosedError("the client is closed")
+        # On another loop's connection, a write would be applied and its response lost.
+        self._loop = self._loop or asyncio.get_running_loop()
+        if self._loop is not asyncio.get_running_loop():
+            raise RuntimeError(
+                "an AsyncClient belongs to one event loop; create one in each loop and process"
+            )
         headers = {"Accept": "application/json"}
         if token := self._tokens.current():
             headers["Authorization"] = f"Bearer {token}"
