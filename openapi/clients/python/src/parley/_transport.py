@@ -88,9 +88,11 @@ class Transport:
         self.endpoint = endpoints[0]
         self.timeout = timeout
         self._tokens = tokens
-        # Each call in progress has a connection. With a smaller pool, watches could starve renewals.
+        # Each request in progress has a connection. With a smaller pool, watches could starve other calls.
         limits = httpx.Limits(max_connections=None, max_keepalive_connections=32)
         self._http = httpx.AsyncClient(verify=tls, limits=limits, trust_env=False)
+        # The pool is not fair: a request can lose the race for an idle connection again and again.
+        self._renewal_http = httpx.AsyncClient(verify=tls, limits=limits, trust_env=False)
         self._slots = asyncio.Semaphore(_MAX_SHORT_REQUESTS)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._shielded: set[asyncio.Task[None]] = set()
@@ -101,6 +103,7 @@ class Transport:
                 await asyncio.wait(self._shielded)
         finally:
             await self._http.aclose()
+            await self._renewal_http.aclose()
 
     async def shield(self, cleanup: Coroutine[None, None, None]) -> None:
         """Runs `cleanup` to its end even if the caller is cancelled. `close` waits for it."""
@@ -180,8 +183,9 @@ class Transport:
         # The node gives up first, so that it can report whether the write was applied.
         url = endpoint + request.target(timeout=limit * 0.75)
         timeout = httpx.Timeout(limit, read=limit + request.wait)
+        http = self._renewal_http if request.is_renewal else self._http
         try:
-            async with self._http.stream(
+            async with http.stream(
                 request.method, url, content=request.body, headers=headers, timeout=timeout
             ) as response:
                 if response.status_code != 401 and response.status_code < 500:
