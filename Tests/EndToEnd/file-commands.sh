@@ -52,3 +52,4 @@ check "a client is not renewed as a node" reports 1 alice.crt certs "$certs" --r
 check "another authority's certificate is skipped" reports 0 "skipped $certs/n3.crt" certs "$certs" --renew
 same "all nodes are renewed" "n1.crt n2.crt" "$(changed)"
 same "with their hosts" "$(names "$WORK/old/n1.crt")" "$(names "$certs/n1.crt")"
+check "a mistyped name is pointed out" reports 0 "alcie.crt is new" certs "$certs" --renew --client alcie

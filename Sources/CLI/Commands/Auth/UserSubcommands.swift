@@ -61,7 +61,8 @@ struct UserSubcommand: ParsableCommand {
     }
 
     struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove a user and revoke its tokens.")
+        static let configuration = CommandConfiguration(
+            abstract: "Remove a user and revoke its tokens.", aliases: ["delete"])
         @Argument(help: "The user's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -137,7 +138,8 @@ struct RoleSubcommand: ParsableCommand {
     }
 
     struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove a role that is not in use.")
+        static let configuration = CommandConfiguration(
+            abstract: "Remove a role that is not in use.", aliases: ["delete"])
         @Argument(help: "The role's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {

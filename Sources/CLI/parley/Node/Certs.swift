@@ -69,6 +69,10 @@ struct Certs: ParsableCommand {
                     .failure, "\(directory)/\(holder.name).crt already exists: use --renew to replace it")
             }
         }
+        for holder in holders where renew && access("\(directory)/\(holder.name).crt", F_OK) != 0 {
+            Terminal.write(
+                "parley: warning: \(directory)/\(holder.name).crt is new, not renewed\n", to: STDERR_FILENO)
+        }
         try withSystemErrors("cannot create \(directory)") { () throws(SystemError) in
             try Files.createDirectory(directory)
         }

@@ -54,7 +54,7 @@ private struct ExchangeLoop: ~Copyable {
         while !isStopped() {
             save()
             exchange(keyring.takeWork())
-            stop.wait(until: Clock.now() + Self.pause, into: &stops)
+            if !isStopped() { stop.wait(until: Clock.now() + Self.pause, into: &stops) }
             guard !isStopped() else { break }
             var deadline = deferred.compactMap { attempts[$0]?.next }.min() ?? .never
             if hasSaveFailed { deadline = min(deadline, Clock.now() + .seconds(5)) }
