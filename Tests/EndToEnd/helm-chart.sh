@@ -36,6 +36,7 @@ extraEnv: [{name: PARLEY_LOG_FORMAT, value: json}]
 extraVolumes: [{name: audit, emptyDir: {}}]
 extraVolumeMounts: [{name: audit, mountPath: /audit}]
 podAnnotations: {note: "a: b"}
+hookPodAnnotations: {inject: "false"}
 priorityClassName: high
 nodeSelector: {disk: ssd}
 tolerations: [{operator: Exists}]
@@ -53,6 +54,7 @@ check "helm lint" quietly helm lint --strict "$CHART"
 check "the defaults are valid" is_valid
 same "the default image has the program's version" "parley:$(program_version)" \
     "$(field StatefulSet '.spec.template.spec.containers[0].image')"
+same "a rolling update outlasts the DNS cache" 35 "$(field StatefulSet .spec.minReadySeconds)"
 check "a pod that may run as root is not" fails_with PodSecurity is_valid --set podSecurityContext.runAsNonRoot=false
 check "all options together are valid" is_valid -f "$WORK/all.yaml"
 same "the ServiceMonitor selects one Service, with the job name of the alert rules" "parley-peers parley" \
@@ -61,6 +63,9 @@ same "the ServiceMonitor selects one Service, with the job name of the alert rul
 same "the NetworkPolicy admits the nodes and both hooks" "true true true" \
     "$(jq ".spec.template.metadata.labels // empty |
         contains($(field NetworkPolicy '.spec.ingress[0].from[0].podSelector.matchLabels'))" "$WORK/objects.json" | xargs)"
+same "both hooks have their annotations" "false false" "$(field Job .spec.template.metadata.annotations.inject | xargs)"
+same "only the pre-upgrade hook starts without the two Secrets" "parley-scale-down parley-scale-down" \
+    "$(jq 'select(.spec.template.spec.volumes[]?.secret.optional) | .metadata.name' "$WORK/objects.json" | xargs)"
 check "an empty list of clients is valid" is_valid --set-json 'networkPolicy.clients=[]'
 same "and leaves only the rule for peers" 1 "$(field NetworkPolicy '.spec.ingress | length')"
 check "one claim can serve backups and a restore" is_valid --set 'backup.claimName=a,restore.claimName=a,restore.args={b}'
@@ -74,6 +79,8 @@ done <<'END'
 replicas=0 replicas
 replicas=three replicas
 replicaCount=5 replicaCount
+minReadySeconds=-1 minReadySeconds
+hookPodAnnotations.inject=false hookPodAnnotations
 tls.enabled=true enabled
 backup.every=daily every
 backup.url=/backups url

@@ -63,7 +63,7 @@ start_pod_runner() {
     background runner python3 "$here/pod_runner.py" http://127.0.0.1:8001 "$WORK" "$CHART/../Dockerfile"
 }
 
-install_chart() { helm install "$RELEASE" "$CHART" --wait --timeout 5m "$@" >/dev/null; }
+install_chart() { helm install "$RELEASE" "$CHART" --set minReadySeconds=1 --wait --timeout 5m "$@" >/dev/null; }
 upgrade() { helm upgrade "$RELEASE" "$CHART" --reuse-values --timeout 5m "$@" >/dev/null; }
 in_pod() { sh "$WORK/exec/$RELEASE-$1" "${@:2}"; } # in_pod ORDINAL COMMAND...
 pods() { # pods JQ_FILTER

@@ -73,12 +73,17 @@ probes:
   startupSeconds: 600
   livenessSeconds: 60
 
+# How long a rolling update waits after each pod is ready. Keep it above the time for which DNS caches an old address.
+minReadySeconds: 35
+
 # Further options of `parley serve`, such as {name: PARLEY_LOG_FORMAT, value: json}.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
 podAnnotations: {}
+# For the pods of the chart's Jobs, such as {linkerd.io/inject: disabled}. An injected sidecar can keep a Job from finishing.
+hookPodAnnotations: {}
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 970

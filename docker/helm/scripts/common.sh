@@ -12,14 +12,14 @@ log_in() {
     export PARLEY_AUTH_TOKEN=$token
 }
 
-# get PATH RETRIES
+# get PATH RETRIES [CURL_OPTION...]
 get() {
     local tls=()
     [ -z "${PARLEY_CA:-}" ] || tls=(--cacert "$PARLEY_CA" --cert "$PARLEY_CLIENT_CERT" --key "$PARLEY_CLIENT_KEY")
     # The token goes through a pipe to stay out of the process list.
     echo "${PARLEY_AUTH_TOKEN:+Authorization: Bearer $PARLEY_AUTH_TOKEN}" |
         curl -fsS --noproxy '*' --max-time 3 --retry "$2" --retry-delay 1 --retry-all-errors \
-            "${tls[@]}" --header @- "$SERVICE_URL$1"
+            "${tls[@]}" "${@:3}" --header @- "$SERVICE_URL$1"
 }
 
 # is_serving RETRIES

@@ -3,16 +3,25 @@
 
 max_replicas=9 # as in values.schema.json
 
+# PARLEY_JOIN lists the pods before this upgrade, including pending ones. DNS finds pods that the ConfigMap omits.
+is_decrease() {
+    local previous ordinal
+    IFS=, read -ra previous <<<"${PARLEY_JOIN:-}"
+    ((${#previous[@]} <= REPLICAS)) || return 0
+    for ((ordinal = REPLICAS; ordinal < max_replicas; ordinal++)); do
+        if getent hosts "$STATEFUL_SET-$ordinal.$PEER_DOMAIN" >/dev/null; then return 0; fi
+    done
+    return 1
+}
+
 # The login fails if this is the upgrade that enables authentication.
 if is_serving 5; then log_in 10s || true; fi
 if ! member_names >/dev/null; then
     # An upgrade that deletes no pod may be the repair of an unavailable cluster, so it must go ahead.
-    for ((ordinal = REPLICAS; ordinal < max_replicas; ordinal++)); do
-        if getent hosts "$STATEFUL_SET-$ordinal.$PEER_DOMAIN" >/dev/null; then
-            echo "cannot scale down to $REPLICAS: the cluster has no quorum, or rejects the chart's credentials" >&2
-            exit 1
-        fi
-    done
+    if is_decrease; then
+        echo "cannot scale down to $REPLICAS: the cluster has no quorum, or rejects the chart's credentials" >&2
+        exit 1
+    fi
     echo "the member list is unavailable, but this upgrade stops no surplus pod"
     exit 0
 fi

@@ -6,13 +6,34 @@ unset PARLEY_TOKEN_FILE
 
 has_data() { [ -e "$PARLEY_DATA_DIR/identity" ]; }
 
+# history_id RETRIES [CURL_OPTION...]
+history_id() { get /cluster "$@" | grep -o '"history":"[^"]*"'; }
+
+# Only a running node reports the history identity of its data, so this runs the node until it responds.
+local_history_id() {
+    parley serve >&2 &
+    local node=$! deadline=$((SECONDS + 300))
+    while ((SECONDS < deadline)) && kill -0 "$node"; do
+        if PARLEY_AUTH_TOKEN=${PASSWORD_FILE:+$(cat "$PARLEY_DATA_DIR/recovery-token")} \
+            history_id 0 --connect-to ::127.0.0.1: 2>/dev/null; then break; fi
+        sleep 0.5
+    done
+    kill "$node"
+    wait "$node"
+}
+
 if is_serving 2; then
     log_in 5s || echo "cannot log in as root: starting without a token, which only a new member needs" >&2
     # Volumes outlive a scale-down, but a removed member can join again only with an empty directory.
     if has_data && members=$(member_names) && ! grep -qxF "$PARLEY_NAME" <<<"$members"; then
-        echo "$PARLEY_NAME is no longer a member: moving its data to $PARLEY_DATA_DIR.removed and joining again" >&2
-        rm -rf "$PARLEY_DATA_DIR.removed"
-        mv "$PARLEY_DATA_DIR" "$PARLEY_DATA_DIR.removed"
+        # The Service may lead to a pod that bootstrapped alone, while this volume has the real data.
+        if history=$(history_id 2) && [ "$history" = "$(local_history_id)" ]; then
+            echo "$PARLEY_NAME is no longer a member: moving its data to $PARLEY_DATA_DIR.removed and joining again" >&2
+            rm -rf "$PARLEY_DATA_DIR.removed"
+            mv "$PARLEY_DATA_DIR" "$PARLEY_DATA_DIR.removed"
+        else
+            echo "$PARLEY_NAME is not a member at $SERVICE_URL, but the history identities differ or are unknown: keeping its data" >&2
+        fi
     fi
 elif [ -n "${RESTORE_DIR:-}" ] && ! has_data; then
     env --chdir "$RESTORE_DIR" parley restore "$@"

@@ -54,11 +54,12 @@ securityContext:
 {{- end }}
 {{- end }}
 
+{{/* Takes a list of the root context and whether the Secrets are optional. */}}
 {{- define "parley.secretVolumes" -}}
 {{- range $name := list "tls" "auth" }}
-{{- with (get $.Values $name).secretName }}
+{{- with (get (first $).Values $name).secretName }}
 - name: {{ $name }}
-  secret: {secretName: {{ quote . }}, defaultMode: 0440}
+  secret: {secretName: {{ quote . }}, defaultMode: 0440, optional: {{ last $ }}}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -21,12 +21,18 @@ spec:
     metadata:
       labels: {{- include "parley.releaseSelector" $ | nindent 8 }}
         app.kubernetes.io/component: {{ $script }}
+      {{- with $.Values.hookPodAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       {{- include "parley.podSettings" $ | nindent 6 }}
       restartPolicy: Never
       containers:
         - name: {{ $script }}
           {{- include "parley.container" (list $ $script) | nindent 10 }}
+          {{- /* Not `lookup`: a rollback reuses the hook as it was rendered for the old revision. */}}
+          envFrom:
+            - configMapRef: {name: {{ include "parley.name" $ }}-members, optional: true}
           env:
             {{- include "parley.clientEnv" $ | nindent 12 }}
             - {name: PARLEY_ENDPOINTS, value: {{ include "parley.endpoints" $ | quote }}}
@@ -38,5 +44,6 @@ spec:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 128Mi}
           volumeMounts: {{- include "parley.secretMounts" $ | indent 12 }}
-      volumes: {{- include "parley.secretVolumes" $ | indent 8 }}
+      {{- /* Argo CD also runs a pre-upgrade hook before the first sync, which may create the Secrets. */}}
+      volumes: {{- include "parley.secretVolumes" (list $ (eq $script "scale-down")) | indent 8 }}
 {{- end }}

@@ -9,6 +9,7 @@ metadata:
   labels: {{- include "parley.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
+  minReadySeconds: {{ .Values.minReadySeconds }}
   serviceName: {{ include "parley.name" . }}-peers
   # No pod is ready without a quorum, so pods cannot wait for each other.
   podManagementPolicy: Parallel
@@ -119,7 +120,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
-        {{- include "parley.secretVolumes" . | indent 8 }}
+        {{- include "parley.secretVolumes" (list . false) | indent 8 }}
         {{- range $name, $claim := dict "backups" .Values.backup.claimName $restoreVolume .Values.restore.claimName }}
         {{- if $claim }}
         - name: {{ $name }}
