@@ -26,7 +26,7 @@ start_real_etcd() {
     "$ETCD" --data-dir "$WORK/etcd$1" --listen-client-urls "$client" --advertise-client-urls "$client" --listen-peer-urls "$peer" \
         --initial-advertise-peer-urls "$peer" --initial-cluster "default=$peer" "${@:2}" </dev/null >>"$WORK/etcd$1.log" 2>&1 &
     # shellcheck disable=SC2034 # lib.sh ends these processes
-    PID[etcd$1]=$!
+    PID["etcd$1"]=$!
     within 30 is_etcd_healthy "$client"
 }
 is_etcd_healthy() { [ "$(status "$1/health")" = 200 ]; }
