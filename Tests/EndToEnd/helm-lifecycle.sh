@@ -1,6 +1,12 @@
 # shellcheck shell=bash
 # The scenarios that helm-plain.sh and helm-secured.sh share. Each starts and ends with three ready pods.
 
+# The shard may be on another node, which does not accept this pod's recovery token.
+read_cart() {
+    # shellcheck disable=SC2016 # the pod expands the variables
+    in_pod 2 env -u PARLEY_TOKEN_FILE sh -c \
+        '[ -z "$PASSWORD_FILE" ] || export PARLEY_AUTH_TOKEN=$(parley login root <"$PASSWORD_FILE"); parley get --ns carts item'
+}
 test_scaling() {
     local before
     before=$(pods 'map(.metadata.uid)')
@@ -23,7 +29,7 @@ test_scaling() {
     expect_cluster "scaling down to less than the old quorum" 1
     upgrade --set replicas=3
     expect_cluster "scaling up from 1" 3
-    check "a namespace kept its data throughout" within 60 prints book in_pod 2 parley get --ns carts item
+    check "a namespace kept its data throughout" within 60 prints book read_cart
     quietly in_pod 0 parley ns set carts --replicas 3
 }
 test_lost_volumes() {
