@@ -77,7 +77,8 @@ RELEASE=parley-mutual service=https://parley-mutual.test.svc.cluster.local:7070
 create_certificate
 install_chart --set "tls.secretName=$RELEASE-tls"
 quietly in_pod 0 parley put greeting hello
-same "without authentication, a client needs a certificate" certificate_needed \
-    "$(via_service "${client[@]}" $service/kv/greeting | jq -r .code)"
+anonymous_code() { via_service "${client[@]}" $service/kv/greeting | jq -r .code; }
+# The Service gets its endpoints shortly after the pods are ready.
+check "without authentication, a client needs a certificate" within 60 prints certificate_needed anonymous_code
 upgrade --set replicas=1
 expect_cluster "and the hook has one" 1
