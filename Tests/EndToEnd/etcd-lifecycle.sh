@@ -43,6 +43,10 @@ check "a namespace takes no users" fails_with "cannot copy users and roles" migr
 check "the port of another namespace is refused" \
     fails_with "another cluster or namespace" migrate import --from-etcd --ns k8s --replace --via "$(etcd_url 1)"
 same "the namespace has the keys" v "$(parley get --ns k8s other)"
+{ parley role set owner --allow 'admin=k8s/*' && parley user set dora --role owner; } >/dev/null
+PARLEY_AUTH_TOKEN=$(parley token create --user dora) check "a namespace's administrator can import into it" \
+    migrate import --from-etcd --ns k8s --replace --without-users
+{ parley user remove dora && parley role remove owner; } >/dev/null
 check "the old password does not work" fails_with "authentication failed" ctl --user alice:pw get app/k
 get -H "Authorization: $PARLEY_AUTH_TOKEN" "$(etcd_url 1)/v3/auth/user/changepw" -d '{"name":"alice","password":"new"}' >/dev/null
 alice() { ctl --user alice:new "$@"; }

@@ -75,7 +75,7 @@ check "keys, values, revisions, versions and leases are equal" are_equal old ctl
 check "Parley continues above etcd's revision" test "$(revision ctl)" -gt "$(revision old)"
 check "a lease without keys keeps its ID and time" grep -q 'TTL(800s)' <<<"$(ctl lease timetolive "$unused")"
 same "roles and users are equal" "$(old role get app && old user get alice)" "$(ctl role get app && ctl user get alice)"
-check "a watch from etcd's last revision is told to list again" fails_with compacted ctl watch k --rev "$(($(revision old) + 1))"
+check "a watch from etcd's last revision fails with compacted" fails_with compacted ctl watch k --rev "$(($(revision old) + 1))"
 check "the replicas agree" parley verify
 
 get -X POST "$(url 1)/leases?id=named&ttl=500s" >/dev/null

@@ -40,7 +40,7 @@ page go "$P/"
 sees "browsers are led to the overview" 'location.pathname === "/ui/" && /Leadern\dterm \d/.test(text(".tile"))'
 sees "the nodes are there, with their addresses" "all('main tbody tr').length === 3 && text('tbody').includes('127.0.0.1:$PORT')"
 sees "it weighs less than 200 kB" 'performance.getEntriesByType("resource").reduce((sum, file) => sum + file.transferSize, 0) < 200000'
-sees "each node tells its term and revision" 'all("[data-label=Term]").filter((cell) => cell.textContent > 0 && cell.nextSibling.textContent > 1).length === 3'
+sees "each node reports its term and revision" 'all("[data-label=Term]").filter((cell) => cell.textContent > 0 && cell.nextSibling.textContent > 1).length === 3'
 sees "without namespaces there is no selector and no placement tab" '!document.querySelector("#namespace") && !text("#views").includes("Placement")'
 view cluster
 sees "the topology has no fault controls" 'all(".diagram .node").length === 3 && !document.querySelector(".diagram .button")'
@@ -102,7 +102,7 @@ sees "the view of the cluster follows" 'text(".summary").startsWith("n2 leads") 
 view overview
 make -X PUT "$P/faults/links/n2/n3" --json '{"block":true,"ttl":"60s"}'
 make -X PUT "$P/kv/config/db" -d host=db3
-sees "a follower tells how far the others are behind" '/^\d+ entr/.test(all("[data-label=Lag]")[2].textContent)'
+sees "a follower reports how far the others are behind" '/^\d+ entr/.test(all("[data-label=Lag]")[2].textContent)'
 make -X DELETE "$P/faults"
 sees "until they are not" 'all("[data-label=Lag]")[2].textContent === "under 2 s"'
 view faults

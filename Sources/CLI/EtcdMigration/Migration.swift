@@ -36,7 +36,7 @@ package struct Migration {
     private var writer: KeyWriter
     private var copier: UserCopier
     private let initialCounts: (source: Int, target: Int)
-    /// The keys with leases. They are written last, because nobody renews leases in the target until then.
+    /// The keys with leases. They are written last, because clients renew leases only after the cut-over.
     private var leased: [[UInt8]: EtcdKeyValue] = [:]
     private var leasedBytes = 0
     private var report = Report()

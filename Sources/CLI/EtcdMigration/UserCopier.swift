@@ -3,7 +3,7 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Copies roles and users. It never changes one that the target already has, so nobody gains a permission.
+/// Copies roles and users. Those that the target already has are not changed, so no user gains a permission.
 struct UserCopier {
     private static let rootRole = "root"
 

@@ -169,12 +169,3 @@ func saveToken(_ response: ParleyResponse, _ file: String?, _ connection: Client
         try PrivateFile.write(token + "\n", to: file)
     }
 }
-
-/// Encodes a JSON object as a request body.
-func jsonObject(_ members: (inout JSONWriter) -> Void) -> [UInt8] {
-    var json = JSONWriter()
-    json.beginObject()
-    members(&json)
-    json.endObject()
-    return json.take()
-}

@@ -91,15 +91,14 @@ struct MigrationOptions: ParsableArguments {
     }
 
     private func printJSON(_ report: Migration.Report) {
-        var json = JSONWriter()
-        json.beginObject()
-        json.field("keys", report.keys)
-        json.field("leases", report.leases)
-        json.field("roles", report.roles)
-        json.field("users", report.users)
-        json.field("source_revision", report.sourceRevision)
-        json.field("revision", report.targetRevision)
-        json.endObject()
-        printResponse(json.take())
+        let body = jsonObject { json in
+            json.field("keys", report.keys)
+            json.field("leases", report.leases)
+            json.field("roles", report.roles)
+            json.field("users", report.users)
+            json.field("source_revision", report.sourceRevision)
+            json.field("revision", report.targetRevision)
+        }
+        printResponse(body)
     }
 }

@@ -6,7 +6,7 @@ extension AsyncParley {
         fileprivate let json: [UInt8]
 
         private init(_ key: String, _ condition: (inout JSONWriter) -> Void) {
-            json = serializedObject {
+            json = jsonObject {
                 $0.bytesField("key", key.rawBytes)
                 condition(&$0)
             }
@@ -36,9 +36,9 @@ extension AsyncParley {
 
         private init(_ name: String, _ members: (inout JSONWriter) -> Void) {
             isWrite = name != "get"
-            json = serializedObject {
+            json = jsonObject {
                 $0.name(name)
-                $0.raw(serializedObject(members))
+                $0.raw(jsonObject(members))
             }
         }
 

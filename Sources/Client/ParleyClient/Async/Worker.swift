@@ -51,7 +51,7 @@ private struct TaskRunner: Sendable {
         while true {
             let sentAt = ContinuousClock.now
             do {
-                // The first claim does not wait, so that wrong settings are told apart from a later outage.
+                // The first claim does not wait, to distinguish wrong settings from a later outage.
                 let response = try await sender.send(
                     claimRequest, wait: hasConnected ? RequestSender.pollTime : .zero)
                 if isDisconnected { sender.configuration.onConnectionEvent(.restored(response.endpoint.url)) }

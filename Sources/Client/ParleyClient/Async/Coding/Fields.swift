@@ -1,6 +1,6 @@
 // Writes the parameters of requests, and reads the fields of responses.
 
-import JSON
+package import JSON
 import Primitives
 
 /// A JSON object from a node. Its accessors throw if a field is missing.
@@ -39,7 +39,7 @@ extension ParleyRequest {
     /// Creates a request with a JSON object as its body.
     init(_ method: String, _ path: String, json members: (inout JSONWriter) -> Void) {
         self.init(
-            method, path, headers: [("Content-Type", "application/json")], body: serializedObject(members))
+            method, path, headers: [("Content-Type", "application/json")], body: jsonObject(members))
     }
 
     /// Adds a query parameter, unless its value is nil.
@@ -56,7 +56,7 @@ extension ParleyRequest {
     }
 }
 
-func serializedObject(_ members: (inout JSONWriter) -> Void) -> [UInt8] {
+package func jsonObject(_ members: (inout JSONWriter) -> Void) -> [UInt8] {
     var writer = JSONWriter()
     writer.beginObject()
     members(&writer)

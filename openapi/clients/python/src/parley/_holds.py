@@ -107,7 +107,7 @@ async def renewing(
     """Renews during the block, and raises `LostError` after a loss. `interrupt` also cancels the block."""
     request = Request("POST", path, {"token": token}, is_renewal=True)
     await _confirm(transport, hold, request)
-    # A timeout that is moved into the past cancels the block, and tells that apart from other cancellations.
+    # Expiring a timeout cancels the block, and is distinguishable from other cancellations.
     scope = asyncio.timeout(None)
     renewal = asyncio.create_task(
         _renew(transport, hold, request, lambda: scope.reschedule(0) if interrupt else None)
