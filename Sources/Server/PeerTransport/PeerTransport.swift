@@ -67,10 +67,38 @@ public final class PeerTransport: Sendable {
     ) throws(SystemError) {
         commands = try Mailbox(capacity: limits.commands)
         isStopping = StopFlag()
-        let loop = try TransportLoop(
-            limits: limits, headers: headers, files: files, commands: commands, stop: isStopping,
-            report: report)
-        thread = Mutex(try startThread(named: threadName, owning: loop) { $0.run() })
+        let loop = try TransportLoop(limits: limits, headers: headers, files: files)
+        try loop.wake(on: commands.wakeup)
+        thread = Mutex(
+            try startThread(named: threadName, owning: loop) { [commands, isStopping] in
+                Self.run($0, commands, isStopping, report)
+            })
+    }
+
+    private static func run(
+        _ loop: consuming TransportLoop, _ commands: Mailbox<PeerCommand>, _ stop: StopFlag,
+        _ report: (PeerReport) -> Void
+    ) {
+        var batch: [PeerCommand] = []
+        var reports: [PeerReport] = []
+        while !stop.flag.load(ordering: .acquiring) {
+            if loop.wait(until: loop.deadline).isWoken { commands.drain(into: &batch) }
+            for command in batch {
+                if case .stop = command {
+                    stop.flag.store(true, ordering: .releasing)
+                    break
+                }
+                loop.perform(command)
+            }
+            batch.removeAll(keepingCapacity: true)
+            loop.advance()
+            loop.takeReports(into: &reports)
+            reports.forEach(report)
+        }
+        commands.drain(into: &batch)
+        loop.finish(batch)
+        loop.takeReports(into: &reports)
+        reports.forEach(report)
     }
 
     /// Posts a command. Returns false, and drops the command, if the queue is full.

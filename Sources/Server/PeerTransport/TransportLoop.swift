@@ -1,10 +1,9 @@
-// The transport's event loop. Each iteration waits, lets libcurl handle the ready sockets, runs all commands,
-// reports finished transfers, starts queued ones, and updates the poller.
+// Drives libcurl for all peers. Each iteration waits, runs commands, advances the transfers and takes the
+// reports.
 
 import Curl
 import Platform
 import Primitives
-import Synchronization
 
 struct TransportLoop: ~Copyable {
     private enum Work {
@@ -18,9 +17,8 @@ struct TransportLoop: ~Copyable {
     private static let unknownAddressReason = "the peer's address is not known"
 
     private let limits: PeerTransport.Limits
-    private let commands: Mailbox<PeerCommand>
-    private let stop: StopFlag
-    private let report: @Sendable (PeerReport) -> Void
+    private var reports: [PeerReport] = []
+    private var ready: [Poller.Ready] = []
     private var poller: Poller
     private var multi: MultiHandle
     private var peers: [NodeID: Peer] = [:]
@@ -37,18 +35,9 @@ struct TransportLoop: ~Copyable {
     private var sockets = CurlSockets()
     private var now = Instant.zero
 
-    init(
-        limits: PeerTransport.Limits, headers: [String], files: ClientFiles,
-        commands: Mailbox<PeerCommand>, stop: StopFlag,
-        report: @escaping @Sendable (PeerReport) -> Void
-    ) throws(SystemError) {
-        let poller = try Poller(batch: 128)
-        try poller.add(commands.wakeup.descriptor, token: Self.wakeupToken, for: .read)
+    init(limits: PeerTransport.Limits, headers: [String], files: ClientFiles) throws(SystemError) {
+        poller = try Poller(batch: 128)
         self.limits = limits
-        self.commands = commands
-        self.stop = stop
-        self.report = report
-        self.poller = poller
         var settings = MultiHandle.Settings()
         settings.postHeaders = Self.contentType + headers
         settings.getHeaders = headers
@@ -58,39 +47,57 @@ struct TransportLoop: ~Copyable {
         multi = MultiHandle(settings)
     }
 
-    consuming func run() {
-        var ready: [Poller.Ready] = []
-        var batch: [PeerCommand] = []
-        while !stop.flag.load(ordering: .acquiring) {
-            poller.wait(until: min(multi.deadline, nextStallCheck), into: &ready)
-            now = Clock.now()
-            for event in ready {
-                if event.token == Self.wakeupToken {
-                    commands.drain(into: &batch)
-                } else {
-                    multi.act(on: event, at: now)
-                }
-            }
-            for command in batch {
-                guard perform(command) else {
-                    stop.flag.store(true, ordering: .releasing)
-                    break
-                }
-            }
-            batch.removeAll(keepingCapacity: true)
-            // libcurl starts new transfers from a timer that is due immediately. Running that timer now saves
-            // an event loop iteration.
-            if multi.deadline <= now { multi.timeout(at: now) }
-            while let finished = multi.takeFinished() { complete(finished) }
-            if multi.count == 0 { nextStallCheck = .never }
-            if nextStallCheck <= now { failStalledBatches() }
-            sockets.update(poller, from: &multi)
-        }
-        finish()
+    /// Makes `event` end a ``wait(until:)``.
+    func wake(on event: borrowing EventFD) throws(SystemError) {
+        try poller.add(event.descriptor, token: Self.wakeupToken, for: .read)
     }
 
-    /// Runs a command. Returns false for the stop command.
-    private mutating func perform(_ command: PeerCommand) -> Bool {
+    /// Makes another poller report `token` while one of the sockets is ready.
+    func register(with outer: borrowing Poller, token: UInt64) throws(SystemError) {
+        try outer.add(poller, token: token)
+    }
+
+    var deadline: Instant { reports.isEmpty ? min(multi.deadline, nextStallCheck) : .zero }
+
+    /// Waits for events, and lets libcurl handle its ready sockets.
+    mutating func wait(until deadline: Instant) -> (isWoken: Bool, hasWritten: Bool) {
+        poller.wait(until: deadline, into: &ready)
+        now = Clock.now()
+        var result = (isWoken: false, hasWritten: false)
+        for event in ready {
+            if event.token == Self.wakeupToken {
+                result.isWoken = true
+            } else {
+                multi.act(on: event, at: now)
+                if event.isWritable { result.hasWritten = true }
+            }
+        }
+        // Only now, because a response that waits in a socket is not a stall.
+        while let finished = multi.takeFinished() { complete(finished) }
+        if nextStallCheck <= now { failStalledBatches() }
+        return result
+    }
+
+    /// Starts new transfers and reports finished ones.
+    mutating func advance() {
+        // libcurl starts new transfers from a timer that is due immediately. Running that timer now saves an
+        // event loop iteration.
+        if multi.deadline <= now { multi.timeout(at: now) }
+        while let finished = multi.takeFinished() { complete(finished) }
+        if multi.count == 0 { nextStallCheck = .never }
+        sockets.update(poller, from: &multi)
+    }
+
+    mutating func takeReports(into taken: inout [PeerReport]) {
+        taken.removeAll(keepingCapacity: true)
+        swap(&taken, &reports)
+    }
+
+    private mutating func report(_ report: PeerReport) { reports.append(report) }
+
+    /// Runs a command. Call ``advance()`` afterwards.
+    mutating func perform(_ command: PeerCommand) {
+        now = Clock.now()
         switch command {
         case .setAddresses(let peer, let authority, let addresses):
             peers[peer, default: Peer()].setAddresses(addresses.map(\.description), of: authority)
@@ -110,10 +117,8 @@ struct TransportLoop: ~Copyable {
         case .forget(let peer):
             forget(peer)
         case .setHeaders(let headers): multi.setHeaders(post: Self.contentType + headers, get: headers)
-        case .stop:
-            return false
+        case .stop: break
         }
-        return true
     }
 
     private mutating func complete(_ finished: MultiHandle.Finished) {
@@ -151,8 +156,8 @@ struct TransportLoop: ~Copyable {
         }
     }
 
-    /// Reports all pending work as failed.
-    private mutating func finish() {
+    /// Reports all pending work as failed, including the commands in `rest`, which were not run.
+    mutating func finish(_ rest: [PeerCommand]) {
         for peer in peers.keys.sorted() { forget(peer) }
         for slot in work.indices {
             guard case .fetch(let fetch) = work[slot] else { continue }
@@ -161,9 +166,6 @@ struct TransportLoop: ~Copyable {
             report(.fetchFailed(id: fetch.id, reason: "the transport was stopped"))
         }
         for id in pausedFetches.keys { report(.fetchFailed(id: id, reason: "the transport was stopped")) }
-        // Fail the commands that arrived after the last iteration.
-        var rest: [PeerCommand] = []
-        commands.drain(into: &rest)
         for command in rest {
             switch command {
             case .send(let peer, let batch, _, _):
@@ -224,7 +226,7 @@ extension TransportLoop {
         }
     }
 
-    private func fail(_ batch: Peer.Batch, _ peer: NodeID, _ reason: String) {
+    private mutating func fail(_ batch: Peer.Batch, _ peer: NodeID, _ reason: String) {
         report(.failed(peer: peer, batch: batch.number, reason: reason, reached: false))
     }
 

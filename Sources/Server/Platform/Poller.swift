@@ -71,6 +71,11 @@ public struct Poller: ~Copyable, Sendable {
         try add(number: descriptor.number, token: token, for: interest)
     }
 
+    /// Starts watching another poller, which is readable while it has events.
+    public func add(_ inner: borrowing Poller, token: UInt64) throws(SystemError) {
+        try add(inner.epoll, token: token, for: .read)
+    }
+
     /// Starts watching a descriptor that is owned elsewhere, such as a library's socket.
     public func add(number: Int32, token: UInt64, for interest: Interest) throws(SystemError) {
         try control(EPOLL_CTL_ADD, number, token, interest)

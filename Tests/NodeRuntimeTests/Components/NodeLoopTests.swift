@@ -47,7 +47,9 @@ private final class RunningNode {
             gate: gate, http: HTTPTransport(environment: environment, server: server, inbound: []),
             datagrams: DatagramTransport(
                 socket: try UDPSocket(on: "127.0.0.1:0"), environment: environment, processID: 1),
-            peerChannel: FakePeerChannel(), makeTransport: { try PeerTransport(headers: $0, report: $1) },
+            peerChannel: FakePeerChannel(),
+            inlineTransport: try InlinePeerTransport(limits: .init(), headers: [], files: ClientFiles()),
+            makeTransport: { try PeerTransport(headers: $0, report: $1) },
             makeRelayTransport: { try RelayTransport(files: ClientFiles(), idleConnections: $0) },
             resolver: try DNSResolver(for: [], onResolved: { _, _, _ in true }),
             faultControl: FaultControl(),

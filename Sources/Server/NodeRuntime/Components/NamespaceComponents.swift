@@ -1,3 +1,4 @@
+import PeerTransport
 import Platform
 import Primitives
 
@@ -26,7 +27,10 @@ struct NamespaceComponents {
         }
         host.onHoldDetached = { [unowned relay] in relay.continueHold($0, of: $1, in: $2, on: $3) }
         components.effectRouter.onCatalogueChanged = { [unowned host] in host.catalogueChanged() }
-        components.inputRouter.onAddresses = { [unowned host] in host.setAddresses($0, of: $1) }
+        components.inputRouter.onAddresses = { [unowned host, inline = process.inlineTransport] found, peer in
+            inline.perform(.setAddresses(peer: peer, authority: found.authority, addresses: found.all))
+            host.setAddresses(found, of: peer)
+        }
         components.shutdown.areNamespacesDrained = { [unowned host, unowned relay] in
             host.isDrained && relay.isIdle
         }

@@ -1,5 +1,6 @@
 import HTTPServer
 import NodeCore
+import PeerTransport
 import Platform
 import Primitives
 import Replication
@@ -12,6 +13,7 @@ import Store
 final class NodeLoop: EnvironmentAccess {
     /// The poller tokens that do not belong to the HTTP server.
     enum Token {
+        static let peers: UInt64 = 9
         static let mailbox: UInt64 = 1
         static let signals: UInt64 = 2
         static let datagrams: UInt64 = 3
@@ -29,6 +31,7 @@ final class NodeLoop: EnvironmentAccess {
     private let signals: SignalSource
     private var runsSince = Instant.zero
     private var ready: [Poller.Ready] = []
+    private var peerReports: [PeerReport] = []
     private var inputs: [NodeInput] = []
 
     init(
@@ -95,7 +98,7 @@ final class NodeLoop: EnvironmentAccess {
     }
 
     private func waitForEvents() {
-        var due = process.http.deadline
+        var due = min(process.http.deadline, process.inlineTransport.deadline)
         if due > .zero {
             due = min(due, scheduler.nextDeadline, namespaces.deadline, etcd.deadline)
         }
@@ -116,6 +119,7 @@ final class NodeLoop: EnvironmentAccess {
         for event in ready {
             if process.http.handle(event, on: poller) || etcd.handle(event, on: poller) { continue }
             switch event.token {
+            case Token.peers: pollPeers()
             case Token.mailbox: drainMailbox()
             case Token.signals: handleSignals()
             case Token.datagrams: components.cluster.gossip.receive()
@@ -123,7 +127,14 @@ final class NodeLoop: EnvironmentAccess {
             default: namespaces.host.handle(event)
             }
         }
+        if process.inlineTransport.deadline <= now { pollPeers() }
         process.http.decrypt()
+    }
+
+    private func pollPeers() {
+        process.inlineTransport.poll(into: &peerReports)
+        for report in peerReports { components.inputRouter.route(.peer(report)) }
+        peerReports.removeAll(keepingCapacity: true)
     }
 
     private func drainMailbox() {

@@ -17,6 +17,8 @@ struct ProcessResources {
     let http: HTTPTransport
     let datagrams: DatagramTransport
     var peerChannel: any PeerChannel
+    /// The part of the root replica's `peerChannel` that the event loop drives.
+    let inlineTransport: InlinePeerTransport
     /// Starts a further transport with the node's certificates, given its headers and its report handler.
     let makeTransport: ([String], @escaping @Sendable (PeerReport) -> Void) throws -> PeerTransport
     /// Starts the transport for relayed requests, given the number of connections that it may keep.

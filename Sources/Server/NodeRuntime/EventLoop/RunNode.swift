@@ -259,12 +259,16 @@ private func run(
     let auditFile = try openAuditFile(configuration, reports: mailbox)
     let environment = NodeEnvironment(configuration: configuration, memberList: memberList, report: report)
     let (processID, salt) = (UInt64(clamping: Clock.wallMicroseconds()), directory.identity?.salt ?? 0)
+    let channel = try PeerTransportSelector(
+        environment: environment, threaded: peers, headers: headers, files: files)
+    try channel.inline.register(with: resources.poller, token: NodeLoop.Token.peers)
     let process = ProcessResources(
         gate: admission,
         http: HTTPTransport(environment: environment, server: resources.server, inbound: resources.inbound),
         datagrams: DatagramTransport(
             socket: resources.socket, environment: environment, processID: processID),
-        peerChannel: peers, makeTransport: { try PeerTransport(headers: $0, files: files, report: $1) },
+        peerChannel: channel, inlineTransport: channel.inline,
+        makeTransport: { try PeerTransport(headers: $0, files: files, report: $1) },
         makeRelayTransport: { try RelayTransport(files: files, idleConnections: $0) }, resolver: addresses,
         faultControl: configuration.enablesFaults ? FaultControl() : nil, queues: queues,
         passwordQueue: passwords, auditFile: auditFile, serverSecrets: secrets, secretFiles: secretFiles,

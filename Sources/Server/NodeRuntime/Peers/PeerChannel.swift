@@ -1,12 +1,10 @@
 import PeerTransport
 
-/// The queue to the thread that sends requests to peers.
+/// Sends requests to peers.
 protocol PeerChannel: AnyObject {
     /// Returns false if the queue is full.
     func post(_ command: PeerCommand) -> Bool
 }
-
-extension PeerTransport: PeerChannel {}
 
 /// The headers in which a node describes itself to its peers.
 enum PeerHeader {

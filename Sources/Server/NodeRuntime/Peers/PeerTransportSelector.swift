@@ -1,0 +1,40 @@
+import Curl
+import PeerTransport
+import Platform
+import Primitives
+
+/// Sends the root replica's messages from the event loop where that is cheap, and everything else through
+/// the transport thread.
+final class PeerTransportSelector: PeerChannel, EnvironmentAccess {
+    /// A request to each of more peers than this would delay the event loop's clients.
+    private static let maxInlinePeers = 6
+
+    let environment: NodeEnvironment
+    let inline: InlinePeerTransport
+    private let threaded: PeerTransport
+    /// Loading the system's certificate authorities blocks a TLS connection for tens of milliseconds.
+    private let usesSystemAuthorities: Bool
+
+    init(
+        environment: NodeEnvironment, threaded: PeerTransport, headers: [String], files: ClientFiles
+    ) throws(SystemError) {
+        (self.environment, self.threaded) = (environment, threaded)
+        usesSystemAuthorities = files.authorities == nil
+        inline = try InlinePeerTransport(limits: PeerTransport.Limits(), headers: headers, files: files)
+    }
+
+    func post(_ command: PeerCommand) -> Bool {
+        switch command {
+        case .send(_, _, let url, _):
+            guard memberList.members.count <= Self.maxInlinePeers + 1,
+                !usesSystemAuthorities || url.hasPrefix("http:")
+            else { return threaded.post(command) }
+            inline.perform(command)
+            return true
+        case .setAddresses, .forget, .setHeaders:
+            inline.perform(command)
+            return threaded.post(command)
+        case .fetch, .continueFetch, .cancelFetch, .stop: return threaded.post(command)
+        }
+    }
+}
