@@ -83,12 +83,17 @@ struct EventLog: Sendable {
     /// `nonisolated(unsafe)` is safe because chunks are copy-on-write: a chunk is mutated only if it is
     /// uniquely referenced.
     nonisolated(unsafe) private var chunks: [EventChunk] = []
+    /// The revision of each chunk's first event. Searching here avoids a CPU cache miss at every step.
+    private var chunkRevisions: [Revision] = []
     /// The number of events removed from the first chunk.
     private var removedCount = 0
     private(set) var count = 0
 
     /// The oldest event.
     var first: Event? { count > 0 ? self[0] : nil }
+
+    /// The position of the next event within its chunk.
+    var nextSlot: UInt8 { UInt8((removedCount + count) % EventChunk.capacity) }
 
     /// The event at an index, counted from the oldest. It must not outlive the log.
     subscript(index: Int) -> Event {
@@ -104,7 +109,10 @@ struct EventLog: Sendable {
     ) {
         let (previous, jump, order) = unsafe link(to: superseded, guess)
         let used = (removedCount + count) % EventChunk.capacity
-        if used == 0 { unsafe chunks.append(.make()) }
+        if used == 0 {
+            unsafe chunks.append(.make())
+            chunkRevisions.append(revision)
+        }
         let last = unsafe chunks.count - 1
         if unsafe !isKnownUniquelyReferenced(&chunks[last]) {
             unsafe chunks[last] = unsafe chunks[last].copy()
@@ -152,6 +160,7 @@ struct EventLog: Sendable {
         removedCount += 1
         if removedCount == EventChunk.capacity || count == 0 {
             unsafe chunks.removeFirst()
+            chunkRevisions.removeFirst()
             removedCount = 0
         } else if unsafe isKnownUniquelyReferenced(&chunks[0]) {
             unsafe chunks[0].releaseSuperseded(upTo: removedCount)
@@ -202,10 +211,26 @@ struct EventLog: Sendable {
         return low
     }
 
+    /// Looks for a record's event at its ``Record/eventSlot`` in the last two chunks that can contain it.
+    private func hintedIndex(of record: Record) -> Int? {
+        let revision = record.modRevision
+        var (low, high) = (0, chunkRevisions.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if chunkRevisions[middle] <= revision { low = middle + 1 } else { high = middle }
+        }
+        for distance in 1...2 {
+            let index = (low - distance) * EventChunk.capacity + Int(record.eventSlot) - removedCount
+            if index >= 0, unsafe isChange(index, of: .passUnretained(record)) { return index }
+        }
+        return nil
+    }
+
     /// Returns the index of the event that wrote a record, or nil if it was compacted.
     func index(of record: Record) -> Int? {
         let revision = record.modRevision
         guard count > 0, revision >= self[0].revision else { return nil }
+        if let index = hintedIndex(of: record) { return index }
         var low = firstIndex(after: revision.previous)
         guard low < count, self[low].revision == revision else { return nil }
         let target = unsafe Unmanaged.passUnretained(record).toOpaque()

@@ -85,7 +85,7 @@ extension Keyspace {
         _ operation: consuming OperationView, behind fences: [Fence], id: RequestID,
         by sender: ResolvedPrincipal?
     ) -> Outcome {
-        if let rejection = rejection(of: fences) { return .rejected(rejection) }
+        if !fences.isEmpty, let rejection = rejection(of: fences) { return .rejected(rejection) }
         return unsafe apply(operation, id: id, by: sender)
     }
 
@@ -329,7 +329,7 @@ extension Keyspace {
         }
         let record = unsafe Record.make(
             key: key, value: value, createRevision: createRevision, modRevision: revision,
-            version: version, lease: lease, type: type)
+            version: version, lease: lease, type: type, eventSlot: events.nextSlot)
         unsafe current.put(record, at: slot)
         if unsafe oldLease != nil || lease != nil { unsafe moveKey(key, from: oldLease, to: lease) }
         unsafe recordChange(written: record, over: old)

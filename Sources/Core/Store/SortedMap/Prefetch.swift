@@ -12,6 +12,10 @@ enum Prefetch {
     /// The maximum number of cache lines to prefetch per element. Prefetching more would evict lines that
     /// were prefetched earlier.
     static let maxLines = 8
+    /// The cache lines of a tree node's header and slots. A search would otherwise wait for them in turn.
+    static let nodeLines = 17
+    /// The cache lines of a typical record.
+    static let recordLines = 6
 
     /// Returns the number of cache lines to prefetch for `count` bytes.
     static func lines(_ count: Int) -> Int { min(max(count / 64 + 1, minLines), maxLines) }

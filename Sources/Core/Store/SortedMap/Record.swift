@@ -17,13 +17,14 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
         let keyCount: UInt16
         /// The length of the value's content type.
         let typeCount: UInt8
+        let eventSlot: UInt8
 
         var valueCount: Int { Int(counts & 0x1ff_ffff) }
         var leaseCount: Int { Int(counts >> 25) }
     }
 
     /// The number of bytes in a record's allocation before the key: the Swift object header and `Header`.
-    static let headerSize = 47
+    static let headerSize = 48
 
     /// The overhead of a record besides its data: object header, record header, allocator and map slot.
     static let overhead = 72
@@ -33,7 +34,7 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
     static func make(
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, createRevision: Revision,
         modRevision: Revision, version: UInt64, lease: UnsafeRawBufferPointer? = nil,
-        type: UnsafeRawBufferPointer? = nil
+        type: UnsafeRawBufferPointer? = nil, eventSlot: UInt8 = 0
     ) -> Unmanaged<Record> {
         let leaseCount = unsafe lease?.count ?? 0
         let typeCount = unsafe type?.count ?? 0
@@ -45,7 +46,7 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
             Header(
                 createRevision: createRevision.rawValue, modRevision: modRevision.rawValue, version: version,
                 counts: UInt32(leaseCount) << 25 | UInt32(value.count), keyCount: UInt16(key.count),
-                typeCount: UInt8(typeCount))
+                typeCount: UInt8(typeCount), eventSlot: eventSlot)
         }
         unsafe buffer.withUnsafeMutablePointerToElements { bytes in
             let bytes = UnsafeMutableRawPointer(bytes)
@@ -85,6 +86,8 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
     var valueCount: Int { uncheckedHeader.valueCount }
     var leaseCount: Int { uncheckedHeader.leaseCount }
     var typeCount: Int { Int(uncheckedHeader.typeCount) }
+    /// Where the record's event probably is within its chunk of the ``EventLog``. Only a hint.
+    var eventSlot: UInt8 { uncheckedHeader.eventSlot }
     var isTombstone: Bool { version == 0 }
     /// The approximate memory that the record uses.
     var cost: Int { keyCount + valueCount + leaseCount + typeCount + Record.overhead }

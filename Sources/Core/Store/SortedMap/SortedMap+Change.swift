@@ -82,7 +82,9 @@ extension SortedMap {
         if unsafe !isKnownUniquelyReferenced(&root) { unsafe root = unsafe root.copy() }
         var node = unsafe NodeView(root)
         while unsafe !node.isLeaf {
-            unsafe node = unsafe Self.uniqueChild(node, Self.childIndex(node, target))
+            let index = unsafe Self.childIndex(node, target)
+            unsafe Prefetch.request(node.reference(index), lines: Prefetch.nodeLines)
+            unsafe node = unsafe Self.uniqueChild(node, index)
         }
         return unsafe node
     }

@@ -63,6 +63,7 @@ struct SortedMap<Order: SortOrder>: Sendable {
         guard low < count, unsafe node.prefix(low) == prefix else { return (low, false) }
         // The slot's cached eight-byte prefix equals the target's, so compare the full keys. Almost always,
         // only one slot has this prefix.
+        if unsafe node.isLeaf { unsafe Prefetch.request(node.reference(low), lines: Prefetch.recordLines) }
         var high = low + 1
         if high < count, unsafe node.prefix(high) == prefix {
             high = unsafe prefix == .max ? count : node.firstSlot(in: high..<count, notBelow: prefix + 1)
@@ -85,7 +86,11 @@ struct SortedMap<Order: SortOrder>: Sendable {
     /// Returns the element with this key, unretained. The map keeps it alive.
     func find(_ target: SearchKey) -> Unmanaged<Element>? {
         var node = unsafe NodeView(root)
-        while unsafe !node.isLeaf { unsafe node = unsafe node.child(Self.childIndex(node, target)) }
+        while unsafe !node.isLeaf {
+            let index = unsafe Self.childIndex(node, target)
+            unsafe Prefetch.request(node.reference(index), lines: Prefetch.nodeLines)
+            unsafe node = unsafe node.child(index)
+        }
         let (slot, found) = unsafe Self.lowerBound(node, target)
         return unsafe found ? Self.element(node.reference(slot)) : nil
     }
