@@ -1,5 +1,7 @@
 // Byte helpers shared by the parser and the writer.
 
+import Primitives
+
 /// Lowercases an ASCII letter and leaves other bytes unchanged.
 func lowerCase(_ byte: UInt8) -> UInt8 { byte &- 65 < 26 ? byte | 32 : byte }
 
@@ -31,17 +33,10 @@ func appendLineEnd(to output: inout [UInt8]) {
 
 /// Appends a number in decimal.
 func appendDecimal(_ number: some FixedWidthInteger, to output: inout [UInt8]) {
-    if number < 0 { output.append(UInt8(ascii: "-")) }
-    var rest = UInt64(number.magnitude)
-    var digits = InlineArray<20, UInt8>(repeating: 48)
-    var start = 20
-    repeat {
-        start -= 1
-        let (quotient, remainder) = rest.quotientAndRemainder(dividingBy: 10)
-        digits[start] = 48 + UInt8(remainder)
-        rest = quotient
-    } while rest > 0
-    for index in start..<20 { output.append(digits[index]) }
+    output.append(atMost: 1 + ByteBuilder.maxDecimalCount) {
+        if number < 0 { $0.text("-") }
+        $0.decimal(UInt64(number.magnitude))
+    }
 }
 
 /// Appends a number in lower-case hexadecimal.

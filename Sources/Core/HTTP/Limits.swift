@@ -60,12 +60,12 @@ public struct Limits: Sendable {
     /// A body limit for a path prefix.
     public struct BodyLimit: Sendable {
         /// The prefix of the raw path, such as `/snapshots`.
-        public var prefix: String
+        public var prefix: [UInt8]
         /// The maximum body size.
         public var bytes: Int
         /// A limit of `bytes` for every path that begins with `prefix`.
         public init(prefix: String, bytes: Int) {
-            self.prefix = prefix
+            self.prefix = Array(prefix.utf8)
             self.bytes = bytes
         }
     }
@@ -74,6 +74,6 @@ public struct Limits: Sendable {
     func bodyLimit(of path: [UInt8]) -> Int {
         if bodyLimits.isEmpty { return body }
         let path = NamespacePath(path)?.rest ?? path[PathTable.prefixLength(of: path)...]
-        return bodyLimits.first { path.starts(with: $0.prefix.utf8) }?.bytes ?? body
+        return bodyLimits.first { path.starts(with: $0.prefix) }?.bytes ?? body
     }
 }

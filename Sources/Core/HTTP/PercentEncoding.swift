@@ -8,11 +8,9 @@ public enum PercentEncoding {
 
     /// Like ``decode(_:plusIsSpace:)``, without a copy if nothing is encoded.
     static func decodedIfNeeded(_ encoded: ArraySlice<UInt8>, plusIsSpace: Bool) -> ArraySlice<UInt8>? {
-        var isPlain = true
-        for byte in encoded where byte == UInt8(ascii: "%") || byte == UInt8(ascii: "+") && plusIsSpace {
-            isPlain = false
+        if !encoded.contains(UInt8(ascii: "%")), !plusIsSpace || !encoded.contains(UInt8(ascii: "+")) {
+            return encoded
         }
-        if isPlain { return encoded }
         var decoded: [UInt8] = []
         decoded.reserveCapacity(encoded.count)
         var offset = encoded.startIndex

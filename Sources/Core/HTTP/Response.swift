@@ -1,3 +1,5 @@
+import Primitives
+
 /// An HTTP response. The connection sets the framing fields (`Content-Length`, `Transfer-Encoding`,
 /// `Connection`), `Date` and `Server`, so they can't be set here.
 public struct Response: Sendable {
@@ -62,36 +64,37 @@ public struct Response: Sendable {
     /// Sets a field, replacing any with the same name.
     public mutating func setField(_ name: StaticString, _ value: Int) {
         removeField(name)
-        begin(name)
-        appendDecimal(value, to: &lines)
-        appendLineEnd(to: &lines)
+        addField(name, String(value))
     }
 
     /// Sets a field, replacing any with the same name.
     public mutating func setField(_ name: StaticString, _ value: UInt64) {
         removeField(name)
-        begin(name)
-        appendDecimal(value, to: &lines)
-        appendLineEnd(to: &lines)
+        addField(name, value)
+    }
+
+    /// Adds a field with a number, in double quotes for an entity tag.
+    public mutating func addField(_ name: StaticString, _ value: UInt64, isQuoted: Bool = false) {
+        addLine(name, atMost: ByteBuilder.maxDecimalCount + 2) {
+            if isQuoted { $0.text("\"") }
+            $0.decimal(value)
+            if isQuoted { $0.text("\"") }
+        }
     }
 
     /// Adds a field, whether or not there is one with that name (`Link`, `WWW-Authenticate`).
     public mutating func addField(_ name: StaticString, _ value: String) {
-        begin(name)
-        appendValue(value.utf8.span)
+        addLine(name, escaping: value.utf8.span)
     }
 
     /// Adds a field, whether or not there is one with that name.
     public mutating func addField(_ name: StaticString, _ value: [UInt8]) {
-        begin(name)
-        appendValue(value.span)
+        addLine(name, escaping: value.span)
     }
 
     /// Adds a field with a fixed value, whether or not there is one with that name.
     public mutating func addField(_ name: StaticString, _ value: StaticString) {
-        begin(name)
-        append(value, to: &lines)
-        appendLineEnd(to: &lines)
+        addLine(name, atMost: value.utf8CodeUnitCount) { $0.text(value) }
     }
 
     /// Returns the value of the first field with this name, ignoring case. Used by tests and by code that
@@ -119,32 +122,35 @@ public struct Response: Sendable {
         rewrite("Link", opening: "<")
     }
 
-    private mutating func appendValue(_ value: Span<UInt8>) {
-        if areValueBytes(value) {
-            unsafe value.withUnsafeBufferPointer { unsafe lines.append(contentsOf: $0) }
-            return appendLineEnd(to: &lines)
-        }
-        for index in 0..<value.count {
-            let byte = value[index]
-            if isValueByte(byte) {
-                lines.append(byte)
-            } else {
-                lines.append(UInt8(ascii: "%"))
-                lines.append(upperHexDigit(byte >> 4))
-                lines.append(upperHexDigit(byte & 15))
+    private mutating func addLine(_ name: StaticString, escaping value: Span<UInt8>) {
+        addLine(name, atMost: 3 * value.count) { line in
+            if areValueBytes(value) { return line.bytes(value) }
+            for index in 0..<value.count {
+                let byte = value[index]
+                if isValueByte(byte) {
+                    line.byte(byte)
+                } else {
+                    line.text("%")
+                    line.byte(upperHexDigit(byte >> 4))
+                    line.byte(upperHexDigit(byte & 15))
+                }
             }
         }
-        appendLineEnd(to: &lines)
     }
 
-    private mutating func begin(_ name: StaticString) {
+    @inline(__always) private mutating func addLine(
+        _ name: StaticString, atMost valueCount: Int, _ value: (inout ByteBuilder) -> Void
+    ) {
         assert(
             !isFraming(name), "framing headers are set by the connection and must not be set on a response")
         if lines.isEmpty { lines.reserveCapacity(320) }
         nameFilter |= Response.filterBit(for: name)
-        append(name, to: &lines)
-        lines.append(UInt8(ascii: ":"))
-        lines.append(UInt8(ascii: " "))
+        lines.append(atMost: name.utf8CodeUnitCount + valueCount + 4) {
+            $0.text(name)
+            $0.text(": ")
+            value(&$0)
+            $0.text("\r\n")
+        }
     }
 
     private static func filterBit(for name: StaticString) -> UInt64 {

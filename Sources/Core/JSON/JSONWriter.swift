@@ -13,7 +13,8 @@ public import Primitives
 public struct JSONWriter: Sendable {
     /// The bytes written so far.
     public private(set) var bytes: [UInt8]
-    private let isPretty: Bool
+    /// Whether the output is indented.
+    public let isPretty: Bool
     private var depth = 0
     /// A bit set with one bit per open object or array, the outermost in the lowest bit. A bit is set once a
     /// member or element has been written.
@@ -135,6 +136,20 @@ public struct JSONWriter: Sendable {
         separate()
         bytes.append(contentsOf: json)
     }
+
+    /// Writes a value of at most `limit` bytes that `build` assembles as JSON text.
+    public mutating func raw(atMost limit: Int, _ build: (inout ByteBuilder) -> Void) {
+        separate()
+        bytes.append(atMost: limit, build)
+    }
+
+    /// Whether the bytes are ASCII that a string can contain without escaping.
+    public static func isPlain(_ text: Span<UInt8>) -> Bool {
+        isPlainText(text)
+    }
+
+    /// Makes room for `count` further bytes.
+    public mutating func reserve(_ count: Int) { bytes.reserveCapacity(bytes.count + count) }
 
     /// Writes a ``JSONValue``.
     public mutating func value(_ value: JSONValue) {
@@ -297,16 +312,9 @@ extension JSONWriter {
     }
 
     private mutating func appendDecimal(_ magnitude: UInt64, isNegative: Bool) {
-        if isNegative { bytes.append(UInt8(ascii: "-")) }
-        var rest = magnitude
-        var digits = InlineArray<20, UInt8>(repeating: 48)
-        var start = 20
-        repeat {
-            start -= 1
-            let (quotient, remainder) = rest.quotientAndRemainder(dividingBy: 10)
-            digits[start] = 48 + UInt8(remainder)
-            rest = quotient
-        } while rest > 0
-        for position in start..<20 { bytes.append(digits[position]) }
+        bytes.append(atMost: 1 + ByteBuilder.maxDecimalCount) {
+            if isNegative { $0.text("-") }
+            $0.decimal(magnitude)
+        }
     }
 }

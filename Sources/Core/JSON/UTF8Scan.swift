@@ -23,6 +23,27 @@ func plainPrefix(_ bytes: Span<UInt8>, from start: Int) -> Int {
     return position - start
 }
 
+/// Whether no byte needs escaping. For long texts, this is several times faster than `plainPrefix`.
+func isPlainText(_ bytes: Span<UInt8>) -> Bool {
+    typealias Block = SIMD16<Int8>
+    guard bytes.count >= Block.scalarCount else { return plainPrefix(bytes, from: 0) == bytes.count }
+    return unsafe bytes.withUnsafeBytes { raw in
+        @inline(__always) func special(at offset: Int) -> SIMDMask<Block> {
+            // Safe: the block is inside the span. As signed numbers, non-ASCII bytes are negative.
+            let block = unsafe raw.loadUnaligned(fromByteOffset: offset, as: Block.self)
+            let (control, quote) = (block .< Block(repeating: 0x20), block .== Block(repeating: 0x22))
+            return control .| quote .| (block .== Block(repeating: 0x5c))
+        }
+        let last = raw.count - Block.scalarCount
+        var (found, offset) = (special(at: last), 0)
+        while offset < last {
+            found .|= special(at: offset)
+            offset &+= Block.scalarCount
+        }
+        return !any(found)
+    }
+}
+
 private let ones: UInt64 = 0x0101_0101_0101_0101
 
 private func isPlain(_ byte: UInt8) -> Bool {

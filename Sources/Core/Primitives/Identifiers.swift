@@ -124,14 +124,17 @@ public struct RequestID: Hashable, Sendable, CustomStringConvertible {
 
     /// 26 characters of Crockford's base 32, as in the ULID specification.
     public var description: String {
-        var digits = [UInt8](repeating: 48, count: 26)
-        var (upper, lower) = (high, low)
-        for index in stride(from: 25, through: 0, by: -1) {
-            digits[index] = Self.alphabet[Int(lower & 31)]
-            lower = lower >> 5 | upper << 59
-            upper >>= 5
+        let alphabet = Self.alphabet
+        // Safe: all 26 bytes are initialized.
+        return unsafe String(unsafeUninitializedCapacity: 26) { digits in
+            var (upper, lower) = (high, low)
+            for index in 0..<26 {
+                unsafe digits[25 - index] = alphabet[Int(lower & 31)]
+                lower = lower >> 5 | upper << 59
+                upper >>= 5
+            }
+            return 26
         }
-        return String(decoding: digits, as: UTF8.self)
     }
 }
 

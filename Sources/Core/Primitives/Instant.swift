@@ -8,9 +8,9 @@ public struct Instant: Hashable, Comparable, Sendable {
     public init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
     /// The origin.
-    public static let zero = Instant(nanoseconds: 0)
+    public static var zero: Instant { Instant(nanoseconds: 0) }
     /// An instant later than all others.
-    public static let never = Instant(nanoseconds: .max)
+    public static var never: Instant { Instant(nanoseconds: .max) }
 
     /// Orders by time.
     public static func < (a: Instant, b: Instant) -> Bool { a.nanoseconds < b.nanoseconds }

@@ -66,8 +66,12 @@ struct PendingWrites: Sendable {
 
     /// Marks a write as sent in `term`.
     mutating func markSent(_ id: RequestID, in term: Term) {
-        byRequest[id]?.sentTerm = term
-        byRequest[id]?.openAttempts += 1
+        // Optional chaining through the subscript would allocate.
+        guard let index = byRequest.index(forKey: id) else { return }
+        var pending = byRequest.values[index]
+        pending.sentTerm = term
+        pending.openAttempts += 1
+        byRequest.values[index] = pending
     }
 
     /// Requeues a write that is definitely not in any log. It waits for a leader until `leaderDeadline`.

@@ -94,6 +94,7 @@ extension HTTPAPI {
         _ listing: Listing, _ times: LeaseTimes, _ query: RangeQuery, revision: Revision, next: String?,
         to json: inout JSONWriter
     ) {
+        json.reserve(for: listing.rows, withValues: query.content == .items)
         json.beginObject()
         json.field("revision", revision.rawValue)
         json.field("count", listing.rows.count + listing.commonPrefixes.count)

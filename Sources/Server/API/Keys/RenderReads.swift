@@ -135,7 +135,11 @@ extension HTTPAPI {
         }
         // Values are untrusted, so a browser must neither sniff their type nor execute them.
         var response = HTTP.Response(status: 200, body: row.value)
-        response.setField("Content-Type", row.type ?? "application/octet-stream")
+        if let type = row.type {
+            response.addField("Content-Type", type)
+        } else {
+            response.addField("Content-Type", "application/octet-stream" as StaticString)
+        }
         response.addField("X-Content-Type-Options", "nosniff" as StaticString)
         response.addField("Content-Security-Policy", "sandbox" as StaticString)
         addKeyHeaders(row, in: &response)
@@ -146,8 +150,8 @@ extension HTTPAPI {
     private func addKeyHeaders(_ row: Row, in response: inout HTTP.Response) {
         response.addField("Cache-Control", "no-store" as StaticString)
         addETag(row.modRevision, to: &response)
-        response.addField("Parley-Create-Revision", String(row.createRevision.rawValue))
-        response.addField("Parley-Key-Version", String(row.version))
+        response.addField("Parley-Create-Revision", row.createRevision.rawValue)
+        response.addField("Parley-Key-Version", row.version)
         if let lease = row.lease { response.addField("Parley-Lease", Array(lease.utf8)) }
     }
 

@@ -122,7 +122,7 @@ extension HTTPAPI {
     ) -> HTTP.Response {
         let status = put.created ? 201 : 200
         var response: HTTP.Response
-        if plan.traits.flags.isEmpty, let body = Self.plainBody(put, key: key) {
+        if plan.traits.flags.isEmpty, let body = put.plainBody(key: key) {
             response = HTTP.Response(status: status, contentType: "application/json", body: body)
             response.addField("Cache-Control", "no-store" as StaticString)
             addStandardHeaders(to: &response, revision: put.revision, traits: plan.traits, context: context)
@@ -146,24 +146,6 @@ extension HTTPAPI {
             response.addField("Location", location)
         }
         return response
-    }
-
-    /// Renders a put's JSON response directly if the key needs no escaping; otherwise returns nil. This fast
-    /// path produces the same bytes as `JSONWriter` in a third of the time.
-    private static func plainBody(_ put: PutOutcome, key: [UInt8]) -> [UInt8]? {
-        guard put.previous == nil, put.lease == nil, isPlain(key) else { return nil }
-        var body: [UInt8] = []
-        body.reserveCapacity(key.count + 128)
-        append("{\"key\":\"", to: &body)
-        body.append(contentsOf: key)
-        append("\",\"revision\":", to: &body)
-        appendDecimal(put.revision.rawValue, to: &body)
-        append(",\"create_revision\":", to: &body)
-        appendDecimal(put.createRevision.rawValue, to: &body)
-        append(",\"version\":", to: &body)
-        appendDecimal(put.version, to: &body)
-        append("}\n", to: &body)
-        return body
     }
 
     private func render(rejected outcome: Outcome, plan: WritePlan, context: ResponseContext) -> HTTP.Response

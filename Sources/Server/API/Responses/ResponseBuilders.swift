@@ -34,7 +34,7 @@ extension HTTPAPI {
 
     /// Adds the entity tag of a revision.
     func addETag(_ revision: Revision, to response: inout HTTP.Response) {
-        response.addField("ETag", "\"" + String(revision.rawValue) + "\"")
+        response.addField("ETag", revision.rawValue, isQuoted: true)
     }
 
     /// Writes a key with its value and metadata, as an object member or an array element.
@@ -52,6 +52,7 @@ extension HTTPAPI {
 
     /// Writes one row of a listing.
     func write(_ row: Row, withValue: Bool, _ times: LeaseTimes, to json: inout JSONWriter) {
+        if json.writePlain(row, withValue: withValue) { return }
         json.beginObject()
         json.bytesField("key", row.key)
         if withValue { json.bytesField("value", row.value) }
@@ -82,30 +83,4 @@ struct LeaseTimes: Sendable {
         guard let timeLeft, let lease = keyspace.lease(lease) else { return nil }
         return timeLeft(lease.timer)
     }
-}
-
-/// Appends a number in decimal.
-func appendDecimal(_ number: UInt64, to output: inout [UInt8]) {
-    let start = output.count
-    var rest = number
-    repeat {
-        output.append(48 + UInt8(rest % 10))
-        rest /= 10
-    } while rest > 0
-    output[start...].reverse()
-}
-
-/// Appends a string literal.
-func append(_ text: StaticString, to output: inout [UInt8]) {
-    // Safe: a static string's storage is constant and has this length.
-    unsafe output.append(
-        contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
-}
-
-/// Whether the bytes are printable ASCII that needs no JSON escaping.
-func isPlain(_ bytes: [UInt8]) -> Bool {
-    for byte in bytes where byte &- 32 >= 95 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") {
-        return false
-    }
-    return true
 }

@@ -97,7 +97,7 @@ extension HTTPAPI {
         to response: inout HTTP.Response, revision: Revision, traits: RequestTraits, context: ResponseContext
     ) {
         response.addField("Parley-Node", settings.nodeName)
-        response.addField("Parley-Revision", String(revision.rawValue))
+        response.addField("Parley-Revision", revision.rawValue)
         switch context.consistency {
         case .linearizable: response.addField("Parley-Consistency", "linearizable" as StaticString)
         case .stale:

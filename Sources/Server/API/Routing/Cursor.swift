@@ -141,11 +141,22 @@ struct PageLink: Sendable {
         let retained = query.split(separator: UInt8(ascii: "&")).filter { part in
             !Self.replaced.contains { part.starts(with: $0.utf8) }
         }
-        var target = path + [UInt8(ascii: "?")]
-        for part in retained { target += part + [UInt8(ascii: "&")] }
-        // Percent-encode angle brackets, because they delimit the URL in a `Link` header.
-        let link = String(decoding: target, as: UTF8.self).replacing("<", with: "%3C").replacing(
-            ">", with: "%3E")
-        return "<\(link)cursor=\(cursor)>; rel=\"next\""
+        var link = Array("<".utf8)
+        link.reserveCapacity(path.count + query.count + cursor.utf8.count + 32)
+        func append(_ part: ArraySlice<UInt8>, then separator: Unicode.Scalar) {
+            for byte in part {
+                // Percent-encode angle brackets, because they delimit the URL in a `Link` header.
+                switch byte {
+                case UInt8(ascii: "<"): link += "%3C".utf8
+                case UInt8(ascii: ">"): link += "%3E".utf8
+                default: link.append(byte)
+                }
+            }
+            link.append(UInt8(ascii: separator))
+        }
+        append(path[...], then: "?")
+        for part in retained { append(part, then: "&") }
+        link += "cursor=\(cursor)>; rel=\"next\"".utf8
+        return String(decoding: link, as: UTF8.self)
     }
 }

@@ -86,7 +86,7 @@ final class AuditRecorder: LoopComponent {
         return record
     }
 
-    private func append(_ record: AuditRecord) {
+    private func append(_ record: consuming AuditRecord) {
         auditTrail.record(record)
         streams.wake(.audit)
     }

@@ -28,12 +28,12 @@ final class AuditTrail: StreamableLog {
             return record
         }
 
-        mutating func append(_ record: AuditRecord) {
+        mutating func append(_ record: consuming AuditRecord) {
             if slots.isEmpty { slots = [AuditRecord?](repeating: nil, count: Self.maxRecords) }
             if count == Self.maxRecords { dropOldest() }
-            slots[(head + count) % Self.maxRecords] = record
-            count += 1
             byteCount += record.request.byteCount
+            slots[(head + count) % Self.maxRecords] = consume record
+            count += 1
             while byteCount > Self.maxBytes, count > 1 { dropOldest() }
         }
 
@@ -86,7 +86,7 @@ final class AuditTrail: StreamableLog {
         unwritten = hasFile ? [] : nil
     }
 
-    func record(_ record: AuditRecord) {
+    func record(_ record: consuming AuditRecord) {
         flushBursts(at: record.time)
         guard record.problem?.isAccessDenial == true else { return append(record) }
         let count = (bursts[record.address]?.count ?? 0) + 1
@@ -112,16 +112,15 @@ final class AuditTrail: StreamableLog {
         bursts = [:]
     }
 
-    private func append(_ record: AuditRecord) {
+    private func append(_ record: consuming AuditRecord) {
         lastPosition += 1
-        var record = record
         record.id = TransitionID(process: process, number: lastPosition)
+        unwritten?.append(copy record)
         if record.problem?.isAccessDenial == true {
             rejections.append(record)
         } else {
             changes.append(record)
         }
-        unwritten?.append(record)
     }
 
     /// Clears the records that were queued for the file.

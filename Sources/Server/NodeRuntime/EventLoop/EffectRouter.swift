@@ -66,7 +66,7 @@ final class EffectRouter: LoopComponent {
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.effects) { [self] in
             hostedReplica.performEffects(delegate: self)
-            if metrics.isTimingCommit { metrics.recordCommit(core.node.replica.raft.commit, at: now) }
+            if metrics.isTimingCommit { metrics.recordCommit(core.commitIndex, at: now) }
         }
     }
 
@@ -74,7 +74,7 @@ final class EffectRouter: LoopComponent {
         switch effect {
         case .log(let command):
             if case .persist(let persist) = command {
-                let isLeader = core.node.replica.raft.role == .leader
+                let isLeader = core.isLeader
                 metrics.recordPersist(persist, isLeader: isLeader, at: now)
                 explainer.recordPersist(persist, isLeader: isLeader)
             }

@@ -24,7 +24,7 @@ final class WriteExplainer: LoopComponent {
 
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.afterEffects) { [self] in
-            if !writeTimes.isEmpty { writeTimes.recordCommit(core.node.replica.raft.commit, at: turnEnd) }
+            if !writeTimes.isEmpty { writeTimes.recordCommit(core.commitIndex, at: turnEnd) }
         }
     }
 
@@ -55,7 +55,7 @@ final class WriteExplainer: LoopComponent {
         context.requestID = id
         if plan.showsTimers { context.timeLeft = core.timeLeft() }
         if plan.traits.flags.contains(.explain) { context.explanation = explanation(of: id) }
-        if core.node.replica.raft.role != .leader { context.servedBy = core.leaderHint?.name }
+        if !core.isLeader { context.servedBy = core.leaderHint?.name }
         return context
     }
 
@@ -63,7 +63,7 @@ final class WriteExplainer: LoopComponent {
     func explanation(of id: RequestID) -> ResponseContext.Explanation {
         guard let times = writeTimes.finish(id) else { return .init() }
         var holders: [String] = []
-        if core.node.replica.raft.role == .leader, let index = times.index {
+        if core.isLeader, let index = times.index {
             if core.node.replica.raft.durableIndex >= index { holders.append(configuration.name) }
             for peer in core.node.replica.raft.peers where peer.match >= index {
                 if let name = memberList.member(peer.id)?.name { holders.append(name) }

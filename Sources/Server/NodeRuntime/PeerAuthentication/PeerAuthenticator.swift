@@ -57,13 +57,13 @@ final class PeerAuthenticator: LoopComponent {
         let keyring = gate.keyring
         let inputs = PeerAuthenticationInputs(
             keyring: keyring.version, levels: formatLevels.levels.version,
-            isLeader: core.node.replica.raft.role == .leader,
+            isLeader: core.isLeader,
             level: max(formatLevels.persistedLevel, core.node.replica.keyspace.agreedLevel),
             mayHaveUnprovenPeers: formatLevels.mayHaveUnprovenPeers,
             isAuthEnabled: core.node.replica.keyspace.access.isEnabled,
             accessVersion: core.node.replica.keyspace.access.version,
             history: core.node.replica.keyspace.history,
-            isCurrent: core.node.replica.raft.isReady
+            isCurrent: core.isReady
                 || core.node.replica.currentAsOf.map { now - $0 < .seconds(5) } == true)
         guard inputs != applied else { return }
         if inputs.keyring != applied.keyring {

@@ -46,6 +46,16 @@ final class ReplicaCore: EnvironmentAccess {
     /// Passed `inout`, because reading the property would copy the node.
     private static func deadline(of node: inout Node) -> Instant { node.deadline }
 
+    var isLeader: Bool { Self.isLeader(&node) }
+    private static func isLeader(_ node: inout Node) -> Bool { node.replica.raft.role == .leader }
+
+    /// Whether this node leads, and has committed an entry of its term.
+    var isReady: Bool { Self.isReady(&node) }
+    private static func isReady(_ node: inout Node) -> Bool { node.replica.raft.isReady }
+
+    var commitIndex: LogIndex { Self.commitIndex(&node) }
+    private static func commitIndex(_ node: inout Node) -> LogIndex { node.replica.raft.commit }
+
     var isUnconfirmed: Bool { Self.isUnconfirmed(&node, at: now) }
 
     private static func isUnconfirmed(_ node: inout Node, at now: Instant) -> Bool {

@@ -107,7 +107,7 @@ final class ReadHandler: LoopComponent {
             return .never
         case .linearizable: return .later
         case .stale(let maxLag, let orLinearizable):
-            guard let maxLag, core.node.replica.raft.role != .leader else { return .now }
+            guard let maxLag, !core.isLeader else { return .now }
             var current = core.node.replica.currentAsOf
             if isPlanted(.oldCopyIsFresh), current == nil { current = environment.startedAt }
             if let current, now - current <= maxLag { return .now }
@@ -206,7 +206,7 @@ final class ReadHandler: LoopComponent {
         context.time = wall
         context.consistency = consistency
         if consistency == .stale {
-            context.lagMilliseconds = core.node.replica.raft.isReady ? 0 : core.lagMilliseconds
+            context.lagMilliseconds = core.isReady ? 0 : core.lagMilliseconds
         }
         return context
     }
