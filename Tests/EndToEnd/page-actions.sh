@@ -132,6 +132,28 @@ fill '[name=confirm]' events
 confirm
 same "a queue is purged" 0 "$(field /queues/events .ready)"
 
+send PUT /services/api/a --json '{"address":"10.0.0.6","tags":["public"]}'
+send PUT /services/web/a --json '{"address":"fd00::7","port":80}'
+send PUT /services/web/b --json '{"address":"10.0.0.8","check":{"ttl_ms":3600000}}'
+send POST '/services/web/b/fail?note=disk%20full'
+view services
+sees "failing services come first" 'all("tbody tr").map((row) => row.dataset.key).join() === "web,api"'
+fill '[type=search]' publ
+sees "services are filtered by tag" 'text("tbody th").trim() === "api"'
+fill '[type=search]' ''
+press Critical
+sees "and by status" 'text("tbody th").trim() === "web"'
+press web
+sees "a failing instance comes first, with its check's output" '/disk full.*\[fd00::7\]:80/.test(text(".more"))'
+press "Start maintenance" a
+confirm
+sees "a service without a healthy instance is down" 'text("tbody th .badge") === "down"'
+press "End maintenance" a
+confirm
+press Deregister b
+confirm
+same "maintenance ends, and an instance is deregistered" '["a","passing"]' "$(field /services/web '[.instances[] | .id, .status]')"
+
 fence=$(api POST '/locks/deploy/acquire?owner=alice&ttl=1h' | jq .token)
 view coordination
 press Break deploy

@@ -34,6 +34,7 @@ make -X PUT "$P/workers/w7?ttl=1h"
 make -X PUT "$P/participants/ann?ttl=1h"
 make -X PUT "$P/participants/ben?ttl=1h"
 make "$P/messages/ben?from=ann" --data-binary "$evil"
+make -X PUT "$P/services/web/a" --json "$(jq -n --arg tag "$evil" '{address: "10.0.0.7", port: 80, tags: [$tag]}')"
 make "$P/events/deploy" -d v42
 
 page go "$P/"
@@ -70,6 +71,9 @@ view queues
 sees "queues are listed" 'text("#list-queues-part tbody").includes("mail")'
 page do 'click("#list-queues-part .open")'
 sees "a message stays text" 'text(".more").includes("<script>") && !document.querySelector("main img")'
+view services
+page until 'click("#list-services-part .open")'
+sees "a service has its instances, and a tag stays text" '/10.0.0.7:80passing<script>/.test(text(".more")) && !document.querySelector("main img")'
 view messages
 sees "messages, states and events" '["ann", "ben", "in inbox", "n2", "v42"].every((word) => text("main").includes(word))'
 view algorithms/lock
@@ -86,7 +90,7 @@ page do 'delete document.hidden, document.dispatchEvent(new Event("visibilitycha
 sees "until somebody does" 'performance.getEntriesByType("resource").length > 0'
 
 page size 360
-for name in overview cluster keys/config/db coordination keys tasks queues work messages algorithms metrics members namespaces backups users roles tokens audit; do
+for name in overview cluster keys/config/db coordination keys services tasks queues work messages algorithms metrics members namespaces backups users roles tokens audit; do
     view "$name"
     page until "document.querySelector('main h1') && document.querySelector('main').dataset.view === '${name%%/*}'"
     page do 'document.documentElement.scrollWidth - innerWidth'

@@ -113,6 +113,9 @@ static const unsigned char scope_js[] = {
 static const unsigned char search_js[] = {
 #embed "page/search.js"
 };
+static const unsigned char services_js[] = {
+#embed "page/services.js"
+};
 static const unsigned char steps_js[] = {
 #embed "page/steps.js"
 };
@@ -193,6 +196,7 @@ static const struct parley_page_file files[] = {
     FILE("roles.js", roles_js),
     FILE("scope.js", scope_js),
     FILE("search.js", search_js),
+    FILE("services.js", services_js),
     FILE("steps.js", steps_js),
     FILE("strip.js", strip_js),
     FILE("table.js", table_js),

@@ -56,6 +56,7 @@ const kinds = [
     "schedules",
     "jobs",
     "groups",
+    "services",
     "participants",
     "events",
 ];

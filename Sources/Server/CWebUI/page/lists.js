@@ -101,6 +101,12 @@ export class List {
         return [tiles && h("div.tiles", tiles), h("section", attributes, header, this.body(label, redraw))];
     }
 
+    /// A warning for lists that count and filter in the browser.
+    pageNote() {
+        const hasPages = this.answer?.next || this.cursors.length > 1;
+        return hasPages && h("small", "Counts and filters cover this page only.");
+    }
+
     body(name, redraw) {
         if (!session.sees(this.kind)) {
             return h("p.empty", `Permission denied: you need read permission on "${this.kind}".`);

@@ -59,8 +59,7 @@ const queues = new List({
         }),
     filter: ({ text }, update) => [
         searchBox("Search queues", text, (text) => update({ text })),
-        (queues.answer?.next || queues.cursors.length > 1) &&
-            h("small", "Counts and filters cover this page only."),
+        queues.pageNote(),
     ],
     columns: [
         ["Queue", ({ name, needsRetry }) => [name, " ", needsRetry && badge("dead letters", "bad")]],

@@ -30,6 +30,7 @@ const namespaced = new Set([
     "schedules",
     "jobs",
     "groups",
+    "services",
 ]);
 
 /// Whether a path ("/kv/a") or a permission's resource ("kv:a") belongs to a selected namespace.

@@ -16,6 +16,7 @@ const sections = {
     },
     Data: {
         keys: ["Keys"],
+        services: ["Services"],
         coordination: ["Locks and leases"],
         tasks: ["Tasks"],
         queues: ["Queues"],
