@@ -44,7 +44,7 @@ def failures_on_one_cluster(scenarios: list[Scenario], commands: dict[str, str])
 
 
 def main() -> int:
-    for topic in ("requests", "watches", "locks", "tasks", "examples"):
+    for topic in ("requests", "watches", "locks", "tasks", "services", "examples"):
         importlib.import_module(f"scenarios.{topic}")
     parser = argparse.ArgumentParser(description=__doc__)
     for program in PROGRAMS:

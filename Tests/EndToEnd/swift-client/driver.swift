@@ -53,6 +53,13 @@ extension AsyncParley.Value {
     var base64: String { Data(bytes).base64EncodedString() }
 }
 
+func fields(of instances: [AsyncParley.ServiceInstance]) -> [String: Any] {
+    let list: [[String: Any]] = instances.map {
+        ["id": $0.id, "address": $0.address, "port": $0.port, "tags": $0.tags, "meta": $0.meta]
+    }
+    return ["instances": list]
+}
+
 final class Driver: Sendable {
     private let parley: AsyncParley
     private let tasks = Mutex<[Int: Task<Void, any Error>]>([:])
@@ -118,6 +125,8 @@ final class Driver: Sendable {
             struct NewTask: Decodable { let payload: Payload }
             let task = try JSONDecoder().decode(NewTask.self, from: request.line)
             return ["task": try await parley.addTask(request["kind"], payload: task.payload)]
+        case "discover":
+            return fields(of: try await parley.discover(request["service"], tags: request["tags"]))
         case "stop":
             let target: Int = try request["target"]
             tasks.withLock { $0[target] }?.cancel()
@@ -157,6 +166,18 @@ final class Driver: Sendable {
         case "elect":
             try await parley.withLeadership(
                 of: request["name"], as: request["candidate"], ttl: request.duration("ttl_ms"), hold)
+        case "register":
+            let instance = try AsyncParley.ServiceInstance(
+                request["service"], address: request["address"], port: request["port"], tags: request["tags"],
+                meta: request["meta"])
+            try await parley.withRegistration(of: instance, ttl: request.duration("ttl_ms")) {
+                try request.emit([:])
+                try await Task.sleep(for: .seconds(3_600))
+            }
+        case "follow":
+            for try await instances in try parley.follow(request["service"], tags: request["tags"]) {
+                try request.emit(fields(of: instances))
+            }
         case "work":
             try await parley.work(on: [request["kind"]], as: request["worker"]) { task in
                 try request.emit(["started": task.id])

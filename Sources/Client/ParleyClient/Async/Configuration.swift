@@ -13,7 +13,7 @@ extension AsyncParley {
         public var caFile: String?
         /// The PEM files with the client's certificate and its private key.
         public var certificateFile, keyFile: String?
-        /// Called when a watch, a mirror or a worker loses or regains its connection.
+        /// Called when a watch, a mirror, a worker or a registration loses or regains its connection.
         public var onConnectionEvent: @Sendable (ConnectionEvent) -> Void = { _ in }
 
         /// Creates settings for these base URLs. `tokenFile` overrides `token`, and is read for each request,

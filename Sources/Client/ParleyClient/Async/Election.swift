@@ -43,19 +43,6 @@ extension AsyncParley {
     /// Streams the current leader and each later one; nil while there is none. Brief states may be skipped.
     public func watchLeader(of election: String) -> Results<Leader?> {
         let request = ParleyRequest("GET", ParleyRequest.path("/elections", election, "/watch"))
-        return Results {
-            let stream = LineStream(sender, heartbeat: .seconds(10))
-            var last: [Leader?] = []
-            return {
-                guard case .line(let json) = try await stream.next(request), json["name"] != nil else {
-                    return []
-                }
-                let current = [
-                    try Fields(json: json, endpoint: stream.endpoint).object("leader").map(Leader.init)
-                ]
-                defer { last = current }
-                return current == last ? [] : current
-            }
-        }
+        return states(request, with: "name") { try $0.object("leader").map(Leader.init) }
     }
 }

@@ -29,6 +29,24 @@ extension AsyncParley {
         }
     }
 
+    /// Returns the states of a watched resource, without repetitions. Only lines with a state have `field`.
+    func states<State: Equatable>(
+        _ request: ParleyRequest, with field: String, _ parse: @escaping @Sendable (Fields) throws -> State
+    ) -> Results<State> {
+        Results {
+            let stream = LineStream(sender, heartbeat: .seconds(10))
+            var last: [State] = []
+            return {
+                guard case .line(let json) = try await stream.next(request), json[field] != nil else {
+                    return []
+                }
+                let current = [try parse(Fields(json: json, endpoint: stream.endpoint))]
+                defer { last = current }
+                return current == last ? [] : current
+            }
+        }
+    }
+
     /// Returns the items of all pages of a listing.
     func pages<Item>(_ request: ParleyRequest, _ parse: @escaping @Sendable (Fields) throws -> Item)
         -> Results<Item>

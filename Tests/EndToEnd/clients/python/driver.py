@@ -40,6 +40,10 @@ def report(request: Fields, value: object) -> None:
             )
         case dict():
             emit(request, event={"items": {key: item.value for key, item in value.items()}})
+        case list():
+            emit(request, event=result_fields("discover", value))
+        case None:
+            emit(request, event={})
         case parley.Lease():
             emit(request, event={"lease": value.id})
         case parley.Lock():
@@ -83,6 +87,12 @@ def begin(client: parley.Client | parley.AsyncClient, request: Fields) -> Any:
             return client.lock(name, ttl=ttl / 1000)
         case {"op": "elect", "name": name, "candidate": candidate, "ttl_ms": ttl}:
             return client.campaign(name, candidate, ttl=ttl / 1000)
+        case {"op": "register", "service": service, "address": address, "port": port, "ttl_ms": ttl}:
+            return client.register(
+                service, address, port, tags=request["tags"], meta=request["meta"], ttl=ttl / 1000
+            )
+        case {"op": "discover" | "follow" as op, "service": service, "tags": tags}:
+            return getattr(client, op)(service, tags=tags)
     raise ValueError(f"unknown request: {request}")
 
 
@@ -92,6 +102,9 @@ def result_fields(op: str, value: object) -> Fields:
             return {"value": value.value, "revision": value.revision}
         case parley.Message():
             return {"body": value.body}
+        case list() if op == "discover":
+            names = ("id", "address", "port", "tags", "meta")
+            return {"instances": [{name: getattr(each, name) for name in names} for each in value]}
         case txn.Outcome():
             return {"succeeded": value.succeeded}
     name = {"put": "revision", "increment": "number", "add_task": "task", "list": "keys"}.get(op)
@@ -119,10 +132,10 @@ async def run_async(client: parley.AsyncClient, request: Fields) -> object:
     match request["op"]:
         case "work":
             await client.work(request["kind"], handle, name=request["worker"])
-        case "watch" | "mirror":
+        case "watch" | "mirror" | "follow":
             async for value in begin(client, request):
                 report(request, value)
-        case "lease" | "lock" | "elect":
+        case "lease" | "lock" | "elect" | "register":
             async with begin(client, request) as hold:
                 report(request, hold)
                 await asyncio.Event().wait()
@@ -144,7 +157,7 @@ def run_sync(client: parley.Client, request: Fields) -> object:
     match request["op"]:
         case "work":
             client.work(request["kind"], handle, name=request["worker"])
-        case "watch" | "mirror":
+        case "watch" | "mirror" | "follow":
             for value in begin(client, request):
                 report(request, value)
         case "lease" | "lock" | "elect":
@@ -165,7 +178,11 @@ async def run(client: parley.Client | parley.AsyncClient, request: Fields) -> ob
         return running[request["target"]].cancel()
     if isinstance(client, parley.AsyncClient):
         return await run_async(client, request)
-    if request["op"] in ("work", "watch", "mirror", "lease", "lock", "elect"):
+    if request["op"] == "register":
+        with begin(client, request) as nothing:
+            report(request, nothing)
+            await asyncio.Event().wait()
+    if request["op"] in ("work", "watch", "mirror", "follow", "lease", "lock", "elect"):
         with parley.Client() as own:  # A blocking call is stopped by closing its client.
             return await asyncio.to_thread(run_sync, own, request)
     return await asyncio.to_thread(run_sync, client, request)

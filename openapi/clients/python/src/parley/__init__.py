@@ -5,7 +5,7 @@ from ._async_client import AsyncClient
 from ._client import Client
 from ._errors import APIError, ClosedError, LostError, OutcomeUnknownError, ParleyError, UnavailableError
 from ._holds import Claim, Hold, Lease, Lock
-from ._models import Change, Item, Leader, Message, Task
+from ._models import Change, Instance, Item, Leader, Message, Task
 
 __all__ = [
     "APIError",
@@ -15,6 +15,7 @@ __all__ = [
     "Client",
     "ClosedError",
     "Hold",
+    "Instance",
     "Item",
     "Leader",
     "Lease",

@@ -3,11 +3,11 @@
 import math
 import os
 import socket
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Self
 
-from . import _settings, _watch, txn
+from . import _services, _settings, _watch, txn
 from ._encoding import (
     JSONObject,
     bytes_field,
@@ -21,7 +21,7 @@ from ._encoding import (
 from ._errors import APIError
 from ._holds import Lease, Lock
 from ._locks import hold_lease, hold_lock
-from ._models import Change, Item, Leader, Message, Task
+from ._models import Change, Instance, Item, Leader, Message, Task
 from ._settings import FilePath
 from ._tokens import TokenSource
 from ._transport import Query, Request, Transport, polls
@@ -195,6 +195,59 @@ class AsyncClient:
         fields = await self._find(Request("GET", f"/elections/{segment(name)}"), "no_leader_elected")
         leader = fields.get("leader")
         return Leader(leader["candidate"], leader.get("value", ""), leader["token"]) if leader else None
+
+    # Services
+
+    def register(
+        self,
+        service: str,
+        address: str,
+        port: int,
+        *,
+        instance_id: str | None = None,
+        tags: str | Sequence[str] = (),
+        meta: Mapping[str, str] | None = None,
+        weight: int = 1,
+        ttl: float = 15,
+        deregister_after: float = 60,
+    ) -> AbstractAsyncContextManager[None]:
+        """Keeps an instance registered during a block. Its ID defaults to `address:port`.
+
+        Without heartbeats, it is critical after `ttl`, and removed after a further `deregister_after`. It is
+        then registered again. Failures are logged, and do not interrupt the block.
+        """
+        body = {
+            "address": address,
+            "port": port,
+            "tags": _services.tag_list(tags),
+            "meta": dict(meta or {}),
+            "weights": {"passing": weight},
+            "check": {"ttl_ms": milliseconds(ttl), "deregister_after_ms": milliseconds(deregister_after)},
+        }
+        path = f"/services/{segment(service)}/{segment(instance_id or f'{address}:{port}')}"
+        return _services.registered(self._transport, path, to_json(body), ttl)
+
+    async def discover(
+        self, service: str, *, tags: str | Sequence[str] = (), include_critical: bool = False
+    ) -> list[Instance]:
+        """Returns the instances of a service that have all of these tags."""
+        response = await self._transport.send(_services.lookup(service, tags, include_critical))
+        return _services.instances(response.json)
+
+    def follow(
+        self,
+        service: str,
+        *,
+        tags: str | Sequence[str] = (),
+        include_critical: bool = False,
+        max_outage: float | None = None,
+    ) -> AsyncGenerator[list[Instance], None]:
+        """Yields the result of `discover`, now and whenever it changes. Brief states may be skipped.
+
+        Reconnects for `max_outage`, or indefinitely.
+        """
+        request = _services.lookup(service, tags, include_critical)
+        return _services.follow(self._transport, request, max_outage)
 
     # Queues
 

@@ -63,6 +63,31 @@ class Leader:
 
 
 @dataclass(frozen=True, slots=True)
+class Instance:
+    """An instance of a service. `weight` is its relative share of the traffic in its current status."""
+
+    id: str
+    address: str
+    port: int
+    tags: list[str]
+    meta: dict[str, str]
+    status: Literal["passing", "warning", "critical"]
+    weight: int
+
+    @classmethod
+    def _parse(cls, fields: JSONObject) -> Self:
+        return cls(
+            fields["id"],
+            fields["address"],
+            fields["port"],
+            fields["tags"],
+            fields["meta"],
+            fields["status"],
+            fields["weights"]["warning" if fields["status"] == "warning" else "passing"],
+        )
+
+
+@dataclass(frozen=True, slots=True)
 class Message:
     """A received message. It is delivered again unless it is acknowledged."""
 

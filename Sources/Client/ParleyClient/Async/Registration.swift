@@ -1,0 +1,58 @@
+import JSON
+import Primitives
+
+extension AsyncParley {
+    /// Registers an instance, sends heartbeats while `body` runs, and then deregisters it.
+    ///
+    /// Without heartbeats, the instance is critical after `ttl`, and removed after a further
+    /// `deregisterAfter`. It is then registered again. Failures do not cancel `body`; they are reported to
+    /// ``Configuration/onConnectionEvent``.
+    @discardableResult
+    public func withRegistration<Output: Sendable>(
+        of instance: ServiceInstance, ttl: Duration = .seconds(15), deregisterAfter: Duration = .seconds(60),
+        _ body: @Sendable () async throws -> Output
+    ) async throws -> Output {
+        let check = JSONValue.object([
+            .init("ttl_ms", .integer(ttl.span.milliseconds)),
+            .init("deregister_after_ms", .integer(deregisterAfter.span.milliseconds)),
+        ])
+        let requests = RegistrationRequests(instance, checks: [check])
+        try await sender.send(requests.register)
+        let heartbeats = Task {
+            try? await sendHeartbeats(
+                requests, every: RegistrationRequests.heartbeatInterval(ttl: ttl.span).duration)
+            // A new task is not cancelled. If the request fails, the instance expires.
+            _ = await Task { try await sender.send(requests.deregister) }.result
+        }
+        let result: Result<Output, any Error>
+        do { result = .success(try await body()) } catch { result = .failure(error) }
+        heartbeats.cancel()
+        await heartbeats.value
+        return try result.get()
+    }
+
+    private func sendHeartbeats(_ requests: RegistrationRequests, every interval: Duration) async throws {
+        var (next, isFailing) = (ContinuousClock.now + interval, false)
+        while true {
+            try await Task.sleep(until: next)
+            next = .now + interval
+            do {
+                let response = try await heartbeat(requests, timeout: max(interval, .seconds(1)))
+                if isFailing { sender.configuration.onConnectionEvent(.restored(response.endpoint.url)) }
+                isFailing = false
+            } catch let error as ClientError {
+                if !isFailing { sender.configuration.onConnectionEvent(.lost("\(error)")) }
+                isFailing = true
+            }
+        }
+    }
+
+    private func heartbeat(_ requests: RegistrationRequests, timeout: Duration) async throws -> ParleyResponse
+    {
+        do {
+            return try await sender.send(requests.heartbeat, timeout: timeout)
+        } catch ClientError.refused(let problem) where problem.status == 404 {
+            return try await sender.send(requests.register, timeout: timeout)
+        }
+    }
+}
