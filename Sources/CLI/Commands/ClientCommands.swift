@@ -14,7 +14,7 @@ package let clientCommands: [CommandGroup] = [
         subcommands: [
             LockSubcommand.self, ElectSubcommand.self, SemaphoreSubcommand.self, LeaseCommands.self,
             QueueSubcommand.self,
-            BarrierSubcommand.self, GroupCommands.self, JobSubcommand.self,
+            BarrierSubcommand.self, GroupCommands.self, JobSubcommand.self, ServiceSubcommand.self,
         ]),
     CommandGroup(
         name: "Work", subcommands: [WorkerSubcommand.self, TaskSubcommand.self, ScheduleSubcommand.self]),

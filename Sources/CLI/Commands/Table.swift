@@ -150,6 +150,15 @@ extension Table {
             ("GROUP", "name"), ("PARTITIONS", "partitions"), ("STRATEGY", "strategy"),
             ("GENERATION", "generation"), ("SETTLED", "settled"), ("MOVING", "moving"),
         ], state: "settled", booleanLabels: ("settled", "moving"))
+    static let services = Table(
+        noun: "service",
+        columns: ["name", "passing", "warning", "critical", "tags"].map { ($0.uppercased(), $0) })
+    static let instances = Table(
+        noun: "instance",
+        columns: ["id", "address", "port", "status", "tags", "node", "maintenance"].map {
+            ($0.uppercased(), $0)
+        },
+        state: "status", items: "instances", hasPages: false)
     static let tasks = Table(
         noun: "task",
         columns: [

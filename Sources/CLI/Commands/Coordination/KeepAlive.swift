@@ -16,8 +16,7 @@ struct KeepAlive: ~Copyable {
 
     var client: ClusterClient<CurlTransport>
     private let timeToLive: Instant.TimeAmount
-    private let signals: SignalSource
-    private var poller: Poller
+    private var signals: SignalWaiter
     private var renewAt = Instant.zero
     /// Why the last renewal failed, if it did.
     private var lastFailure: String?
@@ -31,15 +30,7 @@ struct KeepAlive: ~Copyable {
 
     /// Takes over signal handling for the process.
     init(_ client: ClusterClient<CurlTransport>, timeToLive: Instant.TimeAmount) throws(CommandFailure) {
-        let signals = try withSystemErrors("cannot set up signal handling") { () throws(SystemError) in
-            try SignalSource([.terminate, .interrupt, .hangUp, .childEnded])
-        }
-        let poller = try withSystemErrors("cannot create a poller") { () throws(SystemError) in try Poller() }
-        try withSystemErrors("cannot wait for signals") { () throws(SystemError) in
-            try poller.add(signals.descriptor, token: 1, for: .read)
-        }
-        self.signals = signals
-        self.poller = poller
+        signals = try SignalWaiter()
         self.client = client
         self.timeToLive = timeToLive
     }
@@ -88,16 +79,10 @@ struct KeepAlive: ~Copyable {
     }
 
     /// Returns the pending termination signal, if any.
-    func stopSignal() -> Int32? {
-        while let signal = signals.next() { if signal != .childEnded { return signal.number } }
-        return nil
-    }
+    func stopSignal() -> Int32? { signals.next() }
 
     /// Waits for a signal, or until `instant`.
-    mutating func pause(until instant: Instant) {
-        var ready: [Poller.Ready] = []
-        poller.wait(until: instant, into: &ready)
-    }
+    mutating func pause(until instant: Instant) { signals.wait(until: instant) }
 
     /// Waits for a signal, or until it is time to renew.
     mutating func pause() { pause(until: min(renewAt, validUntil)) }
@@ -123,9 +108,8 @@ struct KeepAlive: ~Copyable {
         while true {
             if command.isStopping { pause(until: command.killAt) } else { pause() }
             while let signal = signals.next() {
-                guard signal != .childEnded else { continue }
                 // On a terminal, Ctrl-C has already sent SIGINT to the command, so it is not sent again.
-                command.forward(signal.number, wasDelivered: isOnTerminal && signal == .interrupt)
+                command.forward(signal, wasDelivered: isOnTerminal && signal == SIGINT)
             }
             if let termination = command.poll() {
                 return command.isStopping ? .lost : .exited(termination.shellExitCode)
