@@ -118,6 +118,7 @@ let package = Package(
         // Node
         target("Server/HTTPServer", ["Primitives", "HTTP", "Platform", "TLS"]),
         target("Server/PeerTransport", ["Primitives", "Platform", "Curl"]),
+        target("Server/DNS", ["Primitives"], pure),
         target("Server/COpenAPI"),
         target("Server/CWebUI", [], exclude: ["page", "monitoring"]),
         target(
@@ -131,6 +132,7 @@ let package = Package(
         target(
             "Server/NodeRuntime",
             [
+                "DNS",
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
                 "Watches", "Cryptography", "GRPC", "EtcdAPI",
@@ -191,6 +193,7 @@ let package = Package(
         tests("FaultInjection"),
         tests("JSON"),
         tests("HTTP"),
+        tests("DNS"),
         tests("Consensus", exclude: ["Scenarios"]),
         tests("Store"),
         tests("WAL", ["Simulator", "Consensus", "Primitives"]),

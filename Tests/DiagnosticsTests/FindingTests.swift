@@ -187,6 +187,7 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
             [.namespaceUnavailable]
         ),
         (namespace { $0.localFailure = ("it is damaged", "/data/groups/2-1") }, [.namespaceDegraded]),
+        (UnpublishedDNSStats(address: ":8600"), [.dnsUnpublished]),
         (ForeignCallerStats(url: "http://n4:1"), [.foreignHistory]),
         (
             EtcdPortStats(url: "http://n1:2380", namespace: "k8s", problem: "does not exist"),

@@ -22,6 +22,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "FaultInjection": (["Primitives"], []),
         "JSON": (["Primitives"], []),
         "HTTP": (["Primitives"], []),
+        "DNS": (["Primitives"], []),
         "Consensus": (["Primitives"], []),
         "Store": (["Primitives", "CMemory"], []),
         "Platform": (["Primitives", "CPlatform"], ["Glibc", "Synchronization"]),
@@ -99,6 +100,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "NodeRuntime": (
             [
+                "DNS",
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
                 "Watches", "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Cryptography",

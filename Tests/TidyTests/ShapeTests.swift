@@ -178,6 +178,7 @@ import Testing
         "COpenSSL": "a module map and wrappers for OpenSSL's macros",
         "CNghttp2": "a module map",
         "GRPC": "a thin layer over nghttp2, explained in the overview of EtcdAPI",
+        "DNS": "the message format of RFC 1035, and the names that the manual explains",
         "Cryptography": "thin wrappers for OpenSSL",
         "Primitives": "small independent types",
         "Curl": "a thin layer over libcurl, explained in PeerTransport's overview",

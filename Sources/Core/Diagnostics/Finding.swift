@@ -34,6 +34,7 @@ package struct Finding: Sendable, Equatable {
         case noVote = "no_vote"
         case namespaceUnavailable = "namespace_unavailable"
         case namespaceDegraded = "namespace_degraded"
+        case dnsUnpublished = "dns_unpublished"
         case etcdPortUnavailable = "etcd_port_unavailable"
         case placementBlocked = "placement_blocked"
         case sharedZone = "shared_zone"

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <linux/filter.h>
 #include <malloc.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -220,4 +221,28 @@ void parley_set_mmap_threshold(int bytes) {
     mallopt(M_MMAP_THRESHOLD, bytes);
     // The ratio that the adaptive threshold keeps. The default of 128 KiB would shrink the heap constantly.
     mallopt(M_TRIM_THRESHOLD, 2 * bytes);
+}
+
+ssize_t parley_receive_request(int socket, void *buffer, size_t capacity, struct parley_return_path *path) {
+    struct iovec data = {buffer, capacity};
+    struct msghdr message = {.msg_name = path->sender, .msg_namelen = sizeof path->sender,
+                             .msg_iov = &data, .msg_iovlen = 1,
+                             .msg_control = path->control, .msg_controllen = sizeof path->control};
+    ssize_t count = recvmsg(socket, &message, MSG_DONTWAIT);
+    if (count < 0) return count;
+    path->sender_length = message.msg_namelen;
+    path->control_length = (uint32_t)message.msg_controllen;
+    // Keep the local address, but let the routing table choose the reply's interface.
+    struct cmsghdr *info = CMSG_FIRSTHDR(&message);
+    if (info && info->cmsg_level == IPPROTO_IP) ((struct in_pktinfo *)CMSG_DATA(info))->ipi_ifindex = 0;
+    if (info && info->cmsg_level == IPPROTO_IPV6) ((struct in6_pktinfo *)CMSG_DATA(info))->ipi6_ifindex = 0;
+    return count;
+}
+
+void parley_send_reply(int socket, const void *bytes, size_t count, struct parley_return_path path) {
+    struct iovec data = {(void *)bytes, count};
+    struct msghdr message = {.msg_name = path.sender, .msg_namelen = path.sender_length,
+                             .msg_iov = &data, .msg_iovlen = 1,
+                             .msg_control = path.control, .msg_controllen = path.control_length};
+    sendmsg(socket, &message, MSG_DONTWAIT);
 }

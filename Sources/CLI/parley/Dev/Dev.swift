@@ -24,6 +24,12 @@ struct Dev: ParsableCommand {
     @Option(help: ArgumentHelp("The directory for the nodes' data and logs.", valueName: "directory"))
     var dataDir = ".parley-dev"
 
+    @Flag(help: "Also answer DNS queries for services.")
+    var dns = false
+
+    @Option(help: ArgumentHelp("With --dns, the first node's DNS port.", valueName: "port"))
+    var dnsPort = 8600
+
     @Flag(help: "Also serve etcd's v3 API.")
     var etcd = false
 
@@ -78,6 +84,7 @@ struct Dev: ParsableCommand {
         if let logLevel { extra += ["--log-level", logLevel.rawValue] }
         var plan = try DevPlan(nodes: nodes, port: port, directory: dataDir, extraArguments: extra)
         if etcd { try plan.serveEtcd(from: etcdPort) }
+        if dns { try plan.serveDNS(from: dnsPort) }
         return plan
     }
 }

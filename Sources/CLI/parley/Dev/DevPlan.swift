@@ -10,6 +10,7 @@ struct DevPlan {
         var name: String
         var port: UInt16
         var directory: String
+        var dnsPort: UInt16?
         var etcdPort: UInt16?
         var url: String { "http://127.0.0.1:\(port)" }
     }
@@ -37,12 +38,24 @@ struct DevPlan {
     }
 
     mutating func serveEtcd(from port: Int) throws(CommandFailure) {
-        guard (1...65536 - nodes.count).contains(port), abs(port - Int(nodes[0].port)) >= nodes.count else {
+        try assign(\.etcdPort, from: port, option: "--etcd-port")
+    }
+
+    mutating func serveDNS(from port: Int) throws(CommandFailure) {
+        try assign(\.dnsPort, from: port, option: "--dns-port")
+    }
+
+    private mutating func assign(_ field: WritableKeyPath<Member, UInt16?>, from port: Int, option: String)
+        throws(CommandFailure)
+    {
+        let taken = [nodes[0].port, nodes[0].etcdPort].compactMap(\.self)
+        guard (1...65536 - nodes.count).contains(port),
+            taken.allSatisfy({ abs(port - Int($0)) >= nodes.count })
+        else {
             throw .usage(
-                "--etcd-port \(port): the nodes need \(nodes.count) further consecutive ports from 1 to 65535"
-            )
+                "\(option) \(port): the nodes need \(nodes.count) further consecutive ports from 1 to 65535")
         }
-        for index in nodes.indices { nodes[index].etcdPort = UInt16(port + index) }
+        for index in nodes.indices { nodes[index][keyPath: field] = UInt16(port + index) }
     }
 
     /// The value of `--cluster`.
@@ -50,10 +63,11 @@ struct DevPlan {
 
     /// The command line of one node.
     func arguments(of node: Member) -> [String] {
-        [
+        let dns = node.dnsPort.map { ["--listen-dns", "127.0.0.1:\($0)"] } ?? []
+        return [
             "serve", "--name", node.name, "--listen", "127.0.0.1:\(node.port)", "--advertise", node.url,
             "--data-dir", node.directory, "--cluster", cluster, "--log-format", "json", "--exit-with-stdin",
-        ] + extraArguments + (node.etcdPort.map { ["--listen-etcd", "127.0.0.1:\($0)"] } ?? [])
+        ] + extraArguments + dns + (node.etcdPort.map { ["--listen-etcd", "127.0.0.1:\($0)"] } ?? [])
     }
 
     /// Creates and locks the directory, and checks that it belongs to this cluster. The lock is held until
@@ -92,6 +106,7 @@ struct DevPlan {
     func checkPorts() throws(CommandFailure) {
         for node in nodes {
             try check(node.port, of: node, option: "--port")
+            if let port = node.dnsPort { try check(port, of: node, option: "--dns-port") }
             if let port = node.etcdPort { try check(port, of: node, option: "--etcd-port") }
         }
     }

@@ -10,6 +10,7 @@ enum DevText {
         let first = plan.nodes[0].url
         let last = plan.nodes[plan.nodes.count - 1].url
         let other = plan.nodes.first { $0.name != leader }?.name ?? leader
+        let dns = plan.nodes[0].dnsPort.map { "\n  dig @127.0.0.1 -p \($0) web.service.parley SRV" } ?? ""
         let size = plan.nodes.count == 1 ? "A node runs" : "\(plan.nodes.count) nodes run"
         let etcd = plan.nodes[0].etcdPort.map { "\n  etcdctl --endpoints 127.0.0.1:\($0) get greeting" } ?? ""
         return """
@@ -23,7 +24,7 @@ enum DevText {
               curl '\(first)/kv?prefix=&keys'
               curl \(first)/leader
               curl '\(last)/members?pretty'
-              curl -X POST '\(first)/leader/transfer?to=\(other)'\(etcd)
+              curl -X POST '\(first)/leader/transfer?to=\(other)'\(etcd)\(dns)
 
             Ctrl-C stops the nodes. Until then, what happens:
             """

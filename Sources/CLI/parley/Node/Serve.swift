@@ -42,6 +42,7 @@ struct Serve: ParsableCommand, LogsWarnings {
     @OptionGroup(title: "Backups") var backups: BackupSettings
     @OptionGroup(title: "HTTP") var http: HTTPSettings
     @OptionGroup(title: "etcd API") var etcd: EtcdSettings
+    @OptionGroup(title: "DNS") var dns: DNSSettings
     @OptionGroup(title: "Encryption") var encryption: Encryption
     @OptionGroup(title: "Logging") var logging: LogSettings
 

@@ -70,6 +70,18 @@ int parley_receive_datagrams(int socket, unsigned char *buffer, size_t room, int
 int parley_send_datagrams(int socket, const unsigned char *bytes, const uint32_t *lengths,
                           const void *receivers, const uint32_t *receiver_lengths, int count);
 
+/// The sender of a datagram, and the IP_PKTINFO or IPV6_PKTINFO message with the address that it was sent to.
+struct parley_return_path {
+    uint64_t sender[4], control[6];
+    uint32_t sender_length, control_length;
+};
+
+/// recvmsg(2) of one datagram and its return path. The number of bytes, or -1 with errno.
+ssize_t parley_receive_request(int socket, void *buffer, size_t capacity, struct parley_return_path *path);
+
+/// sendmsg(2) along a return path.
+void parley_send_reply(int socket, const void *bytes, size_t count, struct parley_return_path path);
+
 /// statvfs(3): what may still be written to the file system that a path is on, and all that fits, in bytes. 0, or -1
 /// with errno.
 int parley_disk_room(const char *path, int64_t *available, int64_t *total);

@@ -67,6 +67,13 @@ final class DiagnosticsCollector: LoopComponent {
         ReportingNode(node: configuration.name, url: memberList.localMember.clientURL, time: wall)
     }
 
+    private var dnsChecks: [any DiagnosticCheck] {
+        guard let port = configuration.dnsPort, !port.namesPublicServices, core.requiresCredentials else {
+            return []
+        }
+        return [UnpublishedDNSStats(address: port.listen)]
+    }
+
     /// Returns the findings about this node and the replicated state. The result is cached briefly, so
     /// repeated requests are cheap.
     func diagnose() -> Diagnosis {
@@ -74,7 +81,7 @@ final class DiagnosticsCollector: LoopComponent {
 
         let stats =
             sources.process() + clusterStats() + linkStats() + sources.replica() + namespaceChecks()
-            + portChecks()
+            + portChecks() + dnsChecks
         let shared = ReplicatedStateChecks(keyspace: core.node.replica.keyspace, time: wall)
         let found = Diagnosis(
             local: stats.flatMap { $0.findings(by: reportingNode) },

@@ -71,8 +71,8 @@ func makeServer(
             + DescriptorBudget.largeClusterUse)
     // Each connection has at most one TLS handshake, so handshakes never need more than half of the
     // descriptors.
-    let budget = DescriptorBudget(
-        clients: wanted, descriptors: max(descriptors - handshakeDescriptors, descriptors / 2))
+    let available = max(descriptors - handshakeDescriptors, descriptors / 2)
+    let budget = DescriptorBudget(clients: wanted, descriptors: available - configuration.dnsConnections)
     if budget.clientConnections < wanted {
         report(
             .warning(
@@ -98,10 +98,12 @@ func peerLimits(_ configuration: NodeConfiguration) -> PeerTransport.Limits {
 }
 
 extension NodeConfiguration {
+    fileprivate var dnsConnections: Int { dnsPort == nil ? 0 : DNSConnections.maxCount }
+
     /// How many further peer connections the process's descriptor limit allows, in each direction.
     var sparePeerConnections: Int {
         DescriptorBudget.sparePeerConnections(
             clients: httpMaxConnections * (1 + etcdPorts.count),
-            descriptors: ProcessLimits.raiseDescriptorLimit(0))
+            descriptors: ProcessLimits.raiseDescriptorLimit(0) - dnsConnections)
     }
 }

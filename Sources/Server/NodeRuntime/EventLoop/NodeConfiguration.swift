@@ -52,6 +52,8 @@ public struct NodeConfiguration: Sendable {
     public var httpMaxConnections = 12_000
     /// The ports that serve the etcd API.
     public var etcdPorts: [EtcdPort] = []
+    /// The port that serves DNS, if there is one.
+    public var dnsPort: DNSPort?
     /// The accepted `Host` values; empty to accept all.
     public var allowHosts: [String] = []
     /// The origins that may send cross-origin requests.

@@ -25,6 +25,7 @@ final class NodeLoop: EnvironmentAccess {
     private let etcd = EtcdComponents()
     private let process: ProcessResources
     private let scheduler = TurnScheduler()
+    private var dns: DNSListener?
     private var poller: Poller
     private let signals: SignalSource
     private var runsSince = Instant.zero
@@ -49,6 +50,7 @@ final class NodeLoop: EnvironmentAccess {
         defer {
             etcd.close()
             namespaces.close()
+            dns = nil
         }
         try prepare()
         while true {
@@ -64,6 +66,11 @@ final class NodeLoop: EnvironmentAccess {
         try components.operations.serviceState.restore()
         components.cluster.peerAuth.updatePeers()
         components.cluster.peerAuth.update()
+        if let port = configuration.dnsPort {
+            do {
+                dns = try DNSListener(port, components: components, host: namespaces.host, on: poller)
+            } catch { throw .failure("can't serve DNS: \(error)") }
+        }
         namespaces.host.prepare(on: poller)
         do throws(SystemError) {
             try etcd.start(process.etcdSockets, components: components, namespaces: namespaces, on: poller)
@@ -79,6 +86,7 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.observe)
         process.http.expire(on: poller)
         scheduler.run(.admission)
+        dns?.dispatch(on: poller)
         dispatchRequests()
         etcd.dispatch(on: poller)
         scheduler.run(.timers)
@@ -99,6 +107,7 @@ final class NodeLoop: EnvironmentAccess {
         if due > .zero {
             due = min(due, scheduler.nextDeadline, namespaces.deadline, etcd.deadline)
         }
+        if let dns { due = min(due, dns.deadline) }
         poller.wait(until: due, into: &ready)
         // Measure the event loop delay from the latest of these times, because a deadline may already have
         // been in the past when it was set.
@@ -120,6 +129,7 @@ final class NodeLoop: EnvironmentAccess {
             case Token.signals: handleSignals()
             case Token.datagrams: components.cluster.gossip.receive()
             case Token.relay: namespaces.relay.client.drainReports()
+            case DNSListener.tokens: dns?.handle(event, on: poller)
             default: namespaces.host.handle(event)
             }
         }

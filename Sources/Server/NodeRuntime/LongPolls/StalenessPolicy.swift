@@ -40,7 +40,7 @@ final class StalenessPolicy: EnvironmentAccess {
 
     /// When this node's state was last known to be up to date. For a ready leader that is now, because a
     /// leader steps down when it loses its quorum.
-    private var currentAsOf: Instant {
+    var currentAsOf: Instant {
         // `inout`, because reading the property would copy the node.
         func read(_ node: inout Node) -> Instant? {
             node.replica.raft.isReady ? now : node.replica.currentAsOf

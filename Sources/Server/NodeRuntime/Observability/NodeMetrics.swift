@@ -1,5 +1,6 @@
 import API
 import Consensus
+import DNS
 import Diagnostics
 import FaultInjection
 import HTTP
@@ -35,6 +36,7 @@ final class NodeMetrics {
     private let commits: Metrics.Histogram
     private let expiredLeases: Metrics.Counter
     private let loopDelay: Metrics.Gauge
+    private let dns: DNSMetrics
     private let certificates: CertificateMetrics
     private let consistency: ConsistencyMetrics
     private let namespaces: NamespaceMetrics
@@ -119,6 +121,7 @@ final class NodeMetrics {
             in: metrics.family(
                 "parley_late_seconds_total", .total,
                 help: "Total event loop delay in seconds, counting only delays over 0.1 s."))
+        dns = DNSMetrics(&metrics)
         certificates = CertificateMetrics(&metrics)
         consistency = ConsistencyMetrics(&metrics)
         namespaces = NamespaceMetrics(&metrics)
@@ -173,6 +176,8 @@ final class NodeMetrics {
 
     /// Records the fault injection metrics.
     func record(_ table: FaultTable) { faults.set(table, in: &metrics) }
+
+    func record(_ code: DNSResponse.Code) { dns.record(code, in: &metrics) }
 
     /// Records when certificates and CRLs expire.
     func record(_ secrets: TLSCredentials) { certificates.set(secrets, in: &metrics) }

@@ -64,6 +64,11 @@ final class ReplicaCore: EnvironmentAccess {
     /// to date since it started.
     var lagMilliseconds: Int64? { node.replica.currentAsOf.map { max(0, (now - $0).milliseconds) } }
 
+    /// Whether clients need a token, a password or a certificate.
+    var requiresCredentials: Bool {
+        node.replica.keyspace.access.isEnabled || configuration.tls?.clientAuthorities != nil
+    }
+
     /// Why the node has no vote; nil if it has one.
     var missingVote: String? { eligibility.abstentionReason { name(of: $0) } }
 
