@@ -139,7 +139,7 @@ struct Fixture {
         case .stream(var response, var lines):
             while let part = lines.next(atLeast: 64) { response.body += part }
             return response
-        case .watch(let head, _), .lockWatch(let head, _): return head
+        case .watch(let head, _), .lockWatch(let head, _), .service(let head, _): return head
         }
     }
 

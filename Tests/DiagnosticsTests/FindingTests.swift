@@ -187,6 +187,10 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
             [.namespaceUnavailable]
         ),
         (namespace { $0.localFailure = ("it is damaged", "/data/groups/2-1") }, [.namespaceDegraded]),
+        (ServiceStats(name: "web", instances: 2, critical: 1), []),
+        (ServiceStats(name: "web", instances: 2, critical: 2), [.serviceDown]),
+        (HealthCheckStats(isBlocked: false, delay: .seconds(1)), []),
+        (HealthCheckStats(isBlocked: true, delay: .seconds(5)), [.checksBlocked, .checksLate]),
         (ForeignCallerStats(url: "http://n4:1"), [.foreignHistory]),
         (
             EtcdPortStats(url: "http://n1:2380", namespace: "k8s", problem: "does not exist"),

@@ -143,7 +143,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
         // Used for S3 backups. Peer traffic goes through PeerTransport, which is given the credentials.
         "Curl": [
             "S3Client.swift", "PeerCredentials.swift", "PeerProbe.swift", "RunNode.swift",
-            "SecretClient.swift",
+            "SecretClient.swift", "ProbeThread.swift",
             "SecretExchange.swift",
         ],
     ],

@@ -145,6 +145,8 @@ let samples: [Sample] = [
         bytes: hex("6e 04 030709 01 0500000000000000 05 020001 020003 020104 020005 020006 0500000000000000")),
     Sample(description: "quiesce", message: .quiesce, bytes: hex("6f")),
     Sample(description: "wake", message: .wake, bytes: hex("70")),
+    Sample(
+        description: "check heartbeats", message: .checkHeartbeats([5, 300]), bytes: hex("71 02 05 ac02")),
 ]
 
 /// The trace of the examples in the Recommendation.

@@ -49,6 +49,7 @@ package struct MemoryStats: DiagnosticCheck {
             "namespaces": "curl '\(url)/ns'  # then delete data, or move replicas to other nodes",
             "jobs": "curl '\(url)/jobs'  # then finish or cancel jobs",
             "queues": "curl '\(url)/queues'  # then consume, purge or delete queues",
+            "services": "curl '\(url)/services'  # then deregister unused instances",
             "logged_messages": "curl '\(url)/participants'  # then empty their inboxes",
         ]
         return categories.compactMap { steps[$0.name] }.first ?? compaction

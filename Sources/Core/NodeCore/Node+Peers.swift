@@ -67,6 +67,8 @@ extension Node {
                 receive(message, from: envelope.from, now, wall)
             } else if case .quiesce = message {
                 receiveQuiesce(from: envelope.from, now, wall)
+            } else if case .checkHeartbeats(let versions) = message {
+                receiveCheckHeartbeats(versions)
             } else {
                 step(.received(message, from: envelope.from), now, wall)
             }

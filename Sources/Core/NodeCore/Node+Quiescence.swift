@@ -55,7 +55,7 @@ extension Node {
                 case .heartbeat: if !envelope.messages.contains(.quiesce) { replica.wake(at: now) }
                 default: wake(at: now, wall: wall)
                 }
-            case .forward, .forwardRejected, .transfer, .inbox: wake(at: now, wall: wall)
+            case .forward, .forwardRejected, .transfer, .inbox, .checkHeartbeats: wake(at: now, wall: wall)
             }
         }
     }

@@ -46,6 +46,8 @@ public struct Node: Sendable {
     public internal(set) var consistency: ConsistencyState
 
     var activity = Activity()
+    /// The versions of the TTL checks whose heartbeats this leader has received but not handled.
+    var checkHeartbeats: [UInt64] = []
 
     /// Tracks the peers whose data comes from a different bootstrap or restore.
     var historyGuard = HistoryGuard()

@@ -43,6 +43,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let namespaces = FormatLevel(3)
     /// Adds the operations behind the etcd API, and grants on key ranges.
     public static let etcdAPI = FormatLevel(3)
+    /// Adds the service registry, grants on services, and heartbeats between nodes.
+    public static let services = FormatLevel(3)
     /// Adds the retry of failed and cancelled tasks.
     public static let taskRetry = FormatLevel(3)
     /// Adds time zones to schedules.

@@ -20,6 +20,8 @@ public enum PeerMessage: Sendable, Equatable {
     case quiesce
     /// The sender has work, so the group should use its usual timeouts.
     case wake
+    /// Tells the leader that the TTL checks with these versions got a heartbeat.
+    case checkHeartbeats([UInt64])
 }
 
 /// Client writes forwarded to the leader by the node that received them.

@@ -317,7 +317,7 @@ public struct Replica: Sendable {
             stepRaft(.transferLeadership(to: target), at: now, into: &effects)
         case .inbox(let note):
             effects.append(.deliver(note))
-        case .digest, .quiesce, .wake: break  // `Node` handles these itself.
+        case .digest, .quiesce, .wake, .checkHeartbeats: break  // `Node` handles these itself.
         }
     }
 

@@ -84,6 +84,10 @@ extension PeerMessage {
             .object([.init("type", .string("transfer")), .init("target", target?.json ?? .null)])
         case .quiesce: .object([.init("type", .string("quiesce"))])
         case .wake: .object([.init("type", .string("wake"))])
+        case .checkHeartbeats(let versions):
+            .object([
+                .init("type", .string("check_heartbeats")), .init("count", .integer(Int64(versions.count))),
+            ])
         case .digest(let message):
             .object([.init("type", .string("digest")), .init("summary", .string(message.summary))])
         case .inbox(let note):

@@ -23,6 +23,7 @@ private enum Tag: UInt8 {
     case digest = 110
     case quiesce = 111
     case wake = 112
+    case checkHeartbeats = 113
 }
 
 extension PeerMessage {
@@ -40,6 +41,7 @@ extension PeerMessage {
             return 128 + note.body.count + (note.trace.map { $0.state.utf8.count + 32 } ?? 0)
         case .transfer, .quiesce, .wake: return 16
         case .digest: return 128
+        case .checkHeartbeats(let versions): return 16 + 10 * versions.count
         }
     }
 
@@ -68,6 +70,10 @@ extension PeerMessage {
             writer.counter(target ?? .zero)
         case .quiesce: writer.byte(Tag.quiesce.rawValue)
         case .wake: writer.byte(Tag.wake.rawValue)
+        case .checkHeartbeats(let versions):
+            writer.byte(Tag.checkHeartbeats.rawValue)
+            writer.varint(UInt64(versions.count))
+            for version in versions { writer.varint(version) }
         case .digest(let message):
             writer.byte(Tag.digest.rawValue)
             message.encode(into: &writer)
@@ -169,6 +175,10 @@ extension PeerMessage {
             self = .transfer(to: target == .zero ? nil : target)
         case .quiesce: self = .quiesce
         case .wake: self = .wake
+        case .checkHeartbeats:
+            var versions: [UInt64] = []
+            for _ in 0..<(try reader.varint()) { versions.append(try reader.varint()) }
+            self = .checkHeartbeats(versions)
         case .digest: self = .digest(try DigestMessage(from: &reader))
         case .inbox, .tracedInbox:
             self = .inbox(
@@ -219,7 +229,7 @@ extension PeerMessage {
             let token = try reader.varint()
             return .readIndexResponse(token: token, index: try reader.bool() ? try reader.counter() : nil)
         case .forward, .forwardRejected, .inbox, .transfer, .tracedForward, .tracedInbox, .digest, .quiesce,
-            .wake:
+            .wake, .checkHeartbeats:
             throw .malformed
         }
     }

@@ -4,7 +4,11 @@
 #define PARLEY_CCURL_H
 
 #include <curl/curl.h>
+#include <errno.h>
 #include <linux/sockios.h>
+#include <netinet/in.h>
+#include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -90,6 +94,22 @@ static inline CURLMcode parley_curl_multi_set_timer_function(CURLM *multi, curl_
 static inline int64_t parley_unacknowledged(int socket) {
     int count = 0;
     return ioctl(socket, SIOCOUTQ, &count) == 0 ? count : 0;
+}
+
+/// Copies an IP address into 16 bytes of space, and returns its length; 0 for another family.
+static inline int parley_curl_copy_address(const struct curl_sockaddr *address, uint8_t *bytes) {
+    if (address->family != AF_INET && address->family != AF_INET6) return 0;
+    int length = address->family == AF_INET ? 4 : 16;
+    size_t offset = length == 4 ? offsetof(struct sockaddr_in, sin_addr) : offsetof(struct sockaddr_in6, sin6_addr);
+    memcpy(bytes, (const uint8_t *)address + offsetof(struct curl_sockaddr, addr) + offset, length);
+    return length;
+}
+
+/// Opens a socket for the address. Sets `exhausted` if that fails for lack of descriptors or memory.
+static inline int parley_curl_open_socket(const struct curl_sockaddr *address, bool *exhausted) {
+    int descriptor = socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+    if (descriptor < 0 && errno != EAFNOSUPPORT) *exhausted = true;
+    return descriptor;
 }
 
 /// The outcome that a CURLMSG_DONE message carries in its union.

@@ -165,6 +165,12 @@ struct Serve: ParsableCommand, LogsWarnings {
                 "A web origin whose pages may use the API; may be repeated. (default: none)",
                 valueName: "origin"))
         var corsOrigin: [String] = []
+
+        @Option(
+            help: ArgumentHelp(
+                "Networks that HTTP and TCP health checks may reach, such as 10.0.0.0/8; may be repeated. "
+                    + "(default: none)", valueName: "cidr"))
+        var checkNetworks: [String] = []
     }
 
     struct Encryption: ParsableArguments {

@@ -171,7 +171,7 @@ package struct PutRole: AccessAction, AuthorizedAction {
         try f.hidden(&grants)
     }
 
-    package var requiredLevel: FormatLevel { grants.contains { $0.namespace != nil } ? .namespaces : .users }
+    package var requiredLevel: FormatLevel { grants.map(\.requiredLevel).max() ?? .users }
 
     package var permission: RequiredPermission { RequiredPermission(.admin, .auth) }
 
@@ -221,7 +221,7 @@ package struct CreateToken: AccessAction {
         try f.hidden(&token)
     }
 
-    package var requiredLevel: FormatLevel { token.scope?.namespace == nil ? .users : .namespaces }
+    package var requiredLevel: FormatLevel { token.scope?.requiredLevel ?? .users }
 
     /// Users may create their own tokens, but a token must not create one with more permissions or a longer
     /// lifetime.

@@ -29,6 +29,8 @@ public enum ResourceKind: UInt8, StringEnumValue {
     case cluster = 16
     /// Users, roles and tokens.
     case auth = 17
+    /// Services with their instances and checks. A grant selects them by name, in lower case.
+    case services = 18
 
     /// Whether resources of this kind have individual names.
     package var hasNames: Bool {
@@ -154,7 +156,8 @@ public struct Grant: Sendable, Hashable {
             return
         }
         let isPrefix = parts[1].utf8.last == UInt8(ascii: "*")
-        let name = [UInt8](isPrefix ? parts[1].utf8.dropLast() : parts[1].utf8[...])
+        let pattern = kind == .services ? ServiceName.folded(String(parts[1]))[...] : parts[1]
+        let name = [UInt8](pattern.utf8.dropLast(isPrefix ? 1 : 0))
         guard isPrefix || !name.isEmpty, name.isEmpty || kind.hasNames, name.count <= Limits.keyBytes else {
             return nil
         }
@@ -172,6 +175,9 @@ public struct Grant: Sendable, Hashable {
         if isPrefix, name.isEmpty { return prefix + kind.word }
         return "\(prefix)\(kind.word):\(String(decoding: name, as: UTF8.self))\(isPrefix ? "*" : "")"
     }
+
+    /// The format level that can store the grant.
+    var requiredLevel: FormatLevel { kind == .services ? .services : namespace == nil ? .users : .namespaces }
 
     func moved(to namespace: String?) -> Grant {
         var grant = self

@@ -144,6 +144,8 @@ public enum CoordinationRejection: Sendable, Equatable {
     case member(MembershipRejection)
     /// A change to a namespace, or to the nodes that host it, was rejected.
     case namespace(NamespaceRejection)
+    /// A change to the service registry was rejected.
+    case service(ServiceRejection)
     /// Permission was denied, or a change to users, roles or tokens was rejected.
     case access(AccessRejection)
     /// The minimum number of retained revisions exceeds the maximum.

@@ -22,6 +22,7 @@ extension Coordination {
             ),
             ("barriers", "Barriers.", .barrier), ("schedules", "Schedules.", .schedule),
             ("workers", "Registered workers.", .worker),
+            ("services", "Services that have instances.", .service),
             ("jobs", "Jobs, including finished ones.", .job),
             ("groups", "Groups of workers that divide partitions among their members.", .group),
             (

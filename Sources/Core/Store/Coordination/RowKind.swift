@@ -168,6 +168,21 @@ public enum RowKind: UInt8, Sendable {
     /// In a shard, its index; a single row.
     case shardIndex = 127
 
+    /// The indexes and counts of the service registry; a single row.
+    case serviceRegistry = 160
+    /// A service's index and counts, keyed by its name in lower case.
+    case service = 161
+    /// An instance with its checks, keyed by service, ID and node.
+    case serviceInstance = 162
+    /// The number of uses of a tag, keyed by service and tag.
+    case serviceTag = 163
+    /// An index of instances, keyed by ID, node and the instance's key.
+    case instanceByID = 164
+    /// An index of instances, keyed by check ID, node and the instance's key.
+    case instanceByCheck = 165
+    /// An index of instances, keyed by node and the instance's key.
+    case instanceByNode = 166
+
     /// The order of a revision's writes, keyed by revision.
     case writeOrder = 140
     /// Present while the changes of the compact revision are kept; a single row.

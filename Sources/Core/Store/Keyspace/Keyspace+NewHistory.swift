@@ -87,6 +87,7 @@ extension Keyspace {
         revision = Revision(next(revision.rawValue))
         compactRevision = revision
         coordination.lastNumber = next(coordination.lastNumber)
+        advanceRegistryIndexes()
     }
 
     mutating func dropHistory() {

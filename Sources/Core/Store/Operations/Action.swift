@@ -162,6 +162,7 @@ enum ActionTable {
     private static let families: [[any Action.Type]] = [
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
+        ServiceActions.all,
         NamespaceActions.all, [IdentifyHistory.self, SetCacheBudget.self],
         [
             ApplyRangeTransaction.self, CompactBelow.self, EditAccess.self, PublishEtcdURL.self,

@@ -2,7 +2,7 @@ import Primitives
 
 /// A category of a node's memory usage. The raw values appear in metrics and diagnostics.
 package enum MemoryCategory: String, CaseIterable, Sendable {
-    case keys, history, tasks, jobs, queues
+    case keys, history, tasks, jobs, queues, services
     case finishedTasks = "finished_tasks"
     case finishedJobs = "finished_jobs"
     case loggedMessages = "logged_messages"
@@ -39,7 +39,7 @@ package struct MemoryUsage: Sendable, Equatable {
 /// replicas, so eviction decisions can depend on it.
 struct RowFootprint: Sendable, Equatable {
     enum Group: Int, CaseIterable {
-        case idempotencyRecords, evictedKeys, tasks, jobs, queues, loggedMessages, other
+        case idempotencyRecords, evictedKeys, tasks, jobs, queues, loggedMessages, services, other
     }
 
     /// The overhead of a row besides its key and value: record header, allocator and map slot. Eviction
@@ -69,6 +69,8 @@ struct RowFootprint: Sendable, Equatable {
             .inFlightMessage:
             return .queues
         case .loggedMessage, .loggedInbox: return .loggedMessages
+        case .service, .serviceInstance, .serviceTag, .instanceByID, .instanceByCheck, .instanceByNode:
+            return .services
         default: return .other
         }
     }
@@ -93,6 +95,7 @@ extension Keyspace {
         usage[.finishedJobs] = min(coordination.jobCounts.finishedMemory, rows[.jobs])
         usage[.jobs] = rows[.jobs] - usage[.finishedJobs]
         usage[.queues] = rows[.queues]
+        usage[.services] = rows[.services]
         usage[.loggedMessages] = rows[.loggedMessages]
         usage[.idempotencyRecords] = rows[.idempotencyRecords]
         usage[.evictedKeys] = rows[.evictedKeys]

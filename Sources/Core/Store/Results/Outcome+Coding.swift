@@ -305,6 +305,7 @@ extension CoordinationRejection: BinaryCodable {
         case .group(let rejection): writer.tagged(12, rejection)
         case .member(let rejection): writer.tagged(52, rejection)
         case .namespace(let rejection): writer.tagged(121, rejection)
+        case .service(let rejection): writer.tagged(141, rejection)
         case .access(let rejection): writer.tagged(53, rejection)
         case .historyBounds(let minimum, let maximum): writer.tagged(50, minimum, maximum)
         }
@@ -325,6 +326,7 @@ extension CoordinationRejection: BinaryCodable {
         case 12: self = .group(try GroupRejection(reading: &reader))
         case 52: self = .member(try MembershipRejection(reading: &reader))
         case 121: self = .namespace(try NamespaceRejection(reading: &reader))
+        case 141: self = .service(try ServiceRejection(reading: &reader))
         case 53: self = .access(try AccessRejection(reading: &reader))
         case 50: self = .historyBounds(minimum: try reader.varint(), maximum: try reader.varint())
         default: throw .malformed

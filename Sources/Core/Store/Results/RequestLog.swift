@@ -210,6 +210,7 @@ extension CoordinationRejection {
         case .full: .full
         case .queue(let rejection): rejection.status
         case .barrier(let rejection): rejection.status
+        case .service(let rejection): rejection.status
         case .task(let rejection): rejection.status
         case .job(let rejection): rejection.status
         case .participant(let rejection): rejection.status

@@ -94,6 +94,7 @@ extension HTTPAPI {
             guard kind.hasNames, let name = capture(of: request, on: route.entry) else {
                 return [RequiredPermission(action, kind)]
             }
+            if kind == .services { return [.service(action, String(decoding: name, as: UTF8.self))] }
             guard kind == .participants else { return [RequiredPermission(action, kind, .name(name))] }
             // Also require write permission on each recipient of any messages that the request sends, as a
             // participant step does. The recipient `*` means all nodes.

@@ -3,6 +3,23 @@
 extension Help {
     static let operationsTopics: [(name: String, text: String)] = [
         (
+            "services",
+            """
+            curl -X PUT $P/services/web/a --json '{"address":"10.0.0.5","port":80,"check":{"ttl_ms":10000}}'
+            curl -X POST $P/services/web/a/pass    a heartbeat; also warn and fail
+            curl $P/services                       all services, with counts by status
+            curl "$P/services/web?passing"         healthy instances; tag= filters, after= and wait= block
+            curl -N "$P/watch/services/web?max=1"  the instances now, and after each change
+            curl $P/discovery/prometheus           targets for Prometheus's http_sd_configs
+            curl -X DELETE $P/services/web/a       deregister
+
+            A check has ttl_ms, or http (a URL) or tcp (host:port) with interval_ms. The leader runs HTTP and
+            TCP checks, which need the admin permission on the service and reach only --check-networks.
+            deregister_after_ms removes an instance whose check stays critical.
+
+            """
+        ),
+        (
             "backups",
             """
             curl -o all.parley $P/snapshots/latest    a full backup, from any node; also parley backup FILE

@@ -28,6 +28,7 @@ extension Help {
             + "write,acquire=semaphores:gpu",
         "messages": "read=participants write,acquire=participants:me write,acquire=participants:n2 "
             + "write=participants:n3",
+        "services": "write,watch=services:web",
         "gossip": "read=cluster",
         "clocks": "read,write=cluster write=kv:a",
         "faults": "admin=cluster write,read=kv:parley-drill/*",

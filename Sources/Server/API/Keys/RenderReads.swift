@@ -17,6 +17,8 @@ public enum ReadResult: Sendable {
     indirect case watch(HTTP.Response, WatchRequest)
     /// A response head, and a lock or election watch that produces the body.
     indirect case lockWatch(HTTP.Response, LockWatch)
+    /// A response head, and the state of a service that is the body or is streamed.
+    indirect case service(HTTP.Response, ServiceRead)
     /// The response is too slow to render on the event loop. Render it again on another thread, with
     /// ``ResponseContext/isOffloaded`` set.
     case offload

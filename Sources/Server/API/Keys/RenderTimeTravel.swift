@@ -32,6 +32,7 @@ extension HTTPAPI {
         case .wait: return .wait
         case .offload: return .offload
         case .watch(let head, let request): return .watch(head, request)
+        case .service(let head, let read): return .service(head, read)
         case .lockWatch(let head, let watch): return .lockWatch(head, watch)
         }
     }

@@ -18,7 +18,7 @@ package enum RouteScope: Sendable, Equatable {
     private static let namespaced: Set<Substring> = [
         "kv", "txn", "watch", "diff", "compact", "compaction", "requests", "leases", "locks", "elections",
         "semaphores", "queues", "barriers", "groups", "tasks", "workers", "schedules", "jobs", "snapshots",
-        "cluster", "leader", "raft", "transitions", "verify",
+        "cluster", "leader", "raft", "transitions", "verify", "services", "discovery",
     ]
 
     /// `path` is the path within the namespace.
@@ -94,8 +94,9 @@ extension HTTPAPI {
     }
 
     package func isWatch(_ request: HTTP.Request) -> Bool {
-        request.path.count < 32
-            && PercentEncoding.decode(request.path[...])?.starts(with: "/watch".utf8) == true
+        request.path.starts(with: "/watch/".utf8)
+            || request.path.count < 32
+                && PercentEncoding.decode(request.path[...])?.starts(with: "/watch".utf8) == true
     }
 
     /// Redirects a request to the first of a namespace's replicas. `request` has the path within the

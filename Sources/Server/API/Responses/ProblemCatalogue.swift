@@ -98,8 +98,9 @@ extension ProblemCode {
             example: "curl -X PUT -H 'Origin: http://evil.example' $P/kv/a -d 1"),
         entry(
             .featureDisabled, "feature_disabled", 403, "Feature disabled",
-            cause: "The feature is not enabled on this node. Fault injection needs --enable-faults.",
-            remedy: "On a test cluster, start every node with --enable-faults.",
+            cause: "The feature is not enabled on this node. Fault injection needs --enable-faults, "
+                + "and HTTP and TCP health checks need --check-networks.",
+            remedy: "Start every node with that option. Use --enable-faults only on a test cluster.",
             example: "curl $P/faults"),
         entry(
             .encryptionNeeded, "encryption_needed", 403, "Encryption needed",
@@ -216,6 +217,16 @@ extension ProblemCode {
             cause: "No barrier has that name: it never existed, was deleted or has expired.",
             remedy: "Create the barrier with PUT, or pass parties= when arriving.",
             example: "curl -X POST '$P/barriers/absent/arrive?member=w1'"),
+        entry(
+            .instanceNotFound, "instance_not_found", 404, "Instance not found",
+            cause: "The instance was never registered, or was deregistered by a client or a failing check.",
+            remedy: "Register the instance again with PUT /services/{service}/{instance}.",
+            example: "curl $P/services/web/absent"),
+        entry(
+            .checkNotFound, "check_not_found", 404, "Check not found",
+            cause: "The instance has no check with that id, or no TTL check.",
+            remedy: "Read the instance to see its checks, or register it with a check that has ttl_ms.",
+            example: "curl -X POST '$P/services/web/web-1/pass?check=absent'"),
         entry(
             .lockNotFound, "lock_not_found", 404, "Lock not found",
             cause: "The lock has no holder and no waiters, so it cannot be forcibly released.",

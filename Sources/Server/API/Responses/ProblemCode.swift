@@ -61,6 +61,10 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case participantNotFound
     /// There is no such barrier.
     case barrierNotFound
+    /// The service has no such instance.
+    case instanceNotFound
+    /// The instance has no such health check.
+    case checkNotFound
     /// The lock has no holder and no waiters.
     case lockNotFound
     /// There is no such semaphore.

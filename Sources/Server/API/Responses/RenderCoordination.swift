@@ -18,6 +18,7 @@ extension HTTPAPI {
         case .group(let rejection): problem(rejection)
         case .member(let rejection): problem(rejection)
         case .namespace(let rejection): problem(rejection)
+        case .service(let rejection): problem(rejection)
         case .access(let rejection): problem(rejection)
         case .historyBounds(let minimum, let maximum):
             Problem(.invalid, "min_revisions (\(minimum)) would be more than max_revisions (\(maximum))")

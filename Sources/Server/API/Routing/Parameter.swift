@@ -38,6 +38,8 @@ public enum Parameter: String, Sendable, CaseIterable {
     case state, kind, kinds, worker, capacity, labels, final
     // Groups
     case partitions, strategy, revocation, partition
+    // Services
+    case service, tag, passing, status, check, note, reason
     // Users
     case enabled, action, resource, user
     // Namespaces

@@ -86,7 +86,7 @@ public struct RouteEntry: Sendable {
         self.parameters = parameters + Parameter.presentation
         hasCapture = pattern.contains("{")
         isRateLimitExempt = Self.isExemptFromRateLimits(method, pattern, authorization)
-        let renewals = ["renew", "heartbeat", "extend", "sync", "hold"]
+        let renewals = ["renew", "heartbeat", "extend", "sync", "hold", "pass"]
         isRenewal = renewals.contains { pattern.hasSuffix("}/\($0)") }
     }
 
@@ -128,5 +128,5 @@ extension RouteEntry {
     public static let all: [RouteEntry] =
         keyValue + watching + leases + tasks + jobs + participants + locks
         + nodes + probes + meta + queues + barriers + groups + backups + memberChanges
-        + namespaces + placement + access + webUI + monitoring + verification
+        + namespaces + placement + access + webUI + monitoring + verification + services
 }

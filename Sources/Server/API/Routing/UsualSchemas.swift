@@ -39,6 +39,8 @@ extension ParameterSchema {
     package static func path(_ name: String) -> Self {
         switch name {
         case "part": .init(.nonNegative, .required)
+        case "service": .init(.text(bytes: 1...63), .required)
+        case "instance": .init(.name, .required)
         case "user", "role": .init(.text(bytes: 1...64), .required)
         case "queue", "schedule", "group", "worker", "barrier", "participant": .init(.name, .required)
         default: .init(.text(bytes: 1...Int.max), .required)
@@ -53,6 +55,10 @@ extension Parameter {
         case .meta, .history, .keys, .count, .ifAbsent, .prev, .mustExist, .all, .dryRun, .redirect,
             .keepLease, .hold, .uncertainty, .snapshot, .verbose, .full, .watch, .here, .explain, .pretty:
             .init(.flag)
+        case .passing: .init(.flag)
+        case .tag, .check, .note, .reason: .init(.anyText)
+        case .service: .init(.text(bytes: 1...63))
+        case .status: .init(.pattern("^(passing|warning|critical)(,(passing|warning|critical))*$"))
         case .move, .final: .init(.boolean)
         case .enabled: .init(.boolean, .required)
         case .prefix, .start, .end, .cursor, .fence, .lease, .from, .to, .id, .upto, .topic, .algorithm,

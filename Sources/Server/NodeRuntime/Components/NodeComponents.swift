@@ -75,7 +75,7 @@ struct NodeComponents {
             reads: replica.reads, authenticator: auth.authenticator, issuer: auth.issuer,
             resources: operations.resources, backups: operations.backups, downloads: operations.downloads,
             snapshots: cluster.snapshots, discovery: cluster.discovery, peerRouter: cluster.peerRouter,
-            queries: queries)
+            queries: queries, health: replica.health)
         effectRouter = EffectRouter(
             environment: services.environment, core: services.core, metrics: services.metrics,
             inboxes: services.inboxes, outbox: services.outbox, peerChannel: process.peerChannel,
@@ -123,6 +123,7 @@ struct NodeComponents {
             ifRoot(cluster.discovery), replica.membershipWaits, shutdown, services.clocks,
             replica.reads, replica.longPolls, replica.writes, services.buffers, operations.downloads,
             replica.watches, replica.streamer, replica.reaper,
+            replica.heartbeats, replica.health,
             // These come after the component that releases a disconnected client's lease, because that
             // release still needs the caller's permissions.
             services.tracer, services.permissions, cluster.peerConnections,

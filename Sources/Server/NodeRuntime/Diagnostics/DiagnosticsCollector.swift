@@ -100,6 +100,7 @@ final class DiagnosticsCollector: LoopComponent {
                 changes: doctor.leaderChanges.map { now - $0 },
                 causes: Dictionary(grouping: causes) { $0 }.mapValues(\.count)),
         ]
+        if let healthChecks = doctor.healthChecks { stats.append(healthChecks) }
         if let missingVote = core.missingVote { stats.append(ReplicaStats.withoutVote(missingVote)) }
         if let active = faultControl?.table.faults, !active.isEmpty {
             stats.append(FaultStats(active.map { memberList.describe($0.fault.kind) }))

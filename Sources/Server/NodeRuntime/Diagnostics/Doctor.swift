@@ -25,6 +25,8 @@ final class Doctor {
 
     /// The peers whose DNS lookups are slow or failing.
     var lookups: [NodeID: DNSStats] = [:]
+    /// Set while this node runs health checks.
+    var healthChecks: HealthCheckStats?
     /// This node's diagnosis, cached briefly.
     var diagnosis: (found: Diagnosis, until: Instant)?
 

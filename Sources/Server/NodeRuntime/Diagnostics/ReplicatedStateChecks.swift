@@ -21,7 +21,14 @@ struct ReplicatedStateChecks {
     func all(
         _ tasks: [TransitionRecord], growth: (String) -> (count: Int, span: Instant.TimeAmount)?
     ) -> [ScopedCheck] {
-        locks() + queues(growth) + failures(tasks) + schedules() + keys()
+        locks() + queues(growth) + failures(tasks) + schedules() + keys() + services()
+    }
+
+    private func services() -> [ScopedCheck] {
+        keyspace.services(limit: Self.maxResources).filter { $0.counts.critical > 0 }.map {
+            let stats = ServiceStats(name: $0.name, instances: $0.counts.total, critical: $0.counts.critical)
+            return (.service(.read, $0.name), stats)
+        }
     }
 
     private func span(since start: WallTime) -> Instant.TimeAmount {

@@ -28,6 +28,7 @@ final class InputRouter: EnvironmentAccess {
     private let discovery: DiscoveryHandler
     private let peerRouter: PeerRouter
     private let queries: NodeQueryHandler
+    private let health: HealthMonitor
     var onAddresses: (RootReplica.Addresses, NodeID) -> Void = { _, _ in }
 
     init(
@@ -37,7 +38,7 @@ final class InputRouter: EnvironmentAccess {
         explainer: WriteExplainer, reads: ReadHandler, authenticator: Authenticator, issuer: CredentialIssuer,
         resources: ResourceLimitEnforcer, backups: BackupCoordinator, downloads: BackupDownloads,
         snapshots: SnapshotTransfer, discovery: DiscoveryHandler, peerRouter: PeerRouter,
-        queries: NodeQueryHandler
+        queries: NodeQueryHandler, health: HealthMonitor
     ) {
         self.environment = environment
         self.core = core
@@ -58,6 +59,7 @@ final class InputRouter: EnvironmentAccess {
         self.discovery = discovery
         self.peerRouter = peerRouter
         self.queries = queries
+        self.health = health
     }
 
     func route(_ input: NodeInput) {
@@ -81,6 +83,7 @@ final class InputRouter: EnvironmentAccess {
         case .scheduledBackup(let position, let failure): backups.recordFullBackup(position, failure)
         case .secrets(let event): handleSecrets(event)
         case .incrementalBackup(let last, let failure): backups.recordIncremental(upTo: last, failure)
+        case .probes(let reports, let epoch): health.finishProbes(reports, epoch: epoch)
         case .audit(let event): report(event)
         case .hashed(let round, let digest): core.step(.hashed(round, digest))
         }

@@ -56,6 +56,8 @@ public struct NodeConfiguration: Sendable {
     public var allowHosts: [String] = []
     /// The origins that may send cross-origin requests.
     public var corsOrigins: [String] = []
+    /// The networks to which health checks may connect.
+    public var checkNetworks = CheckNetworks()
     /// Whether fault injection is enabled.
     public var enablesFaults = false
     /// The highest format level (the version of the disk and peer formats) that this node lets the cluster

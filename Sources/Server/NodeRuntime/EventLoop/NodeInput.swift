@@ -26,6 +26,8 @@ enum NodeInput: Sendable {
     case addresses(NodeID, authority: String, [SocketAddress])
     /// The host name in a peer's URL was looked up.
     case lookup(NodeID, index: String, duration: Instant.TimeAmount, isFound: Bool)
+    /// HTTP and TCP health checks have ended.
+    case probes([ProbeReport], epoch: UInt64)
     /// A password was hashed.
     case password(PasswordResult)
     /// A large response has been rendered.

@@ -65,7 +65,8 @@ final class StaleClientReaper: LoopComponent {
         }
         // Event and inbox streams work without a quorum, so they are ended only if this node is removed or
         // out of service.
-        let kinds: [StreamTopic.Kind] = staleness.permanentOutage == nil ? [.lock] : [.lock, .events, .inbox]
+        let kinds: [StreamTopic.Kind] =
+            [.lock, .service] + (staleness.permanentOutage == nil ? [] : [.events, .inbox])
         for (handle, format) in streams.all(of: kinds) {
             guard let outage = staleness.outage(maxLag: staleness.maxLag(on: handle)) else { continue }
             streams.remove(handle)

@@ -29,8 +29,9 @@ enum StreamTopic: Hashable {
     case inbox(String)
     /// A lock or an election, identified by its row key in the replicated state.
     case lock(RowKey)
+    case service(RowKey)
 
-    enum Kind { case events, transitions, audit, inbox, lock }
+    enum Kind { case events, transitions, audit, inbox, lock, service }
 
     var kind: Kind {
         switch self {
@@ -39,6 +40,7 @@ enum StreamTopic: Hashable {
         case .audit: .audit
         case .inbox: .inbox
         case .lock: .lock
+        case .service: .service
         }
     }
 }

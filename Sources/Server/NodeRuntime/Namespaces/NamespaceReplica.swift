@@ -181,7 +181,7 @@ final class NamespaceReplica: EnvironmentAccess {
         let replica = components.hostedReplica
         core.node.setHasClients(
             hasOutput || !replica.isIdle || !replica.holds.isEmpty || environment.isStopping
-                || !placement.namespace.isSettled)
+                || !placement.namespace.isSettled || replica.health.isActive)
         for phase in Self.closingPhases { scheduler.run(phase) }
         (isInTurn, isWaking) = (false, core.isUnconfirmed)
         hasOutput =

@@ -64,6 +64,7 @@ final class MetricsExporter: EnvironmentAccess {
         metrics.record(namespaceCounts())
         metrics.record(auditTrail, auditFile)
         metrics.record(core.node.replica.keyspace.coordination)
+        metrics.record(core.node.replica.keyspace.registry.counts)
         metrics.record(datagrams.links, datagrams.events, outbox)
         metrics.record(datagrams.status(memberList, at: now))
         if let faultControl { metrics.record(faultControl.table) }

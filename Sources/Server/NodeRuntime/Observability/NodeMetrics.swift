@@ -44,6 +44,7 @@ final class NodeMetrics {
     private let clock: ClockMetrics
     private let links: LinkMetrics
     private let state: StateMetrics
+    private let services: ServiceMetrics
     private let memory: MemoryMetrics
     private let faults: FaultMetrics
     private let backups: BackupMetrics
@@ -127,6 +128,7 @@ final class NodeMetrics {
         clock = ClockMetrics(&metrics)
         links = LinkMetrics(&metrics)
         state = StateMetrics(&metrics)
+        services = ServiceMetrics(&metrics)
         memory = MemoryMetrics(&metrics)
         status = StatusMetrics(&metrics)
         faults = FaultMetrics(&metrics)
@@ -162,6 +164,10 @@ final class NodeMetrics {
 
     /// Records the size of the coordination state and the process's resource usage.
     func record(_ coordination: Coordination) { state.set(coordination, in: &metrics) }
+
+    func record(_ instances: HealthCounts) { services.set(instances, in: &metrics) }
+
+    func recordProbe(_ result: String) { services.recordProbe(result, in: &metrics) }
 
     /// Records the memory usage by category.
     func record(_ breakdown: MemoryBreakdown) { memory.set(breakdown, in: &metrics) }

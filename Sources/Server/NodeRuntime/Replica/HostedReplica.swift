@@ -48,6 +48,8 @@ final class HostedReplica: LoopComponent {
     let writes: WriteHandler
     let transitions: TransitionRecorder
     let leadership: LeadershipHandler
+    let heartbeats: HeartbeatHandler
+    let health: HealthMonitor
 
     init(services: RequestServices, network: NetworkComponents, process: ProcessResources) {
         (environment, core) = (services.environment, services.core)
@@ -100,12 +102,16 @@ final class HostedReplica: LoopComponent {
         imports = ImportHandler(
             environment: services.environment, core: services.core, callers: services.callers,
             responder: services.responder, submitter: services.submitter)
+        heartbeats = HeartbeatHandler(core: services.core, permissions: services.permissions)
+        health = HealthMonitor(
+            core: services.core, submitter: services.submitter, metrics: services.metrics,
+            doctor: services.doctor, mailbox: process.queues.mailbox)
         writes = WriteHandler(
             environment: services.environment, core: services.core, transport: services.transport,
             inFlight: services.inFlight, callers: services.callers, outbox: services.outbox,
             quorum: services.quorum, buffers: services.buffers, responder: services.responder,
             submitter: services.submitter, explainer: services.explainer, longPolls: longPolls,
-            membershipWaits: membershipWaits, coordination: coordination)
+            membershipWaits: membershipWaits, coordination: coordination, heartbeats: heartbeats)
         transitions = TransitionRecorder(
             environment: services.environment, core: services.core, streams: services.streams,
             trail: services.trail, clocks: services.clocks, responder: services.responder,
@@ -149,7 +155,9 @@ final class HostedReplica: LoopComponent {
         case .readable(let token): finishRead(token, delegate)
         case .readRejected(let token, let rejection): failRead(token, rejection, delegate)
         case .transferEnded(let target, let outcome): leadership.endTransfer(to: target, outcome)
-        case .transition(let transition): leadership.recordTransition(transition)
+        case .transition(let transition):
+            leadership.recordTransition(transition)
+            health.restart()
         case .deliver, .messageEnded, .announced, .traced: delegate.perform(effect)
         case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Handled inside `Node`.
         }
@@ -226,6 +234,8 @@ final class HostedReplica: LoopComponent {
     /// ended, so does the stream that kept it alive.
     private func rowChanged(_ row: RowKey, _ delegate: some HostedReplicaDelegate) {
         streams.wake(.lock(row))
+        streams.wake(.service(row))
+        if let instance = row.instanceKey { health.instanceChanged(instance) }
         coordination.retryOldest(at: row)
         waiters.wake(.polled(row))
         if row.isGroupMember { holds.groupMemberChanged(row) }
@@ -238,6 +248,7 @@ final class HostedReplica: LoopComponent {
     private func stateReplaced(_ delegate: some HostedReplicaDelegate) {
         streams.wakeAll()
         holds.stateReplaced()
+        health.restart()
         for row in waiters.rows { coordination.retryOldest(at: row) }
         delegate.stateReplaced()
         waiters.wakeAll()
@@ -252,6 +263,7 @@ final class HostedReplica: LoopComponent {
     /// Whether no request waits for this replica.
     var isIdle: Bool {
         core.pending.isEmpty && waiters.isEmpty && !reads.hasBackgroundReads && membershipWaits.isEmpty
+            && heartbeats.isIdle
     }
 
     /// Ends all waiting requests and streams at shutdown.

@@ -31,38 +31,25 @@ final class LockStateCache {
 }
 
 /// Streams the state of a lock or an election.
-final class LockStateSource: StreamSource {
+final class LockStateSource: StateSource {
     let topic: StreamTopic
     private let view: LockView
     private let states: LockStateCache
-    private let core: ReplicaCore
-    private let staleness: StalenessPolicy
-    private let api: HTTPAPI
+    let bookmarks: StateBookmarks
     private var lastLine: [UInt8] = []
 
-    init(
-        _ view: LockView, states: LockStateCache, core: ReplicaCore, staleness: StalenessPolicy, api: HTTPAPI
-    ) {
-        (self.view, self.states, self.core) = (view, states, core)
-        (self.staleness, self.api) = (staleness, api)
+    init(_ view: LockView, states: LockStateCache, bookmarks: StateBookmarks) {
+        (self.view, self.states, self.bookmarks) = (view, states, bookmarks)
         topic = .lock(view.lock.row)
     }
 
     func next(limit: Int) -> StreamChunk {
-        let line = states.line(of: view) { api.line(of: view, in: core.node.replica.keyspace) }
+        let line = states.line(of: view) {
+            bookmarks.api.line(of: view, in: bookmarks.core.node.replica.keyspace)
+        }
         guard line != lastLine else { return StreamChunk() }
         lastLine = line
         states.recordSent()
         return StreamChunk(lines: line, count: 1)
-    }
-
-    func heartbeat() -> [UInt8] {
-        api.lockBookmark(core.node.replica.keyspace.revision, at: staleness.bookmarkTime, view.format)
-    }
-
-    func trailer(isStopping: Bool) -> [UInt8] {
-        guard isStopping else { return heartbeat() }
-        return api.lockShutdownLine(
-            core.node.replica.keyspace.revision, at: staleness.bookmarkTime, view.format)
     }
 }

@@ -25,6 +25,7 @@ final class ReadHandler: LoopComponent {
     private let longPolls: LongPollManager
     private let streamer: StreamManager
     private let watches: WatchManager
+    private let serviceStates: ServiceStateCache
     private var longReads: LongReadScheduler
     /// Reads that wait until the revision history is complete, at most one per connection.
     private var historicalReads: [(handle: RequestHandle, plan: ReadPlan, deadline: Instant)] = []
@@ -49,6 +50,7 @@ final class ReadHandler: LoopComponent {
         self.longPolls = longPolls
         self.streamer = streamer
         self.watches = watches
+        serviceStates = ServiceStateCache(core: core)
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -180,13 +182,25 @@ final class ReadHandler: LoopComponent {
             staleness.set(maxLag: plan.freshness.maxLag, on: handle)
             streamer.begin(
                 LockStateSource(
-                    watch.view, states: streamer.lockStates, core: core, staleness: staleness,
-                    api: responder.nativeAPI), head, limit: watch.maxItems, wait: watch.wait, plan.traits,
-                on: handle)
+                    watch.view, states: streamer.lockStates, bookmarks: bookmarks(watch.view.format)),
+                head, limit: watch.maxItems, wait: watch.wait, plan.traits, on: handle)
+        case .service(var head, let read):
+            guard let format = read.view.format else {
+                head.body = serviceStates.bytes(of: read.view)
+                return deliver(.response(head), to: plan, on: handle)
+            }
+            staleness.set(maxLag: plan.freshness.maxLag, on: handle)
+            streamer.begin(
+                ServiceStateSource(read.view, states: serviceStates, bookmarks: bookmarks(format)), head,
+                limit: read.maxItems, wait: read.wait, plan.traits, on: handle)
         case .wait, .offload:
             preconditionFailure(
                 "a read that must wait or be rendered in the background cannot be sent to the client yet")
         }
+    }
+
+    private func bookmarks(_ format: WatchFormat) -> StateBookmarks {
+        StateBookmarks(format: format, core: core, staleness: staleness, api: responder.nativeAPI)
     }
 
     /// For `?explain`: the time spent on ReadIndex, and the total so far.

@@ -23,6 +23,7 @@ final class WriteHandler: LoopComponent {
     private let longPolls: LongPollManager
     private let membershipWaits: MembershipChangeWaits
     private let coordination: CoordinationHandler
+    private let heartbeats: HeartbeatHandler
     /// Large responses to committed writes, deferred until there is memory to render them. There is at most
     /// one per connection.
     private var deferredResponses:
@@ -33,7 +34,7 @@ final class WriteHandler: LoopComponent {
         inFlight: InFlightRequests, callers: Callers, outbox: Outbox, quorum: QuorumMonitor,
         buffers: ResponseBuffers, responder: Responder, submitter: CommandSubmitter,
         explainer: WriteExplainer, longPolls: LongPollManager, membershipWaits: MembershipChangeWaits,
-        coordination: CoordinationHandler
+        coordination: CoordinationHandler, heartbeats: HeartbeatHandler
     ) {
         self.environment = environment
         self.core = core
@@ -49,6 +50,7 @@ final class WriteHandler: LoopComponent {
         self.longPolls = longPolls
         self.membershipWaits = membershipWaits
         self.coordination = coordination
+        self.heartbeats = heartbeats
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -81,10 +83,13 @@ final class WriteHandler: LoopComponent {
         responder.reject(handle, code, plan.traits, detail: detail, requestID: id, explanation: explanation)
     }
 
-    func write(_ plan: WritePlan, on handle: RequestHandle) {
+    func write(_ plan: WritePlan, on handle: RequestHandle, mustLog: Bool = false) {
         guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
         var operation = plan.operation(at: core.node.replica.keyspace.revision)
-        if case .coordinate = operation { quorum.addUnreachableMembers(to: &operation) }
+        if case .coordinate = operation {
+            quorum.addUnreachableMembers(to: &operation)
+            if !mustLog, let action = operation.action, servesWithoutLog(action, plan, on: handle) { return }
+        }
         if let risk = quorum.quorumRisk(in: operation) {
             return responder.reject(handle, .unsafeMembership, plan.traits, detail: risk)
         }
@@ -99,6 +104,26 @@ final class WriteHandler: LoopComponent {
         submitter.submit(
             operation, token: token, id: id, deadline: now + plan.timeout,
             idempotencyKey: plan.idempotencyKey, on: handle)
+    }
+
+    /// Takes over a heartbeat, or rejects a check that can't run. Returns false for all other actions.
+    private func servesWithoutLog(_ action: any Action, _ plan: WritePlan, on handle: RequestHandle) -> Bool {
+        guard type(of: action).code.family == UpdateCheck.code.family else { return false }
+        if let refusal = configuration.checkNetworks.refusal(of: action) {
+            responder.reject(handle, .featureDisabled, plan.traits, detail: refusal)
+            return true
+        }
+        guard let update = action as? UpdateCheck, plan.idempotencyKey == nil else { return false }
+        heartbeats.confirm(update, by: callers.resolvedPrincipal(on: handle), deadline: now + plan.timeout) {
+            [weak self] result in
+            guard let self, transport.isWaiting(handle) else { return }
+            switch result {
+            case .confirmed(let outcome): respond(to: plan, outcome, core.responseContext(), on: handle)
+            case .needsWrite: write(plan, on: handle, mustLog: true)
+            case .failed(let code): responder.reject(handle, code, plan.traits)
+            }
+        }
+        return true
     }
 
     /// Responds to a committed write. The write can no longer be rejected, so a large response waits until

@@ -158,6 +158,7 @@ enum TraceText {
         case .inbox: "note"
         case .quiesce: "quiesce"
         case .wake: "wake"
+        case .checkHeartbeats: "check heartbeats"
         case .digest(let message): "digest \(message.summary)"
         }
     }

@@ -60,7 +60,9 @@ package struct ShardRouter {
         guard let entry = index?.entry, let resource = entry.pattern.split(separator: "/").first else {
             return needsShard(request, "this request")
         }
-        if Self.unsharded.contains(resource) {
+        let isRegistry = if case .permission(_, .services, _) = entry.authorization { true } else { false }
+        if isRegistry || Self.unsharded.contains(resource) {
+            let resource = isRegistry ? "services" : resource
             return .rejected(
                 Problem(
                     .crossShard,

@@ -1,0 +1,47 @@
+package import Primitives
+
+/// Reports a service whose instances are all critical.
+package struct ServiceStats: DiagnosticCheck {
+    private let name: String, instances: Int, critical: Int
+
+    package init(name: String, instances: Int, critical: Int) {
+        (self.name, self.instances, self.critical) = (name, instances, critical)
+    }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        guard critical == instances else { return [] }
+        return [
+            Finding(
+                .serviceDown, .warning, "Every instance of the service \(name) is critical.",
+                [Evidence("service", name), Evidence("instances", instances)],
+                effect: "Clients that look for a healthy instance find none.",
+                next: "curl '\(reporter.url)/services/\(name)?pretty'  # see each check's output")
+        ]
+    }
+}
+
+/// Reports a leader that can't run its HTTP and TCP checks as registered.
+package struct HealthCheckStats: DiagnosticCheck {
+    private let isBlocked: Bool, delay: Instant.TimeAmount
+
+    /// `delay` is how long the oldest due probe has waited.
+    package init(isBlocked: Bool, delay: Instant.TimeAmount) {
+        (self.isBlocked, self.delay) = (isBlocked, delay)
+    }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        let list = "curl '\(reporter.url)/services?pretty'"
+        let blocked = Finding(
+            .checksBlocked, .warning,
+            "A health check has a target outside the --check-networks of \(reporter.node).",
+            on: [reporter.node],
+            effect: "The instance is critical, although it may be healthy.",
+            next: "\(list)  # correct the target, or give all nodes the same --check-networks")
+        let late = Finding(
+            .checksLate, .warning, "Health checks on \(reporter.node) are \(formatDuration(delay)) late.",
+            on: [reporter.node], [Evidence("delay_ms", delay)],
+            effect: "Failures and recoveries of instances are noticed late.",
+            next: "\(list)  # remove instances that hang, or lower timeout_ms")
+        return (isBlocked ? [blocked] : []) + (delay >= .seconds(5) ? [late] : [])
+    }
+}

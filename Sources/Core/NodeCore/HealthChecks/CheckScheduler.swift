@@ -1,0 +1,180 @@
+package import Primitives
+package import Store
+
+/// The leader's view of the health checks: when TTLs expire, which probes are due, and which verdicts follow.
+/// None of it is replicated, so a new leader starts every period again. Checks are identified by version.
+package struct CheckScheduler {
+    /// The extra time that clients get to reach a new leader.
+    package static let grace = Instant.TimeAmount.seconds(2)
+
+    private struct Entry {
+        let instance: InstanceKey
+        let check: HealthCheck
+        /// When the TTL expires, or the next probe is due.
+        var due: Instant
+        var criticalSince: Instant?
+        /// The number of probes in a row that were better (positive) or worse (negative) than the status.
+        var streak = 0
+
+        var interval: Instant.TimeAmount { .milliseconds(Int(check.definition.interval)) }
+    }
+
+    /// The probes that wait and that run. Critical checks have their own lane, so that hung targets can't
+    /// delay the others for long.
+    private struct Lane {
+        var waiting = TimerHeap<UInt64>()
+        var running: Set<UInt64> = []
+    }
+
+    private var entries: [UInt64: Entry] = [:]
+    private var versions: [InstanceKey: [UInt64]] = [:]
+    /// A heartbeat only moves `Entry.due`. The timer follows when it fires.
+    private var expiries = TimerHeap<UInt64>()
+    private var removals = TimerHeap<UInt64>()
+    private var lanes = [Lane(), Lane()]
+    private var verdicts: [UInt64: CheckVerdict] = [:]
+    private let probesPerLane: Int
+
+    package init(maxProbes: Int) { probesPerLane = max(1, maxProbes / 2) }
+
+    package var isEmpty: Bool { entries.isEmpty }
+    package var hasVerdicts: Bool { !verdicts.isEmpty }
+
+    package var deadline: Instant {
+        lanes.reduce(min(expiries.next, removals.next)) {
+            $1.running.count < probesPerLane ? min($0, $1.waiting.next) : $0
+        }
+    }
+
+    /// When the probe that has waited longest was due.
+    package var oldestProbe: Instant { min(lanes[0].waiting.next, lanes[1].waiting.next) }
+
+    /// Follows the current checks of an instance. `isInherited` means that they predate this scheduler.
+    package mutating func track(
+        _ checks: [HealthCheck], of instance: InstanceKey, at now: Instant, isInherited: Bool = false
+    ) {
+        let old = (versions[instance] ?? []).compactMap { entries[$0] }
+        let checks = checks.filter { $0.definition.kind != .manual }
+        for entry in old where !checks.contains(where: { $0.version == entry.check.version }) {
+            (entries[entry.check.version], verdicts[entry.check.version]) = (nil, nil)
+        }
+        versions[instance] = checks.isEmpty ? nil : checks.map(\.version)
+        for check in checks where entries[check.version] == nil {
+            let previous = old.first { $0.check.id == check.id && $0.check.definition == check.definition }
+            let start = now + (isInherited ? Self.delay(ofInherited: check) : .zero)
+            var entry = Entry(instance: instance, check: check, due: previous?.due ?? start)
+            if !check.definition.isActive { entry.due = start + entry.interval }
+            if check.status == .critical { entry.criticalSince = previous?.criticalSince ?? start }
+            insert(entry)
+        }
+        expiries.dropStale(entries)
+        removals.dropStale(entries)
+        for index in lanes.indices { lanes[index].waiting.dropStale(entries) }
+    }
+
+    /// Spreads the first probes, so that a new leader does not send them all at once.
+    private static func delay(ofInherited check: HealthCheck) -> Instant.TimeAmount {
+        guard check.definition.isActive else { return grace }
+        return .milliseconds(Int(check.version &* 7_919 % UInt64(min(check.definition.interval, 10_000))))
+    }
+
+    private mutating func insert(_ entry: Entry) {
+        let (version, definition) = (entry.check.version, entry.check.definition)
+        entries[version] = entry
+        if definition.isActive {
+            lanes[entry.check.status == .critical ? 1 : 0].waiting.insert(version, at: entry.due)
+        } else if entry.check.status != .critical {
+            expiries.insert(version, at: entry.due)
+        }
+        if let since = entry.criticalSince, definition.deregisterAfter > 0 {
+            removals.insert(version, at: since + .milliseconds(Int(definition.deregisterAfter)))
+        }
+    }
+
+    /// Restarts a TTL, and withdraws an expiry that has not been taken yet.
+    package mutating func recordHeartbeat(_ version: UInt64, at now: Instant) {
+        guard let entry = entries[version], !entry.check.definition.isActive, entry.check.status != .critical
+        else { return }
+        entries[version]?.due = now + entry.interval
+        if verdicts.removeValue(forKey: version) != nil { expiries.insert(version, at: now + entry.interval) }
+    }
+
+    /// Ends a probe. A nil status means that the node itself failed, which says nothing about the target.
+    package mutating func recordProbe(_ version: UInt64, _ status: HealthStatus?, output: String) {
+        guard let lane = lanes.firstIndex(where: { $0.running.contains(version) }) else { return }
+        lanes[lane].running.remove(version)
+        guard let entry = entries[version] else { return }
+        lanes[lane].waiting.insert(version, at: entry.due)
+        guard let status else { return }
+        let check = entry.check
+        let streak =
+            status == check.status
+            ? 0 : status < check.status ? max(0, entry.streak) + 1 : min(0, entry.streak) - 1
+        entries[version]?.streak = streak
+        // A check that starts critical and stays so would otherwise never show why.
+        let isUnexplained = streak == 0 && status != .passing && check.output.isEmpty
+        if streak >= check.definition.successThreshold || -streak >= check.definition.failureThreshold
+            || isUnexplained
+        {
+            decide(entry, status, output)
+        }
+    }
+
+    /// Fires the timers, and returns the checks to probe now.
+    package mutating func advance(to now: Instant) -> [HealthCheck] {
+        while let version = expiries.takeDue(at: now) {
+            guard let entry = entries[version] else { continue }
+            if entry.due > now {
+                expiries.insert(version, at: entry.due)
+            } else {
+                decide(entry, .critical, "TTL expired")
+            }
+        }
+        while let version = removals.takeDue(at: now) {
+            // A pending verdict leads to a new version, which has its own timer.
+            if let entry = entries[version], verdicts[version] == nil { decide(entry, nil, "") }
+        }
+        var due: [HealthCheck] = []
+        for index in lanes.indices {
+            while lanes[index].running.count < probesPerLane,
+                let version = lanes[index].waiting.takeDue(at: now)
+            {
+                guard let entry = entries[version] else { continue }
+                entries[version]?.due = now + entry.interval
+                lanes[index].running.insert(version)
+                due.append(entry.check)
+            }
+        }
+        return due
+    }
+
+    private mutating func decide(_ entry: Entry, _ status: HealthStatus?, _ output: String) {
+        verdicts[entry.check.version] = CheckVerdict {
+            ($0.instance, $0.version) = (entry.instance, entry.check.version)
+            ($0.status, $0.output) = (status, output)
+        }
+    }
+
+    /// Removes and returns verdicts. A caller that fails to commit them must start a new scheduler.
+    package mutating func takeVerdicts(limit: Int) -> [CheckVerdict] {
+        verdicts.keys.sorted().prefix(limit).compactMap { verdicts.removeValue(forKey: $0) }
+    }
+}
+
+extension TimerHeap<UInt64> {
+    fileprivate var next: Instant { first?.at ?? .never }
+
+    fileprivate mutating func takeDue(at now: Instant) -> UInt64? {
+        guard let first, first.at <= now else { return nil }
+        removeFirst()
+        return first.id
+    }
+
+    /// Drops the timers of replaced checks once they are the majority.
+    fileprivate mutating func dropStale(_ live: [UInt64: some Any]) {
+        guard count > 2 * live.count + 64 else { return }
+        let kept = entries.filter { live[$0.id] != nil }
+        self = TimerHeap()
+        for timer in kept { insert(timer.id, at: timer.at) }
+    }
+}

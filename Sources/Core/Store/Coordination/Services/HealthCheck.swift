@@ -1,0 +1,148 @@
+import Primitives
+
+/// The status of a check or an instance, from best to worst.
+package enum HealthStatus: UInt8, StringEnumValue, Comparable {
+    case passing = 1, warning, critical
+
+    package var word: String {
+        switch self {
+        case .passing: "passing"
+        case .warning: "warning"
+        case .critical: "critical"
+        }
+    }
+
+    package static func < (a: HealthStatus, b: HealthStatus) -> Bool { a.rawValue < b.rawValue }
+}
+
+/// How a check's status is determined. Durations are in milliseconds.
+package struct CheckDefinition: FieldCodable, Equatable {
+    package enum Kind: UInt8, StringEnumValue {
+        /// Clients set the status, which becomes critical if they stop.
+        case ttl = 1
+        case http, tcp
+        /// Clients set the status, which never expires.
+        case manual
+    }
+
+    package var kind = Kind.ttl
+    /// The URL of an HTTP check, or the `host:port` of a TCP check.
+    package var target = ""
+    /// The time between probes, or the TTL.
+    package var interval: Int64 = 10_000
+    package var timeout: Int64 = 5_000
+    package var method = "GET"
+    package var headers: [NamedValue] = []
+    package var skipsTLSVerification = false
+    /// How many probes in a row must succeed, or fail, to change the status.
+    package var successThreshold = 1, failureThreshold = 1
+    /// How long the check may be critical before its instance is removed; zero for no limit.
+    package var deregisterAfter: Int64 = 0
+
+    package init() {}
+
+    /// Whether the leader connects to the target.
+    package var isActive: Bool { kind == .http || kind == .tcp }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&kind)
+        try f.hidden(&target)
+        try f.hidden(&interval)
+        try f.hidden(&timeout)
+        try f.hidden(&method)
+        try f.hidden(&headers)
+        try f.hidden(&skipsTLSVerification)
+        try f.hidden(&successThreshold)
+        try f.hidden(&failureThreshold)
+        try f.hidden(&deregisterAfter)
+    }
+
+    fileprivate var validationError: String? {
+        let month: Int64 = 30 * 86_400_000
+        guard 100...month ~= interval else { return "a check's TTL or interval must be 100 ms to 30 days" }
+        guard 1...60_000 ~= timeout else { return "a check's timeout must be 1 ms to 60 s" }
+        guard 0...month ~= deregisterAfter else { return "the time to deregistration must be 0 to 30 days" }
+        guard 1...100 ~= successThreshold, 1...100 ~= failureThreshold else {
+            return "a check's thresholds must be between 1 and 100"
+        }
+        if isActive, CheckTarget.host(of: self) == nil {
+            return kind == .tcp
+                ? "a TCP check's target must be host:port"
+                : "an HTTP check's target must be an http or https URL in ASCII, without credentials"
+        }
+        guard ["GET", "HEAD", "POST", "PUT", "OPTIONS"].contains(method) else {
+            return "an HTTP check's method must be GET, HEAD, POST, PUT or OPTIONS"
+        }
+        guard headers.count <= 32,
+            headers.allSatisfy({ ServiceName.isValid($0.name) && $0.value.isPrintable })
+        else { return "a check may have 32 headers, with plain names and no control characters" }
+        return nil
+    }
+}
+
+/// A health check of an instance, with its last recorded status.
+package struct HealthCheck: FieldCodable, Equatable {
+    package var id = "", name = "", notes = ""
+    package var definition = CheckDefinition()
+    package var status = HealthStatus.critical
+    /// The explanation that came with the last change of status.
+    package var output = ""
+    /// Changes whenever a command sets the status, which voids the leader's verdicts in flight.
+    package internal(set) var version: UInt64 = 0
+
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id)
+        try f.hidden(&name)
+        try f.hidden(&notes)
+        try f.hidden(&definition)
+        try f.hidden(&status)
+        try f.hidden(&output)
+        try f.hidden(&version)
+    }
+
+    /// Why the check can't be registered; nil if it can.
+    package var validationError: String? {
+        Limits.isValidName(id) ? definition.validationError : "a check's id must have \(Limits.nameRule)"
+    }
+
+    /// Cuts text to ``Limits/checkOutputBytes``, between two code points.
+    package static func truncated(_ text: String) -> String {
+        guard text.utf8.count > Limits.checkOutputBytes else { return text }
+        var bytes = Array(text.utf8.prefix(Limits.checkOutputBytes + 1))
+        while let last = bytes.popLast(), last & 0xc0 == 0x80 {}
+        return String(decoding: bytes, as: UTF8.self)
+    }
+}
+
+/// The syntax of the addresses that checks connect to.
+package enum CheckTarget {
+    /// Returns the host of an active check; nil if its target is malformed.
+    package static func host(of check: CheckDefinition) -> String? {
+        var authority = check.target[...]
+        guard authority.utf8.count <= 2_048, authority.utf8.allSatisfy({ 33...126 ~= $0 }) else { return nil }
+        if check.kind == .http {
+            guard let scheme = ["http://", "https://"].first(where: authority.hasPrefix) else { return nil }
+            authority = authority.dropFirst(scheme.count).prefix { !"/?#".contains($0) }
+        }
+        if authority.last != "]", let colon = authority.lastIndex(of: ":") {
+            let port = authority[colon...].dropFirst()
+            guard port.first != "+", UInt16(port) ?? 0 > 0 else { return nil }
+            authority = authority[..<colon]
+        } else if check.kind == .tcp {
+            return nil
+        }
+        let isBracketed = authority.first == "[" && authority.last == "]"
+        let host = String(isBracketed ? authority.dropFirst().dropLast() : authority)
+        return isHost(host) && host.utf8.contains(58) == isBracketed ? host : nil
+    }
+
+    /// Returns whether text has the characters of a host name or an IP address.
+    static func isHost(_ text: String) -> Bool {
+        let colons = text.utf8.count { $0 == 58 }
+        let alphabet = colons > 0 ? "0123456789abcdef:." : "0123456789abcdefghijklmnopqrstuvwxyz-_."
+        return 1...253 ~= text.utf8.count && colons != 1
+            && ServiceName.folded(text).utf8.allSatisfy { alphabet.utf8.contains($0) }
+    }
+}

@@ -1,0 +1,166 @@
+// The actions that register and remove instances of services.
+
+package import Primitives
+
+enum ServiceActions {
+    static let all: [any Action.Type] = [
+        RegisterInstance.self, DeregisterInstance.self, SetMaintenance.self, DeregisterNode.self,
+        PutCheck.self, RemoveCheck.self, UpdateCheck.self, RecordVerdicts.self,
+    ]
+}
+
+/// The state of an instance after an action, or before its removal. It omits the registration, which a caller
+/// that may only write must not see.
+package struct InstanceChange: ActionResult, FieldCodable {
+    package static let code = ActionCode(141, 1)
+    package var key = InstanceKey(), status = HealthStatus.passing, isNew = false
+    package init() {}
+    init(_ instance: ServiceInstance, isNew: Bool = false) {
+        (key, status, self.isNew) = (instance.key, instance.status, isNew)
+    }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&key)
+        try f.hidden(&status)
+        try f.hidden(&isNew)
+    }
+}
+
+/// An action on an existing instance, which needs the permission to write its service.
+package protocol InstanceAction: Action where Output == InstanceChange {
+    var selector: InstanceSelector { get }
+}
+
+extension InstanceAction {
+    package static var minLevel: FormatLevel { .services }
+
+    package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
+        [state.requiredPermission(to: .write, selector)]
+    }
+}
+
+/// Creates or replaces an instance. Maintenance, and the status of unchanged active checks, are kept.
+package struct RegisterInstance: Action {
+    package static let code = ActionCode(141, 1), minLevel = FormatLevel.services, consumesSpace = true
+    package var instance = ServiceInstance()
+    /// Whether existing checks stay although `instance` does not list them.
+    package var keepsOtherChecks = false
+    /// Whether unchanged TTL checks keep their status too.
+    package var keepsStatus = false
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&instance)
+        try f.hidden(&keepsOtherChecks)
+        try f.hidden(&keepsStatus)
+    }
+
+    package var storedBytes: Int { instance.storedBytes }
+
+    package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
+        var required = [RequiredPermission.service(.write, instance.service)]
+        if instance.checks.contains(where: \.definition.isActive) {
+            required.append(.service(.admin, instance.service))
+        }
+        if let other = displaced(in: state) { required.append(.service(.write, other.service).concealed) }
+        return required
+    }
+
+    /// Returns the instance of another service that has the same ID on the same node.
+    private func displaced(in state: Keyspace) -> ServiceInstance? {
+        guard !instance.node.isEmpty else { return nil }
+        let other = try? state.instance(selectedBy: .id(instance.id, node: instance.node, orElsewhere: false))
+        return other?.key == instance.key ? nil : other
+    }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> InstanceChange {
+        let old = state.instance(instance.key)
+        var new = instance
+        new.maintenance = old?.maintenance
+        if keepsOtherChecks, let old {
+            let others = old.checks.filter { instance.indexOfCheck($0.id) == nil }
+            new.checks = others + new.checks
+        }
+        if let error = new.validationError { throw .service(.invalid(error)) }
+        guard state.hasCapacity else { throw .coordination(.full) }
+        guard old != nil || state.registry.counts.total < Limits.serviceInstances else {
+            throw .service(.tooMany)
+        }
+        for index in new.checks.indices.suffix(instance.checks.count) {
+            start(&new.checks[index], replacing: old, in: &state)
+        }
+        // A stable order keeps a repeated registration from looking like a change.
+        new.checks.sort { $0.id.utf8.lexicographicallyPrecedes($1.id.utf8) }
+        if let other = displaced(in: state) { state.removeInstance(other) }
+        return InstanceChange(state.storeInstance(new, replacing: old), isNew: old == nil)
+    }
+
+    private func start(_ check: inout HealthCheck, replacing old: ServiceInstance?, in state: inout Keyspace)
+    {
+        if check.definition.isActive || keepsStatus && check.definition.kind == .ttl,
+            let previous = old?.indexOfCheck(check.id).flatMap({ old?.checks[$0] }),
+            previous.definition.encoded == check.definition.encoded
+        {
+            (check.status, check.output, check.version) = (previous.status, previous.output, previous.version)
+        } else {
+            check.set(check.status, output: check.output, in: &state)
+        }
+    }
+}
+
+package struct DeregisterInstance: InstanceAction {
+    package static let code = ActionCode(141, 2)
+    package var selector = InstanceSelector.key(InstanceKey())
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&selector) }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> InstanceChange {
+        let old = try state.instance(selectedBy: selector)
+        state.removeInstance(old)
+        return InstanceChange(old)
+    }
+}
+
+/// Begins maintenance, or ends it if `reason` is nil.
+package struct SetMaintenance: InstanceAction {
+    package static let code = ActionCode(141, 3)
+    package var selector = InstanceSelector.key(InstanceKey())
+    package var reason: String?
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&selector)
+        try f.hidden(&reason)
+    }
+
+    package func usesReserve(in _: Keyspace) -> Bool { reason?.isEmpty == false }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> InstanceChange {
+        let old = try state.instance(selectedBy: selector)
+        var new = old
+        new.maintenance = reason.map(HealthCheck.truncated)
+        return InstanceChange(state.storeInstance(new, replacing: old))
+    }
+}
+
+/// Removes a host's node entry and all its instances.
+package struct DeregisterNode: Action {
+    package static let code = ActionCode(141, 4), minLevel = FormatLevel.services
+    package var node = ""
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("node", &node, .name.required)
+    }
+
+    package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
+        [RequiredPermission(.write, .services, .some)]
+            + state.instances(onNode: node).map { RequiredPermission.service(.write, $0.service).concealed }
+    }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> Acknowledgement {
+        for instance in state.instances(onNode: node) { state.removeInstance(instance) }
+        return Acknowledgement()
+    }
+}
