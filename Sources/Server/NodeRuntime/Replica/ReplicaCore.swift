@@ -5,6 +5,7 @@ import Platform
 import Primitives
 import Replication
 import Store
+import TLS
 
 /// The replica's state machine and the requests that wait for it: the part of a ``HostedReplica`` that
 /// components share.
