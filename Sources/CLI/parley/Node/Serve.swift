@@ -42,6 +42,7 @@ struct Serve: ParsableCommand, LogsWarnings {
     @OptionGroup(title: "Backups") var backups: BackupSettings
     @OptionGroup(title: "HTTP") var http: HTTPSettings
     @OptionGroup(title: "etcd API") var etcd: EtcdSettings
+    @OptionGroup(title: "DNS") var dns: DNSSettings
     @OptionGroup(title: "Encryption") var encryption: Encryption
     @OptionGroup(title: "Logging") var logging: LogSettings
 
@@ -165,6 +166,12 @@ struct Serve: ParsableCommand, LogsWarnings {
                 "A web origin whose pages may use the API; may be repeated. (default: none)",
                 valueName: "origin"))
         var corsOrigin: [String] = []
+
+        @Option(
+            help: ArgumentHelp(
+                "Networks that HTTP and TCP health checks may reach, such as 10.0.0.0/8; may be repeated. "
+                    + "(default: none)", valueName: "cidr"))
+        var checkNetworks: [String] = []
     }
 
     struct Encryption: ParsableArguments {

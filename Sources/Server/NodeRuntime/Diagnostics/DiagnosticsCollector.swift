@@ -67,6 +67,13 @@ final class DiagnosticsCollector: LoopComponent {
         ReportingNode(node: configuration.name, url: memberList.localMember.clientURL, time: wall)
     }
 
+    private var dnsChecks: [any DiagnosticCheck] {
+        guard let port = configuration.dnsPort, !port.namesPublicServices, core.requiresCredentials else {
+            return []
+        }
+        return [UnpublishedDNSStats(address: port.listen)]
+    }
+
     /// Returns the findings about this node and the replicated state. The result is cached briefly, so
     /// repeated requests are cheap.
     func diagnose() -> Diagnosis {
@@ -74,7 +81,7 @@ final class DiagnosticsCollector: LoopComponent {
 
         let stats =
             sources.process() + clusterStats() + linkStats() + sources.replica() + namespaceChecks()
-            + portChecks()
+            + portChecks() + dnsChecks
         let shared = ReplicatedStateChecks(keyspace: core.node.replica.keyspace, time: wall)
         let found = Diagnosis(
             local: stats.flatMap { $0.findings(by: reportingNode) },
@@ -100,6 +107,7 @@ final class DiagnosticsCollector: LoopComponent {
                 changes: doctor.leaderChanges.map { now - $0 },
                 causes: Dictionary(grouping: causes) { $0 }.mapValues(\.count)),
         ]
+        if let healthChecks = doctor.healthChecks { stats.append(healthChecks) }
         if let missingVote = core.missingVote { stats.append(ReplicaStats.withoutVote(missingVote)) }
         if let active = faultControl?.table.faults, !active.isEmpty {
             stats.append(FaultStats(active.map { memberList.describe($0.fault.kind) }))

@@ -52,10 +52,14 @@ public struct NodeConfiguration: Sendable {
     public var httpMaxConnections = 12_000
     /// The ports that serve the etcd API.
     public var etcdPorts: [EtcdPort] = []
+    /// The port that serves DNS, if there is one.
+    public var dnsPort: DNSPort?
     /// The accepted `Host` values; empty to accept all.
     public var allowHosts: [String] = []
     /// The origins that may send cross-origin requests.
     public var corsOrigins: [String] = []
+    /// The networks to which health checks may connect.
+    public var checkNetworks = CheckNetworks()
     /// Whether fault injection is enabled.
     public var enablesFaults = false
     /// The highest format level (the version of the disk and peer formats) that this node lets the cluster

@@ -1,5 +1,6 @@
 import API
 import Consensus
+import DNS
 import Diagnostics
 import FaultInjection
 import HTTP
@@ -35,6 +36,7 @@ final class NodeMetrics {
     private let commits: Metrics.Histogram
     private let expiredLeases: Metrics.Counter
     private let loopDelay: Metrics.Gauge
+    private let dns: DNSMetrics
     private let certificates: CertificateMetrics
     private let consistency: ConsistencyMetrics
     private let namespaces: NamespaceMetrics
@@ -44,6 +46,7 @@ final class NodeMetrics {
     private let clock: ClockMetrics
     private let links: LinkMetrics
     private let state: StateMetrics
+    private let services: ServiceMetrics
     private let memory: MemoryMetrics
     private let faults: FaultMetrics
     private let backups: BackupMetrics
@@ -119,6 +122,7 @@ final class NodeMetrics {
             in: metrics.family(
                 "parley_late_seconds_total", .total,
                 help: "Total event loop delay in seconds, counting only delays over 0.1 s."))
+        dns = DNSMetrics(&metrics)
         certificates = CertificateMetrics(&metrics)
         consistency = ConsistencyMetrics(&metrics)
         namespaces = NamespaceMetrics(&metrics)
@@ -127,6 +131,7 @@ final class NodeMetrics {
         clock = ClockMetrics(&metrics)
         links = LinkMetrics(&metrics)
         state = StateMetrics(&metrics)
+        services = ServiceMetrics(&metrics)
         memory = MemoryMetrics(&metrics)
         status = StatusMetrics(&metrics)
         faults = FaultMetrics(&metrics)
@@ -163,6 +168,10 @@ final class NodeMetrics {
     /// Records the size of the coordination state and the process's resource usage.
     func record(_ coordination: Coordination) { state.set(coordination, in: &metrics) }
 
+    func record(_ instances: HealthCounts) { services.set(instances, in: &metrics) }
+
+    func recordProbe(_ result: String) { services.recordProbe(result, in: &metrics) }
+
     /// Records the memory usage by category.
     func record(_ breakdown: MemoryBreakdown) { memory.set(breakdown, in: &metrics) }
 
@@ -173,6 +182,8 @@ final class NodeMetrics {
 
     /// Records the fault injection metrics.
     func record(_ table: FaultTable) { faults.set(table, in: &metrics) }
+
+    func record(_ code: DNSResponse.Code) { dns.record(code, in: &metrics) }
 
     /// Records when certificates and CRLs expire.
     func record(_ secrets: TLSCredentials) { certificates.set(secrets, in: &metrics) }

@@ -5,6 +5,7 @@ import Platform
 import Primitives
 import Replication
 import Store
+import TLS
 
 /// The replica's state machine and the requests that wait for it: the part of a ``HostedReplica`` that
 /// components share.
@@ -73,6 +74,11 @@ final class ReplicaCore: EnvironmentAccess {
     /// The time since this node was last known to be up to date, in milliseconds; nil if it has not been up
     /// to date since it started.
     var lagMilliseconds: Int64? { node.replica.currentAsOf.map { max(0, (now - $0).milliseconds) } }
+
+    /// Whether clients need a token, a password or a certificate.
+    var requiresCredentials: Bool {
+        node.replica.keyspace.access.isEnabled || configuration.tls?.clientAuthorities != nil
+    }
 
     /// Why the node has no vote; nil if it has one.
     var missingVote: String? { eligibility.abstentionReason { name(of: $0) } }
