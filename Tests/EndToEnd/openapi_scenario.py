@@ -241,6 +241,16 @@ def namespaces():
     call("DELETE /ns/sharded?confirm=sharded")
 
 
+def services() -> None:
+    call("GET /services/web/web-1")
+    call("GET /services/web")
+    call("GET /services")
+    call("POST /services/web/web-1/fail")
+    call("POST /services/web/web-1/pass?check=absent", status=[404])
+    call("PUT /services/web/x", {"address": "a", "check": {"tcp": f"127.0.0.1:{PORT}"}}, [403])
+    call("PUT /services/web/x", {}, [422])
+
+
 def users():
     call.headers = {"Authorization": "Bearer " + call("POST /auth/bootstrap", {})["token"]}
     call("POST /auth/bootstrap", {}, [409])
@@ -279,7 +289,7 @@ def users():
 def main():
     try:
         steps = (examples, keys, locks, queues, tasks, jobs, groups_and_barriers, messages, cluster, namespaces)
-        for step in (*steps, users):
+        for step in (*steps, services, users):
             step()
     finally:
         for failure in dict.fromkeys(call.failures):

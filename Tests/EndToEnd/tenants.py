@@ -17,7 +17,7 @@ PORT, ADMIN = int(sys.argv[1]), sys.argv[2]
 NAME, VALUE = "zqname", "zqvalue"
 KINDS = [
     "kv", "locks", "elections", "semaphores", "queues", "barriers", "groups", "tasks", "workers", "schedules",
-    "participants", "events",
+    "participants", "events", "services",
 ]
 ACTIONS = ["read", "write", "watch", "acquire"]
 OWN = "own"
@@ -36,6 +36,7 @@ NEUTRAL_PARAMETERS = [
     "parties", "partition", "partitions", "permits", "pretty", "prev", "priority", "redirect", "resource", "rev",
     "revision", "revocation", "scope", "since", "snapshot", "sort", "state", "strategy", "timeout", "to", "ttl",
     "confirm", "ns", "uncertainty", "value", "verbose", "visibility", "wait", "watch",
+    "check", "note", "passing", "reason", "status", "tag",
 ]
 VOLATILE = {"remaining_ms", "revision", "oldest_age_ms", "infection_ms"}
 
@@ -99,6 +100,7 @@ def fill(token):
     do("POST", f"/queues/{NAME}", VALUE)
     receipt = call(token, "POST", f"/queues/{NAME}/receive")[1]["Parley-Receipt"]
     do("PUT", f"/barriers/{NAME}?parties=2")
+    do("PUT", f"/services/{NAME}/{NAME}", {"address": VALUE, "port": 80, "tags": [VALUE], "check": {"ttl_ms": 3600000}})
     do("PUT", f"/groups/{NAME}?partitions=2")
     member = do("POST", f"/groups/{NAME}/join?worker={VALUE}&ttl=1h")
     worker = do("PUT", f"/workers/{NAME}?ttl=1h&capacity=9&labels={VALUE}")
@@ -122,7 +124,7 @@ def fill(token):
     paths = {kind: [NAME] for kind in [*KINDS, "inbox", "users", "limits", "quotas"]}
     paths.update(leases=leases, requests=requests, tasks=tasks, jobs=[job], tokens=[made], roles=[f"{NAME}0"])
     paths.update(messages=[NAME, *messages], events=[NAME, event])
-    parameters = {name: [NAME] for name in ("prefix", "start", "kind", "kinds", "topic", "worker", "user")}
+    parameters = {name: [NAME] for name in ("prefix", "start", "kind", "kinds", "topic", "worker", "user", "service")}
     parameters.update(
         lease=leases,
         token=[lock["token"], election["token"], permit["token"], claim[1], part[1]],
