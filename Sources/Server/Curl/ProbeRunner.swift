@@ -49,6 +49,7 @@ package final class ProbeRunner {
             easy.set(CURLOPT_DNS_CACHE_TIMEOUT, 5)
             // Otherwise a timeout waits for its DNS lookup, which stalls all other probes.
             easy.set(CURLOPT_QUICK_EXIT, 1)
+            // A C function pointer has the same layout as the raw pointer that libcurl takes.
             easy.set(CURLOPT_OPENSOCKETFUNCTION, unsafeBitCast(Self.onSocket, to: UnsafeRawPointer.self))
             easy.set(CURLOPT_OPENSOCKETDATA, context)
             easy.set(CURLOPT_WRITEFUNCTION, Self.onData)
