@@ -127,11 +127,13 @@ let package = Package(
                 "COpenAPI",
                 "CWebUI", "WatchProtocol", "Store",
             ], pure),
+        target("Server/ConsulAPI", ["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography"], pure),
         target("Server/EtcdAPI", ["Primitives", "JSON", "Store", "Watches", "Cryptography"], pure),
         target(
             "Server/NodeRuntime",
             [
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
+                "ConsulAPI",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
                 "Watches", "Cryptography", "GRPC", "EtcdAPI",
                 "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics",
@@ -204,6 +206,7 @@ let package = Package(
             "API",
             ["Clocks", "FaultInjection", "Gossip", "JSON", "HTTP", "Store", "WatchProtocol", "Primitives"]),
         tests("Watches", ["WatchProtocol", "Store", "JSON", "Primitives"]),
+        tests("ConsulAPI", ["Store", "HTTP", "JSON", "Primitives"]),
         tests("EtcdAPI", ["Store", "JSON", "Primitives"]),
         tests("Telemetry", ["Platform", "Primitives", log]),
         tests(

@@ -80,6 +80,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "WatchProtocol", "COpenAPI", "CWebUI",
             ], []
         ),
+        "ConsulAPI": (["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography"], []),
         "EtcdAPI": (["Primitives", "JSON", "Store", "Watches", "Cryptography"], []),
         "Wire": (["Primitives", "Clocks", "JSON", "Consensus", "Replication"], []),
     ],
@@ -102,6 +103,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
                 "Watches", "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Cryptography",
+                "ConsulAPI",
                 "GRPC", "EtcdAPI",
             ], ["Glibc", "Synchronization"]
         )

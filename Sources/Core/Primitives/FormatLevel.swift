@@ -43,6 +43,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let namespaces = FormatLevel(3)
     /// Adds the operations behind the etcd API, and grants on key ranges.
     public static let etcdAPI = FormatLevel(3)
+    /// Adds the sessions, key attributes and transactions of the Consul API.
+    public static let consulAPI = FormatLevel(3)
     /// Adds the retry of failed and cancelled tasks.
     public static let taskRetry = FormatLevel(3)
     /// Adds time zones to schedules.

@@ -24,6 +24,12 @@ struct Dev: ParsableCommand {
     @Option(help: ArgumentHelp("The directory for the nodes' data and logs.", valueName: "directory"))
     var dataDir = ".parley-dev"
 
+    @Flag(help: "Also serve Consul's HTTP API.")
+    var consul = false
+
+    @Option(help: ArgumentHelp("With --consul, the first node's port for that API.", valueName: "port"))
+    var consulPort = 8500
+
     @Flag(help: "Also serve etcd's v3 API.")
     var etcd = false
 
@@ -77,7 +83,8 @@ struct Dev: ParsableCommand {
         if enableFaults { extra.append("--enable-faults") }
         if let logLevel { extra += ["--log-level", logLevel.rawValue] }
         var plan = try DevPlan(nodes: nodes, port: port, directory: dataDir, extraArguments: extra)
-        if etcd { try plan.serveEtcd(from: etcdPort) }
+        if etcd { try plan.assign(\.etcdPort, from: etcdPort, option: "--etcd-port") }
+        if consul { try plan.assign(\.consulPort, from: consulPort, option: "--consul-port") }
         return plan
     }
 }

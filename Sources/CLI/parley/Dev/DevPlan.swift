@@ -10,6 +10,7 @@ struct DevPlan {
         var name: String
         var port: UInt16
         var directory: String
+        var consulPort: UInt16?
         var etcdPort: UInt16?
         var url: String { "http://127.0.0.1:\(port)" }
     }
@@ -36,13 +37,18 @@ struct DevPlan {
         }
     }
 
-    mutating func serveEtcd(from port: Int) throws(CommandFailure) {
-        guard (1...65536 - nodes.count).contains(port), abs(port - Int(nodes[0].port)) >= nodes.count else {
+    /// Gives the nodes consecutive ports for a further API.
+    mutating func assign(_ api: WritableKeyPath<Member, UInt16?>, from port: Int, option: String)
+        throws(CommandFailure)
+    {
+        let taken = [nodes[0].port, nodes[0].etcdPort, nodes[0].consulPort].compactMap { $0 }
+        guard (1...65536 - nodes.count).contains(port),
+            taken.allSatisfy({ abs(port - Int($0)) >= nodes.count })
+        else {
             throw .usage(
-                "--etcd-port \(port): the nodes need \(nodes.count) further consecutive ports from 1 to 65535"
-            )
+                "\(option) \(port): the nodes need \(nodes.count) further consecutive ports from 1 to 65535")
         }
-        for index in nodes.indices { nodes[index].etcdPort = UInt16(port + index) }
+        for index in nodes.indices { nodes[index][keyPath: api] = UInt16(port + index) }
     }
 
     /// The value of `--cluster`.
@@ -54,6 +60,7 @@ struct DevPlan {
             "serve", "--name", node.name, "--listen", "127.0.0.1:\(node.port)", "--advertise", node.url,
             "--data-dir", node.directory, "--cluster", cluster, "--log-format", "json", "--exit-with-stdin",
         ] + extraArguments + (node.etcdPort.map { ["--listen-etcd", "127.0.0.1:\($0)"] } ?? [])
+            + (node.consulPort.map { ["--listen-consul", "127.0.0.1:\($0)"] } ?? [])
     }
 
     /// Creates and locks the directory, and checks that it belongs to this cluster. The lock is held until
@@ -92,6 +99,7 @@ struct DevPlan {
     func checkPorts() throws(CommandFailure) {
         for node in nodes {
             try check(node.port, of: node, option: "--port")
+            if let port = node.consulPort { try check(port, of: node, option: "--consul-port") }
             if let port = node.etcdPort { try check(port, of: node, option: "--etcd-port") }
         }
     }

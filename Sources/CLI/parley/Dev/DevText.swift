@@ -11,6 +11,8 @@ enum DevText {
         let last = plan.nodes[plan.nodes.count - 1].url
         let other = plan.nodes.first { $0.name != leader }?.name ?? leader
         let size = plan.nodes.count == 1 ? "A node runs" : "\(plan.nodes.count) nodes run"
+        let consul =
+            plan.nodes[0].consulPort.map { "\n  consul kv get -http-addr 127.0.0.1:\($0) greeting" } ?? ""
         let etcd = plan.nodes[0].etcdPort.map { "\n  etcdctl --endpoints 127.0.0.1:\($0) get greeting" } ?? ""
         return """
 
@@ -23,7 +25,7 @@ enum DevText {
               curl '\(first)/kv?prefix=&keys'
               curl \(first)/leader
               curl '\(last)/members?pretty'
-              curl -X POST '\(first)/leader/transfer?to=\(other)'\(etcd)
+              curl -X POST '\(first)/leader/transfer?to=\(other)'\(etcd)\(consul)
 
             Ctrl-C stops the nodes. Until then, what happens:
             """

@@ -17,18 +17,10 @@ struct EtcdSettings: ParsableArguments {
                 + "node's host with that port)", valueName: "url"))
     var advertiseEtcd: [String] = []
 
-    func ports(_ environment: Environment) throws(CommandFailure) -> [EtcdPort] {
+    func ports(_ environment: Environment) throws(CommandFailure) -> [APIPort] {
         let urls = environment.list(advertiseEtcd, "PARLEY_ADVERTISE_ETCD")
-        var ports: [EtcdPort] = []
-        for text in environment.list(listenEtcd, "PARLEY_LISTEN_ETCD") {
-            let port = try withStartErrors { () throws(StartError) in try EtcdPort(text) }
-            guard !ports.contains(where: { $0.namespace == port.namespace }) else {
-                throw .usage("--listen-etcd names the namespace \(port.namespace ?? "default") twice")
-            }
-            ports.append(port)
-        }
-        guard ports.count <= EtcdPort.maxCount else {
-            throw .usage("--listen-etcd may be given at most \(EtcdPort.maxCount) times")
+        var ports = try withStartErrors { () throws(StartError) in
+            try APIPort.parse(environment.list(listenEtcd, "PARLEY_LISTEN_ETCD"), option: "--listen-etcd")
         }
         guard urls.isEmpty || urls.count == ports.count else {
             throw .usage("--advertise-etcd needs one URL for each --listen-etcd")

@@ -41,6 +41,7 @@ struct Serve: ParsableCommand, LogsWarnings {
     @OptionGroup(title: "Resources") var resources: Resources
     @OptionGroup(title: "Backups") var backups: BackupSettings
     @OptionGroup(title: "HTTP") var http: HTTPSettings
+    @OptionGroup(title: "Consul API") var consul: ConsulSettings
     @OptionGroup(title: "etcd API") var etcd: EtcdSettings
     @OptionGroup(title: "Encryption") var encryption: Encryption
     @OptionGroup(title: "Logging") var logging: LogSettings

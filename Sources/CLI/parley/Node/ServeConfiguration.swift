@@ -166,6 +166,7 @@ extension Serve {
         }
         configuration.heartbeat = heartbeat
         configuration.electionTimeout = election
+        try consul.apply(to: &configuration, environment)
         configuration.etcdPorts = try etcd.ports(environment)
         guard configuration.etcdPorts.isEmpty || configuration.maxFormatLevel >= .etcdAPI else {
             throw .usage("--listen-etcd needs format level \(FormatLevel.etcdAPI): raise or omit --max-level")

@@ -199,6 +199,7 @@ extension Keyspace {
                 case .sweep(let row): sweepLeasedKeys(after: row)
                 case .lockWait(let row): endWait(row)
                 case .lockDelay(let row): coordination.endDelay(row)
+                case .keyLockDelay(let row): coordination.remove(row)
                 case .outcomes: coordination.endOutcomeHour()
                 case .queue(let timer): coordination.fire(timer, at: lastTime)
                 case .barrier(let timer): coordination.fire(timer)

@@ -168,6 +168,15 @@ public enum RowKind: UInt8, Sendable {
     /// In a shard, its index; a single row.
     case shardIndex = 127
 
+    /// A Consul session, keyed by the id of its lease.
+    case session = 170
+    /// The coordination counter when a session last began or ended; a single row.
+    case sessionIndex = 171
+    /// The timer of a key's lock delay, keyed by an empty name and the key.
+    case keyLockDelay = 172
+    /// A session that ends with a health check, keyed by node, check id and session id.
+    case checkSession = 173
+
     /// The order of a revision's writes, keyed by revision.
     case writeOrder = 140
     /// Present while the changes of the compact revision are kept; a single row.

@@ -17,6 +17,10 @@ extension Keyspace {
         case .coordinate(.act(let action)) where type(of: action.value) == ApplyRangeTransaction.self:
             (action.value as? ApplyRangeTransaction).map { countKeys($0.transaction, upTo: limit) } ?? 0
                 > limit
+        case .coordinate(.act(let action)) where type(of: action.value) == ApplyKeyOperations.self:
+            (action.value as? ApplyKeyOperations)?.operations.contains {
+                $0.verb.isTree && countKeys(in: .prefix($0.key), upTo: limit) > limit
+            } ?? false
         case .coordinate(let command): mayEndLeases(command) && coordination.count(RowKey(.leasedKey)) > limit
         // The cost of these operations is bounded by the size of the command.
         default: false

@@ -18,7 +18,7 @@ extension Keyspace {
         var reverted: [Row] = []
         for difference in page.items {
             if let old = difference.old, old.lease.map({ lease($0) != nil }) ?? true {
-                write(old)
+                write(copyOf: old)
                 reverted.append(old)
             } else if difference.new != nil {
                 unsafe difference.key.withUnsafeBytes { _ = unsafe erase($0) }
@@ -32,19 +32,11 @@ extension Keyspace {
         return true
     }
 
-    private mutating func write(_ old: Row) {
-        var (type, lease) = (old.type ?? "", old.lease ?? "")
-        type.withUTF8 { type in
-            lease.withUTF8 { lease in
-                unsafe old.withKey { key in
-                    unsafe old.withValue { value in
-                        _ = unsafe write(
-                            key: key, value: value, type: UnsafeRawBufferPointer(type),
-                            lease: UnsafeRawBufferPointer(lease))
-                    }
-                }
-            }
-        }
+    /// Writes a version's key, value and metadata at ``revision``, which the caller has already incremented.
+    mutating func write(copyOf row: Row) {
+        let record = unsafe row.record
+        defer { withExtendedLifetime(record) {} }
+        _ = unsafe write(key: record.key, value: record.value, type: record.type, lease: record.lease)
     }
 
     /// Turns this state into the initial state of a cluster restored from a backup. Old key versions are

@@ -160,6 +160,7 @@ extension ActionResult {
 /// The registry of action and result types by code.
 enum ActionTable {
     private static let families: [[any Action.Type]] = [
+        [ApplyKeyOperations.self, CreateSession.self],
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
         NamespaceActions.all, [IdentifyHistory.self, SetCacheBudget.self],

@@ -117,6 +117,21 @@ extension Keyspace {
         return unsafe range.withSearchKeys { unsafe current.count(from: $0, to: $1, upTo: limit) }
     }
 
+    /// Returns the newest revision that wrote or deleted a readable key of a range. Deletions count only while
+    /// they are in the revision history, which must be complete.
+    package func lastChange(in range: KeyRange) -> Revision {
+        var last = Revision.zero
+        for part in readableParts(of: range) {
+            unsafe part.withSearchKeys { start, end in
+                unsafe scanHeads(from: start, to: end, descending: false) { record in
+                    last = max(last, record.modRevision)
+                    return true
+                }
+            }
+        }
+        return last
+    }
+
     /// Returns the number of deleted keys that a read of the past has to skip. Replicas may differ in it.
     package func countTombstones(in range: KeyRange, upTo limit: Int) -> Int {
         guard !range.isEmpty else { return 0 }
@@ -179,15 +194,17 @@ extension Row: Equatable, BinaryCodable {
         self.init(item)
     }
 
-    init(_ item: Item) {
+    init(_ item: Item, _ attributes: KeyAttributes = KeyAttributes()) {
         let lease = Array((item.lease ?? "").utf8)
         let record = unsafe item.key.withUnsafeBytes { key in
             unsafe item.value.withUnsafeBytes { value in
                 unsafe lease.withUnsafeBytes { lease in
-                    unsafe Record.make(
-                        key: key, value: value, createRevision: item.createRevision,
-                        modRevision: item.modRevision, version: item.version, lease: lease
-                    ).takeRetainedValue()
+                    unsafe attributes.encoded.withUnsafeBytes { type in
+                        unsafe Record.make(
+                            key: key, value: value, createRevision: item.createRevision,
+                            modRevision: item.modRevision, version: item.version, lease: lease, type: type
+                        ).takeRetainedValue()
+                    }
                 }
             }
         }

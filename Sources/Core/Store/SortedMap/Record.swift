@@ -114,7 +114,7 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
         }
     }
 
-    /// The value's content type, or empty if it has none. Valid while the record is alive.
+    /// The value's content type or ``KeyAttributes``, or empty. Valid while the record is alive.
     var type: UnsafeRawBufferPointer {
         unsafe withUnsafeMutablePointers { header, bytes in
             let counts = unsafe header.pointee
@@ -166,7 +166,8 @@ public struct Row: Sendable {
     /// The value's content type, if any.
     public var type: String? {
         unsafe Unmanaged.passUnretained(record)._withUnsafeGuaranteedRef { record in
-            record.typeCount == 0 ? nil : unsafe String(decoding: record.type, as: UTF8.self)
+            guard let first = unsafe record.type.first, first != KeyAttributes.marker else { return nil }
+            return unsafe String(decoding: record.type, as: UTF8.self)
         }
     }
 

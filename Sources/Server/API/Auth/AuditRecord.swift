@@ -25,8 +25,8 @@ public struct AuditedRequest: Sendable {
     }
 
     /// Describes a request of another API. `items` is nil if the request changes nothing.
-    public init(path: [UInt8], changing items: [[UInt8]]?) {
-        self.init(.post, nil, isMutating: items != nil, path, [], items ?? [])
+    public init(_ method: HTTP.Method = .post, path: [UInt8], changing items: [[UInt8]]?) {
+        self.init(method, nil, isMutating: items != nil, path, [], items ?? [])
     }
 
     private init(

@@ -18,8 +18,8 @@ package enum Credentials: Sendable {
 }
 
 extension Credentials {
-    /// Parses the token of an etcd client, which may omit the `Bearer` scheme.
-    package init(etcdToken token: [UInt8]) {
+    /// Parses the token of an etcd or Consul client, which may omit the `Bearer` scheme.
+    package init(bearerToken token: [UInt8]) {
         self = TokenFormat.parse(token.dropFirst(token.starts(with: "Bearer ".utf8) ? 7 : 0))
     }
 }

@@ -6,17 +6,17 @@ import Primitives
 /// Wires the node's etcd ports, and runs their part of each turn.
 final class EtcdComponents {
     private var listeners: [EtcdListener] = []
-    private var worker: EtcdWorker?
+    private var worker: ReadWorker?
     private var urlCleaner: EtcdURLCleaner?
 
     func start(
-        _ sockets: [EtcdSocket], components: NodeComponents, namespaces: NamespaceComponents,
+        _ sockets: [APISocket], components: NodeComponents, namespaces: NamespaceComponents,
         on poller: borrowing Poller
     ) throws(SystemError) {
         urlCleaner = EtcdURLCleaner(root: components, host: namespaces.host, ports: sockets.map(\.settings))
         guard !sockets.isEmpty else { return }
         components.operations.collector.portChecks = { [unowned self] in listeners.compactMap(\.check) }
-        let worker = try EtcdWorker()
+        let worker = try ReadWorker(named: "etcd reads")
         self.worker = worker
         try poller.add(worker.results.wakeup.descriptor, token: NodeLoop.Token.etcdReads, for: .read)
         for socket in sockets {

@@ -31,7 +31,7 @@ final class EtcdAuthenticator: EtcdAuthority, EnvironmentAccess {
         let permissions = replica.components.services.permissions
         if let caller = call.caller, permissions.isCurrent(caller) { return nil }
         call.caller = nil
-        let (client, credentials) = (call.client, call.token.map(Credentials.init(etcdToken:)) ?? .none)
+        let (client, credentials) = (call.client, call.token.map(Credentials.init(bearerToken:)) ?? .none)
         guard let principal = replica.components.authenticator.principal(with: credentials, from: client)
         else {
             return call.token != nil

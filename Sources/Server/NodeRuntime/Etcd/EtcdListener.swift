@@ -25,8 +25,8 @@ final class EtcdListener: EnvironmentAccess {
     let transport: EtcdTransport
     private let root: RootReplica
     private let host: NamespaceHost
-    private let worker: EtcdWorker
-    private let settings: EtcdPort
+    private let worker: ReadWorker
+    private let settings: APIPort
     /// Nil while this node has no replica of the port's namespace.
     private var binding: Binding?
     private var waiting: [(call: EtcdCall, deadline: Instant)] = []
@@ -38,8 +38,8 @@ final class EtcdListener: EnvironmentAccess {
     private var namespaceProblem: String?
 
     init(
-        _ socket: EtcdSocket, root: RootReplica, components: NodeComponents, host: NamespaceHost,
-        worker: EtcdWorker
+        _ socket: APISocket, root: RootReplica, components: NodeComponents, host: NamespaceHost,
+        worker: ReadWorker
     ) {
         (environment, self.root, self.host, self.worker, settings) = (
             root.environment, root, host, worker, socket.settings
@@ -49,11 +49,7 @@ final class EtcdListener: EnvironmentAccess {
         if settings.namespace == nil { bind(components, namespace: nil) }
     }
 
-    var url: String {
-        settings.url(
-            onNodeAt: memberList.localMember.clientURL, usesTLS: configuration.tls != nil,
-            port: transport.socket.server.boundAddress.port)
-    }
+    var url: String { transport.socket.url(in: environment) }
 
     var check: (any DiagnosticCheck)? {
         guard let namespace = settings.namespace, let namespaceProblem else { return nil }
@@ -74,9 +70,7 @@ final class EtcdListener: EnvironmentAccess {
     /// Serves this node's replica of the namespace. When it moves away, clients are disconnected and fail
     /// over.
     private func followNamespace(_ name: String) {
-        let replica = host.catalogue[name].flatMap { host.replica(of: $0.group) }.flatMap {
-            $0.servesRequests ? $0 : nil
-        }
+        let replica = host.servingReplica(ofNamespace: name)
         guard replica !== binding?.replica.namespace else { return }
         binding?.server.endLongCalls { _ in .stopped }
         close()

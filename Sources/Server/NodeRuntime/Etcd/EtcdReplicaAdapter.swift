@@ -15,14 +15,14 @@ final class EtcdReplicaAdapter: EtcdReplica, EnvironmentAccess {
     let core: ReplicaCore
     /// Nil for the root replica.
     let namespace: NamespaceReplica?
-    private let worker: EtcdWorker
+    private let worker: ReadWorker
     private let unsentBytes: () -> Int
     /// Whether the replica has input that only its next turn will process.
     var needsTurn = false
     private var transfers: [(target: NodeID, deadline: Instant, completion: (EtcdError?) -> Void)] = []
 
     init(
-        _ components: NodeComponents, namespace: NamespaceReplica?, worker: EtcdWorker,
+        _ components: NodeComponents, namespace: NamespaceReplica?, worker: ReadWorker,
         unsentBytes: @escaping () -> Int
     ) {
         (environment, core) = (components.services.environment, components.services.core)

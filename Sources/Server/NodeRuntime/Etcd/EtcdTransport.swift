@@ -31,7 +31,7 @@ final class EtcdTransport: EnvironmentAccess {
     private static let keptHeaders: [StaticString] = ["token", "authorization", "hasleader"]
 
     let environment: NodeEnvironment
-    let socket: EtcdSocket
+    let socket: APISocket
     private let api: HTTPAPI
     private let budget: GRPCBudget
     private var inbound: [Inbound] = []
@@ -43,7 +43,7 @@ final class EtcdTransport: EnvironmentAccess {
     private var blocked: Set<ConnectionID> = []
     private var frames: [UInt8] = []
 
-    init(environment: NodeEnvironment, socket: EtcdSocket, api: HTTPAPI) {
+    init(environment: NodeEnvironment, socket: APISocket, api: HTTPAPI) {
         (self.environment, self.socket, self.api) = (environment, socket, api)
         budget = GRPCBudget(maxPartialBytes: environment.memoryBudget.share(of: 64 << 20))
     }

@@ -14,7 +14,7 @@ final class EtcdURLCleaner: EnvironmentAccess {
     private let served: Set<String?>
     private var nextRun = Instant.zero
 
-    init(root: NodeComponents, host: NamespaceHost, ports: [EtcdPort]) {
+    init(root: NodeComponents, host: NamespaceHost, ports: [APIPort]) {
         (environment, self.root, self.host) = (root.services.environment, root, host)
         served = Set(ports.map(\.namespace))
     }

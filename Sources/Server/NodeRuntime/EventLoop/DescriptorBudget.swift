@@ -63,7 +63,7 @@ func makeServer(
     _ handshakes: HandshakeWorker?,
     _ report: (NodeLogEvent) -> Void
 ) throws(ListenError) -> HTTPServer {
-    let ports = 1 + configuration.etcdPorts.count
+    let ports = 1 + configuration.etcdPorts.count + configuration.consulPorts.count
     let wanted = configuration.httpMaxConnections * ports
     let handshakeDescriptors = handshakes == nil ? 0 : HandshakeWorker.descriptors * ports
     let descriptors = ProcessLimits.raiseDescriptorLimit(
@@ -101,7 +101,7 @@ extension NodeConfiguration {
     /// How many further peer connections the process's descriptor limit allows, in each direction.
     var sparePeerConnections: Int {
         DescriptorBudget.sparePeerConnections(
-            clients: httpMaxConnections * (1 + etcdPorts.count),
+            clients: httpMaxConnections * (1 + etcdPorts.count + consulPorts.count),
             descriptors: ProcessLimits.raiseDescriptorLimit(0))
     }
 }

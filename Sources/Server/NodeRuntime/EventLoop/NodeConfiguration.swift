@@ -50,8 +50,12 @@ public struct NodeConfiguration: Sendable {
     public var memoryLimit: Int?
     /// The maximum number of open client connections on each port.
     public var httpMaxConnections = 12_000
+    /// The ports that serve the Consul API.
+    public var consulPorts: [APIPort] = []
+    /// The datacenter that the Consul API reports.
+    public var consulDatacenter = "dc1"
     /// The ports that serve the etcd API.
-    public var etcdPorts: [EtcdPort] = []
+    public var etcdPorts: [APIPort] = []
     /// The accepted `Host` values; empty to accept all.
     public var allowHosts: [String] = []
     /// The origins that may send cross-origin requests.

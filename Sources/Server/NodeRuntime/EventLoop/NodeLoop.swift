@@ -17,11 +17,13 @@ final class NodeLoop: EnvironmentAccess {
         static let datagrams: UInt64 = 3
         static let relay: UInt64 = 4
         static let etcdReads: UInt64 = 5
+        static let consulReads: UInt64 = 15
     }
 
     let environment: NodeEnvironment
     let components: NodeComponents
     private let namespaces: NamespaceComponents
+    private var consul: ConsulComponents?
     private let etcd = EtcdComponents()
     private let process: ProcessResources
     private let scheduler = TurnScheduler()
@@ -47,6 +49,7 @@ final class NodeLoop: EnvironmentAccess {
     /// Runs until the node has stopped, or failed.
     func run() throws(StartError) {
         defer {
+            consul?.close()
             etcd.close()
             namespaces.close()
         }
@@ -66,6 +69,10 @@ final class NodeLoop: EnvironmentAccess {
         components.cluster.peerAuth.update()
         namespaces.host.prepare(on: poller)
         do throws(SystemError) {
+            consul = try ConsulComponents(
+                process.consulSockets, components: components, namespaces: namespaces, on: poller)
+        } catch { throw .failure("can't serve the Consul API: \(error)") }
+        do throws(SystemError) {
             try etcd.start(process.etcdSockets, components: components, namespaces: namespaces, on: poller)
         } catch { throw .failure("can't serve the etcd API: \(error)") }
         // Timers that expired while the data was loading do not count as event loop delay.
@@ -80,6 +87,7 @@ final class NodeLoop: EnvironmentAccess {
         process.http.expire(on: poller)
         scheduler.run(.admission)
         dispatchRequests()
+        consul?.dispatch(on: poller)
         etcd.dispatch(on: poller)
         scheduler.run(.timers)
         scheduler.run(.replicate)
@@ -88,6 +96,7 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.afterEffects)
         scheduler.run(.deliver)
         namespaces.finishTurn(on: poller)
+        consul?.finishTurn(on: poller)
         etcd.finishTurn(on: poller)
         scheduler.run(.flush)
         process.http.flush(on: poller)
@@ -98,6 +107,7 @@ final class NodeLoop: EnvironmentAccess {
         var due = process.http.deadline
         if due > .zero {
             due = min(due, scheduler.nextDeadline, namespaces.deadline, etcd.deadline)
+            if let consul { due = min(due, consul.deadline) }
         }
         poller.wait(until: due, into: &ready)
         // Measure the event loop delay from the latest of these times, because a deadline may already have
@@ -115,6 +125,7 @@ final class NodeLoop: EnvironmentAccess {
     private func readEvents() {
         for event in ready {
             if process.http.handle(event, on: poller) || etcd.handle(event, on: poller) { continue }
+            if consul?.handle(event, on: poller) == true { continue }
             switch event.token {
             case Token.mailbox: drainMailbox()
             case Token.signals: handleSignals()

@@ -40,7 +40,8 @@ struct ProcessResources {
     var backupWriter: UInt64
     /// Distinguishes this run of the node from earlier ones.
     let processID: UInt64
-    var etcdSockets: [EtcdSocket] = []
+    var etcdSockets: [APISocket] = []
+    var consulSockets: [APISocket] = []
 }
 
 extension DatagramTransport {

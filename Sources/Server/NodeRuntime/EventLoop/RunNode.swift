@@ -76,7 +76,10 @@ private func start(
     }
     let maxConnections = server.maxConnections
     let etcd = try withStartError {
-        try EtcdSocket.open(configuration, maxConnections: maxConnections, secrets, report)
+        try APISocket.open(.etcd, configuration, maxConnections: maxConnections, secrets, report)
+    }
+    let consul = try withStartError {
+        try APISocket.open(.consul, configuration, maxConnections: maxConnections, secrets, report)
     }
     let socket = try withStartError { try UDPSocket(on: configuration.listen) }
     var poller = try withStartError { try Poller() }
@@ -105,7 +108,8 @@ private func start(
     let (level, url) = (restored.directory.level, memberList.localMember.url)
     for warning in configuration.warnings(dataLevel: level, memberURL: url) { report(.warning(warning)) }
     let resources = StartupResources(
-        signals: signals, server: server, socket: socket, poller: poller, inbound: inbound, etcd: etcd)
+        signals: signals, server: server, socket: socket, poller: poller, inbound: inbound, etcd: etcd,
+        consul: consul)
     do {
         return try run(
             configuration, memberList, admission, secrets, resources, restored, discovery, seed: seed, report)
@@ -131,7 +135,7 @@ private struct StartupResources: ~Copyable {
     let poller: Poller
     /// Requests that arrived while the data directory was being prepared.
     let inbound: [Inbound]
-    let etcd: [EtcdSocket]
+    let etcd: [APISocket], consul: [APISocket]
 }
 
 /// Starts the thread that searches for an already running cluster while this node waits to bootstrap and has
@@ -270,7 +274,7 @@ private func run(
         passwordQueue: passwords, auditFile: auditFile, serverSecrets: secrets, secretFiles: secretFiles,
         machineToken: makeMachineToken(configuration, report), persistedLevel: directory.level,
         backupWriter: BackupOwner.writer(of: directory.path, salt: salt), processID: processID,
-        etcdSockets: resources.etcd)
+        etcdSockets: resources.etcd, consulSockets: resources.consul)
     let core = ReplicaCore(
         environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
     let loop = NodeLoop(core: core, process: process, poller: resources.poller, signals: resources.signals)

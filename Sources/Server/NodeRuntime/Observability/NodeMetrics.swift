@@ -1,5 +1,6 @@
 import API
 import Consensus
+import ConsulAPI
 import Diagnostics
 import FaultInjection
 import HTTP
@@ -47,6 +48,7 @@ final class NodeMetrics {
     private let memory: MemoryMetrics
     private let faults: FaultMetrics
     private let backups: BackupMetrics
+    private var consul: ConsulMetrics?
     private var lastLeader: NodeID?
     /// The log entry whose commit latency is being measured, and when it was submitted to the write-ahead
     /// log. Only one entry is measured at a time.
@@ -261,6 +263,14 @@ final class NodeMetrics {
     }
 
     func recordPeerBytes(_ count: Int) { metrics.increment(peerBytesSent, by: UInt64(count)) }
+
+    func enableConsul() { consul = ConsulMetrics(&metrics) }
+
+    func recordConsulRequest(to route: ConsulRoute?, status: Int) {
+        consul?.recordRequest(to: route, status: status, in: &metrics)
+    }
+
+    func recordConsulQueries(blocked count: Int) { consul?.set(blockingQueries: count, in: &metrics) }
 
     /// The numbers of requests, and the latencies of keys and syncs, since the start.
     struct Activity {

@@ -32,7 +32,7 @@ final class ConnectionAdmission: Sendable {
     /// A request that was rejected before its body was read.
     struct Rejection { let request: AuditedRequest, connectionInfo: ConnectionInfo, problem: ProblemCode }
     private let listen: String
-    private let exposedEtcdPorts: [String]
+    private let exposedPorts: [(api: String, address: String)]
 
     init(_ configuration: NodeConfiguration, _ keyring: PeerKeyring) {
         self.keyring = keyring
@@ -46,7 +46,10 @@ final class ConnectionAdmission: Sendable {
         allowsInsecure = configuration.allowsInsecure
         listen = configuration.listen
         isExposed = !Self.isLoopback(listen)
-        exposedEtcdPorts = configuration.etcdPorts.map(\.listen).filter { !Self.isLoopback($0) }
+        let ports =
+            configuration.etcdPorts.map { ("etcd", $0.listen) }
+            + configuration.consulPorts.map { ("Consul", $0.listen) }
+        exposedPorts = ports.filter { !Self.isLoopback($0.1) }
         hasKeys = !configuration.clusterKeys.isEmpty
     }
 
@@ -181,8 +184,8 @@ final class ConnectionAdmission: Sendable {
     /// Security warnings for a node that is reachable from other machines.
     var securityWarnings: [String] {
         let requiresUsers = isAuthEnabled.load(ordering: .relaxed)
-        var securityWarnings = (requiresClientCertificate || requiresUsers ? [] : exposedEtcdPorts).map {
-            "any etcd client that reaches \($0) can read and change every key: see /help/security"
+        var securityWarnings = (requiresClientCertificate || requiresUsers ? [] : exposedPorts).map {
+            "any \($0.api) client that reaches \($0.address) can read and change every key: see /help/security"
         }
         guard isExposed else { return securityWarnings }
         if allowsInsecure {

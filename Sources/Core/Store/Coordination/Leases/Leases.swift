@@ -43,6 +43,9 @@ public struct LeaseSettings: Sendable, Equatable {
 
 /// The stored state of a lease.
 public struct Lease: Sendable, Equatable {
+    /// The ``timer`` of a session without a time to live.
+    static let noTimer: UInt64 = 0
+
     /// The lease's id.
     public internal(set) var id: String
     /// The lease's parameters. The time to live is that of the last renewal.
@@ -131,6 +134,7 @@ extension Keyspace {
     /// Restarts a lease's timer, optionally with a new time to live. Returns nil if the lease does not exist.
     mutating func renewLease(_ id: String, timeToLive: Int64? = nil) -> Lease? {
         guard var lease = lease(id) else { return nil }
+        if lease.timer == Lease.noTimer, timeToLive == nil { return lease }
         if isPlanted(.renewalKeepsTimer) { lease.timer = 0 }
         coordination.disarm(lease.timer)
         if let timeToLive, timeToLive != lease.settings.timeToLive {
@@ -154,6 +158,7 @@ extension Keyspace {
             coordination.removeLease(id)
             coordination.notifications.append(.changed(RowKey(.lease, id)))
             coordination.notifications.append(.transitioned(.lease(id, haveExpired ? .expired : .revoked)))
+            if !lease.isPrivate { endSession(id) }
             ended.append(lease)
             if isPlanted(.expiryLeavesKeys), haveExpired { ended.removeLast() }
             for hold in holds(ofLease: id) {

@@ -18,6 +18,8 @@ enum TimerTarget: Equatable, Sendable {
     case lockWait(RowKey)
     /// The lock in this row can be acquired again: the delay after its holder's lease expired has ended.
     case lockDelay(RowKey)
+    /// The lock delay in this row has ended, so a session can acquire its key again.
+    case keyLockDelay(RowKey)
     /// An hour has passed, so old stored outcomes of idempotent requests may expire.
     case outcomes
     /// A queue timer.
@@ -58,6 +60,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case 2: target = .sweep(after: RowKey(bytes: [UInt8](try reader.sized())))
         case 10: target = .lockWait(RowKey(bytes: [UInt8](try reader.sized())))
         case 11: target = .lockDelay(RowKey(bytes: [UInt8](try reader.sized())))
+        case 170: target = .keyLockDelay(RowKey(bytes: [UInt8](try reader.sized())))
         case 40: target = .outcomes
         case 20...29: target = .queue(try QueueTimer(code, reading: &reader))
         case 30...39: target = .barrier(try BarrierTimer(code, reading: &reader))
@@ -78,6 +81,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case .sweep(let row): writer.tagged(2, row.bytes)
         case .lockWait(let row): writer.tagged(10, row.bytes)
         case .lockDelay(let row): writer.tagged(11, row.bytes)
+        case .keyLockDelay(let row): writer.tagged(170, row.bytes)
         case .outcomes: writer.byte(40)
         case .queue(let timer): timer.encode(into: &writer)
         case .barrier(let timer): timer.encode(into: &writer)

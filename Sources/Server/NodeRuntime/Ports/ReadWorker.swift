@@ -1,8 +1,8 @@
 import Platform
 import Primitives
 
-/// Runs the etcd API's slow reads on a thread of their own.
-final class EtcdWorker {
+/// Runs an API's slow reads on a thread of their own.
+final class ReadWorker {
     private typealias Job = (number: UInt64, work: @Sendable () -> any Sendable)
     private static let maxJobs = 64
 
@@ -13,9 +13,9 @@ final class EtcdWorker {
     private var completions: [UInt64: (any Sendable) -> Void] = [:]
     private var lastNumber: UInt64 = 0
 
-    init() throws(SystemError) {
+    init(named name: String) throws(SystemError) {
         (jobs, results) = (try Mailbox(capacity: Self.maxJobs + 1), try Mailbox(capacity: Self.maxJobs))
-        thread = try startThread(named: "etcd reads", owning: (jobs, results)) { mailboxes in
+        thread = try startThread(named: name, owning: (jobs, results)) { mailboxes in
             var batch: [Job?] = []
             while true {
                 mailboxes.0.wait(until: .never, into: &batch)

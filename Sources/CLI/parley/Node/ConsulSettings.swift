@@ -1,0 +1,35 @@
+import ArgumentParser
+import CLISupport
+import NodeRuntime
+import Primitives
+
+/// The options of `parley serve` for the Consul API.
+struct ConsulSettings: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Also serve Consul's HTTP API at this address, such as :8500. With a namespace, the port serves "
+                + "that namespace; may be repeated. (default: none)", valueName: "[namespace=]host:port"))
+    var listenConsul: [String] = []
+
+    @Option(
+        help: ArgumentHelp("The datacenter that the Consul API reports. (default: dc1)", valueName: "name"))
+    var consulDatacenter: String?
+
+    func apply(to configuration: inout NodeConfiguration, _ environment: Environment) throws(CommandFailure) {
+        let addresses = environment.list(listenConsul, "PARLEY_LISTEN_CONSUL")
+        configuration.consulPorts = try withStartErrors { () throws(StartError) in
+            try APIPort.parse(addresses, option: "--listen-consul")
+        }
+        guard addresses.isEmpty || configuration.maxFormatLevel >= .consulAPI else {
+            throw .usage(
+                "--listen-consul needs format level \(FormatLevel.consulAPI): raise or omit --max-level")
+        }
+        guard let name = consulDatacenter ?? environment["PARLEY_CONSUL_DATACENTER"] else { return }
+        guard (1...63).contains(name.count),
+            name.allSatisfy({ $0.isASCII && ($0.isLowercase || $0.isNumber || $0 == "-" || $0 == "_") })
+        else {
+            throw .usage("--consul-datacenter \"\(name)\" must be 1 to 63 lower-case letters, digits, - or _")
+        }
+        configuration.consulDatacenter = name
+    }
+}

@@ -1,0 +1,44 @@
+package import Primitives
+package import Store
+
+/// A member of the replica's Raft group.
+package struct ConsulMember: Sendable {
+    let name: String, host: String, port: UInt16
+    package var isLeader = false, isVoter = true
+
+    package init(name: String, host: String, port: UInt16) {
+        (self.name, self.host, self.port) = (name, host, port)
+    }
+
+    var authority: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
+}
+
+/// What the Consul API needs from the node. All callbacks run on the event loop.
+package protocol ConsulBackend: AnyObject {
+    var keyspace: Keyspace { get }
+    var now: Instant { get }
+    var members: [ConsulMember] { get }
+    /// Whether a leader is known, and the milliseconds since the replica was last known to be up to date.
+    var leaderContact: (isKnown: Bool, age: Int64) { get }
+    /// How many bytes a further response may take.
+    var responseBudget: Int { get }
+    var isAuthEnabled: Bool { get }
+
+    func propose(
+        _ action: any Action, by caller: ResolvedPrincipal?,
+        then: @escaping (Result<Outcome, ConsulError>) -> Void)
+    /// Waits until the replica has applied everything that was committed before the call.
+    func readIndex(then: @escaping (ConsulError?) -> Void)
+    /// Runs slow work on another thread. Returns false if too much is queued.
+    func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
+        -> Bool
+
+    /// Sets the call's `caller` from its credentials and the current users; nil if they name nobody.
+    func identify(_ call: ConsulCall)
+    /// Waits until every change of users and permissions that was committed before the call is known here.
+    func refreshAccess(then: @escaping () -> Void)
+    /// Counts a request, and returns whether it is within its client's rate limits.
+    func admit(_ call: ConsulCall) -> Bool
+    /// Marks a call as a long poll, and returns whether its client may have another.
+    func beginWaiting(_ call: ConsulCall) -> Bool
+}

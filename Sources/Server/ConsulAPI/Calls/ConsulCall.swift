@@ -1,0 +1,137 @@
+package import HTTP
+import JSON
+import Primitives
+package import Store
+
+/// The connection of a call.
+package protocol ConsulChannel: AnyObject {
+    /// The client's IP address.
+    var address: String { get }
+    /// Called once for each call. `response` is nil if the client is gone.
+    func finish(_ call: ConsulCall, _ response: Response?)
+}
+
+/// One request, from its arrival to its response.
+package final class ConsulCall {
+    private static let maxAuditedNames = 20
+    /// Parameters that would change the result, and are therefore not ignored like unknown ones.
+    private static let unsupportedParameters: Set = [
+        "filter", "near", "hash", "peer", "sameness-group", "segment", "ns", "partition",
+    ]
+
+    package let request: Request
+    package let channel: any ConsulChannel
+    package var caller: ResolvedPrincipal?
+    package private(set) var route: ConsulRoute?
+    /// The names that the call has tried to change; nil if it changes nothing, or only renews something.
+    package private(set) var auditedNames: [[UInt8]]?
+    package private(set) var isFinished = false
+    /// The decoded rest of the path after the route.
+    private(set) var argument: [UInt8] = []
+    private(set) var query = Query()
+    /// Releases what the call holds while it waits.
+    var cleanUp: (() -> Void)?
+
+    package init(_ request: Request, on channel: any ConsulChannel) {
+        (self.request, self.channel) = (request, channel)
+    }
+
+    /// Parses the path and the parameters that all routes share.
+    func parse(datacenter: String) throws(ConsulError) -> ConsulRoute {
+        let (route, argument) = try ConsulRoute.match(request)
+        (self.route, self.argument) = (route, argument)
+        guard !request.query.isEmpty else { return route }
+        // Go skips empty parameters, and some clients send them.
+        let ampersand = UInt8(ascii: "&")
+        guard
+            let parsed = (try? Query(parsing: request.query))
+                ?? (try? Query(
+                    parsing: Array(request.query.split(separator: ampersand).joined(separator: [ampersand]))))
+        else { throw .badRequest("the query string is malformed") }
+        query = parsed
+        for parameter in parsed.parameters where !parameter.value.isEmpty {
+            if parameter.name == "dc", parameter.text != datacenter { throw .unknownDatacenter }
+            let namesDefault =
+                (parameter.name == "ns" || parameter.name == "partition") && parameter.text == "default"
+            if !namesDefault, Self.unsupportedParameters.contains(parameter.name) {
+                throw .unsupported("the parameter '\(parameter.name)'")
+            }
+        }
+        return route
+    }
+
+    package var token: [UInt8]? {
+        if let token = query["token"]?.value, !token.isEmpty { return token }
+        if let token = request.field("x-consul-token"), !token.isEmpty { return Array(token) }
+        return request.field("authorization").flatMap { $0.starts(with: "Bearer ".utf8) ? Array($0) : nil }
+    }
+
+    // MARK: Parameters
+
+    func has(_ parameter: String) -> Bool { query[parameter] != nil }
+
+    func texts(_ parameter: String) -> [String] {
+        query.parameters.filter { $0.name == parameter }.map { String(decoding: $0.value, as: UTF8.self) }
+    }
+
+    func number(_ parameter: String) throws(ConsulError) -> UInt64? {
+        guard let given = query[parameter] else { return nil }
+        guard let number = given.unsigned else {
+            throw .badRequest("Invalid \(parameter): \(quoted(given.value))")
+        }
+        return number
+    }
+
+    /// Returns a Boolean parameter, which is true if it has no value.
+    func flag(_ parameter: String) throws(ConsulError) -> Bool? {
+        switch texts(parameter).first?.lowercased() {
+        case nil: return nil
+        case "", "1", "t", "true": return true
+        case "0", "f", "false": return false
+        default: throw .badRequest("Invalid value for ?\(parameter)")
+        }
+    }
+
+    func duration(_ parameter: String) throws(ConsulError) -> Instant.TimeAmount? {
+        guard let text = query[parameter]?.value, !text.isEmpty else { return nil }
+        guard let duration = Instant.TimeAmount(parsing: text) else {
+            throw .badRequest("Invalid \(parameter) time")
+        }
+        return duration
+    }
+
+    /// Returns the rest of the path as the name of a `subject`.
+    func name(of subject: String) throws(ConsulError) -> String {
+        guard !argument.isEmpty else { throw .badRequest("Missing \(subject)") }
+        guard let name = String(checked: argument[...]), Store.Limits.isValidName(name) else {
+            throw .badRequest("Invalid \(subject): \(quoted(argument))")
+        }
+        return name
+    }
+
+    // MARK: Outcome
+
+    func audit(_ names: [[UInt8]] = []) { auditedNames = Array(names.prefix(Self.maxAuditedNames)) }
+
+    func finish(_ response: Response) {
+        guard has("pretty"), response.fieldText("Content-Type") == "application/json",
+            response.body.count <= CallExecutor.maxInlineBytes,
+            let value = try? JSONValue(parsing: response.body)
+        else { return end(response) }
+        var pretty = response
+        pretty.body = value.serialized(pretty: true) + [UInt8(ascii: "\n")]
+        end(pretty)
+    }
+
+    package func fail(_ error: ConsulError) { end(error.response) }
+
+    /// Ends the call because its client is gone.
+    package func cancel() { end(nil) }
+
+    private func end(_ response: Response?) {
+        guard !isFinished else { return }
+        isFinished = true
+        cleanUp.take()?()
+        channel.finish(self, response)
+    }
+}

@@ -1,0 +1,116 @@
+import HTTP
+import JSON
+import Primitives
+import Store
+
+/// Serves `/v1/kv`.
+struct KeyEndpoints {
+    /// A prefix with more keys is read on another thread.
+    private static let maxInlineKeys = 256
+
+    let executor: CallExecutor
+    let queries: QueryRunner
+
+    func serve(_ call: ConsulCall) throws(ConsulError) {
+        guard call.request.method != .get else { return try queries.run(query(of: call), for: call) }
+        let operation = try call.request.method == .put ? put(call) : deletion(call)
+        try operation.validate()
+        call.audit()
+        executor.write(call, ApplyKeyOperations([operation])) { results in
+            switch results.failures.first?.reason {
+            case nil: call.finish(.yes)
+            case .invalidSession: call.fail(.unavailable(operation.describe(.invalidSession)))
+            default: call.finish(.no)
+            }
+        }
+    }
+
+    private func put(_ call: ConsulCall) throws(ConsulError) -> KeyOperation {
+        var operation = KeyOperation(.set, call.argument)
+        operation.value = call.request.body
+        guard !call.query.parameters.isEmpty else { return operation }
+        try rejectConflict(among: ["acquire", "cas", "release"], call)
+        operation.flags = try call.number("flags") ?? 0
+        if let index = try call.number("cas") { (operation.verb, operation.index) = (.cas, Revision(index)) }
+        if let id = call.texts("acquire").first { (operation.verb, operation.session) = (.lock, id) }
+        if let id = call.texts("release").first { (operation.verb, operation.session) = (.unlock, id) }
+        return operation
+    }
+
+    private func deletion(_ call: ConsulCall) throws(ConsulError) -> KeyOperation {
+        try rejectConflict(among: ["cas", "recurse"], call)
+        var operation = KeyOperation(call.has("recurse") ? .deleteTree : .delete, call.argument)
+        if let index = try call.number("cas") {
+            (operation.verb, operation.index) = (.deleteCAS, Revision(index))
+        }
+        return operation
+    }
+
+    private func rejectConflict(among parameters: [String], _ call: ConsulCall) throws(ConsulError) {
+        let given = parameters.filter(call.has)
+        if given.count > 1 { throw .badRequest("Conflicting flags: \(given.joined(separator: ", "))") }
+    }
+
+    // MARK: Reads
+
+    private func query(of call: ConsulCall) throws(ConsulError) -> ConsulQuery {
+        let (key, listsKeys) = (call.argument, call.has("keys"))
+        if listsKeys || call.has("recurse") {
+            // Consul still accepts its old misspelling.
+            let separator = (call.query["separator"] ?? call.query["seperator"])?.value ?? []
+            return ConsulQuery(
+                topic: .prefix(key), permissions: [RequiredPermission(.read, .kv, .some)],
+                isSlow: { Self.isLarge(.prefix(key), in: $0) },
+                render: { state, maxBytes in
+                    if listsKeys { return Self.names(below: key, separator, in: state, maxBytes) }
+                    return Self.entries((try? state.range(.prefix(key)).get().rows) ?? [], maxBytes)
+                })
+        }
+        guard !key.isEmpty else { throw .badRequest("Missing key name") }
+        let isRaw = call.has("raw")
+        return ConsulQuery(
+            topic: .key(key), permissions: [RequiredPermission(.read, .kv, .name(key))],
+            isSlow: { !isRaw && (try? $0.row(key).get())?.valueCount ?? 0 > CallExecutor.maxInlineBytes },
+            render: { state, maxBytes in
+                guard let row = try? state.row(key).get() else { return Response(status: 404) }
+                return isRaw ? Self.raw(row) : Self.entries([row], maxBytes)
+            })
+    }
+
+    private static func isLarge(_ range: KeyRange, in state: Keyspace) -> Bool {
+        state.countKeys(in: range, upTo: maxInlineKeys + 1)
+            + state.countTombstones(in: range, upTo: maxInlineKeys + 1)
+            > maxInlineKeys
+            || (try? state.range(range).get().rows.responseBytes()) ?? 0 > CallExecutor.maxInlineBytes
+    }
+
+    private static func raw(_ row: Row) -> Response {
+        var response = Response(status: 200, contentType: "text/plain", body: row.value)
+        response.addField("X-Content-Type-Options", "nosniff" as StaticString)
+        response.addField("Content-Security-Policy", "sandbox" as StaticString)
+        return response
+    }
+
+    private static func entries(_ rows: [Row], _ maxBytes: Int) -> Response? {
+        guard !rows.isEmpty else { return Response(status: 404) }
+        let bytes = rows.reduce(0) { $0 + $1.entryBytes() }
+        return bytes > maxBytes ? nil : .json(capacity: bytes) { $0.objects(of: rows) { $0.entry($1) } }
+    }
+
+    private static func names(
+        below prefix: [UInt8], _ separator: [UInt8], in state: Keyspace, _ maxBytes: Int
+    )
+        -> Response?
+    {
+        let page =
+            separator.isEmpty
+            ? nil : try? state.listDelimited(.prefix(prefix), by: separator, skipping: prefix.count).get()
+        let rows = page?.rows ?? (try? state.range(.prefix(prefix)).get().rows) ?? []
+        guard rows.responseBytes(withValues: false) <= maxBytes else { return nil }
+        let names = (rows.map(\.key) + (page?.commonPrefixes ?? [])).sorted {
+            $0.lexicographicallyPrecedes($1)
+        }
+        guard !names.isEmpty || prefix.isEmpty else { return Response(status: 404) }
+        return .json { $0.strings(of: names.map { String(decoding: $0, as: UTF8.self) }) }
+    }
+}

@@ -1,0 +1,109 @@
+import Cryptography
+import HTTP
+import JSON
+import Primitives
+import Store
+
+/// Serves `/v1/session`.
+struct SessionEndpoints {
+    let executor: CallExecutor
+    let queries: QueryRunner
+
+    func create(_ call: ConsulCall) throws(ConsulError) {
+        let fields = try RequestObject(body: call.request.body)
+        try fields.allowOnly([
+            "Name", "Node", "TTL", "LockDelay", "Behavior", "Checks", "NodeChecks", "ServiceChecks",
+        ])
+        var action = CreateSession()
+        action.session.id = uuid(Crypto.random(16))
+        action.session.name = try fields.string("Name") ?? ""
+        action.session.node = try fields.string("Node") ?? call.channel.address
+        action.session.ttlText = try fields.string("TTL") ?? ""
+        if let ttl = try fields.duration("TTL"), ttl > .zero {
+            guard ttl >= .seconds(1), ttl <= .seconds(86_400) else {
+                throw .unavailable("Invalid Session TTL '\(ttl.nanoseconds)', must be between [1s=24h0m0s]")
+            }
+            // Consul waits for twice the TTL, and clients such as Patroni count on that.
+            action.timeToLive = 2 * ttl.milliseconds
+        }
+        var delay = try fields.duration("LockDelay") ?? .seconds(15)
+        // Consul takes a small number for seconds.
+        if delay.nanoseconds < 1_000 { delay = .seconds(Int(delay.nanoseconds)) }
+        action.session.lockDelay = min(delay, .seconds(60)).milliseconds
+        let behavior = try fields.string("Behavior") ?? "release"
+        guard behavior == "release" || behavior == "delete" else {
+            throw .badRequest("Invalid Behavior setting \(quoted(behavior.utf8))")
+        }
+        action.session.deletesKeys = behavior == "delete"
+        var checks = try fields.strings("Checks") + fields.strings("NodeChecks")
+        for check in try fields.objects("ServiceChecks") { checks.append(try check.string("ID") ?? "") }
+        action.session.checks = Set(checks).subtracting([CatalogNode.livenessCheck]).sorted()
+        guard checks.count <= Session.maxChecks, checks.allSatisfy(Store.Limits.isValidName) else {
+            throw .badRequest("a session may name \(Session.maxChecks) checks at most, each by a valid ID")
+        }
+        call.audit([Array(action.session.id.utf8)])
+        executor.write(call, action) { session in
+            call.finish(.json { $0.object { $0.field("ID", session.id) } })
+        }
+    }
+
+    func renew(_ call: ConsulCall) throws(ConsulError) {
+        let id = try Self.id(in: call)
+        let missing = ConsulError(404, "Session id '\(id)' not found").response
+        executor.write(
+            call, RenewLease(id: id, timeToLive: nil),
+            recover: { $0 == .coordination(.leaseNotFound(id)) ? missing : nil },
+            then: { _ in
+                call.finish(executor.backend.keyspace.session(id).map { Self.response([$0]) } ?? missing)
+            })
+    }
+
+    func destroy(_ call: ConsulCall) throws(ConsulError) {
+        let id = try Self.id(in: call)
+        call.audit()
+        executor.write(
+            call, RevokeLease(id: id), recover: { $0 == .coordination(.leaseNotFound(id)) ? .yes : nil },
+            then: { _ in call.finish(.yes) })
+    }
+
+    func read(_ call: ConsulCall) throws(ConsulError) {
+        let id = call.route == .session ? try Self.id(in: call) : nil
+        let node = call.route == .nodeSessions ? try call.name(of: "node name") : nil
+        let query = ConsulQuery(
+            topic: .sessions, isSlow: { _ in id == nil },
+            render: { state, _ in
+                let sessions = id.map { state.session($0).map { [$0] } ?? [] } ?? state.sessions
+                return Self.response(
+                    sessions.filter {
+                        (node == nil || $0.node == node) && state.readerDenial(ofLease: $0.id) == nil
+                    })
+            })
+        try queries.run(query, for: call)
+    }
+
+    private static func id(in call: ConsulCall) throws(ConsulError) -> String {
+        let id = try call.name(of: "session")
+        guard Store.Limits.isValidLeaseID(id) else {
+            throw .badRequest("Invalid session: \(quoted(id.utf8))")
+        }
+        return id
+    }
+
+    private static func response(_ sessions: [Session]) -> Response {
+        .json { json in
+            json.objects(of: sessions) { json, session in
+                json.field("ID", session.id)
+                json.field("Name", session.name)
+                json.field("Node", session.node)
+                json.field("LockDelay", session.lockDelay * 1_000_000)
+                json.field("Behavior", session.deletesKeys ? "delete" : "release")
+                json.field("TTL", session.ttlText)
+                json.strings("NodeChecks", of: [CatalogNode.livenessCheck])
+                json.null("ServiceChecks")
+                if !session.checks.isEmpty { json.strings("Checks", of: session.checks) }
+                json.field("CreateIndex", session.index)
+                json.field("ModifyIndex", session.index)
+            }
+        }
+    }
+}

@@ -1,0 +1,131 @@
+import HTTP
+import Primitives
+import Store
+
+/// A query from its first evaluation to its response.
+final class PendingQuery {
+    let call: ConsulCall, query: ConsulQuery, options: ReadOptions
+    /// When the query is answered even if nothing has changed.
+    let deadline: Instant
+    /// Whether the topic may have changed since the last evaluation began.
+    var isWoken = false
+    fileprivate var isEvaluating = false
+
+    fileprivate init(_ call: ConsulCall, _ query: ConsulQuery, _ options: ReadOptions, at now: Instant) {
+        (self.call, self.query, self.options) = (call, query, options)
+        deadline = options.index == 0 ? .zero : now + options.wait
+    }
+}
+
+/// Answers queries, at once or when their index has moved.
+final class QueryRunner {
+    private static let maxCachedBytes = 4 << 20
+
+    let blocked = BlockingQueries()
+    private let executor: CallExecutor
+    private var cache: [[UInt8]: (index: UInt64, response: Response)] = [:]
+    private var cachedBytes = 0
+
+    init(_ executor: CallExecutor) { self.executor = executor }
+
+    func run(_ query: ConsulQuery, for call: ConsulCall) throws(ConsulError) {
+        let pending = PendingQuery(call, query, try ReadOptions(call), at: executor.backend.now)
+        executor.authorize(call, query.permissions) { [self] in
+            if let maxLag = pending.options.maxLag, executor.backend.leaderContact.age <= maxLag {
+                return begin(pending)
+            }
+            executor.catchUp(call) { [self] in begin(pending) }
+        }
+    }
+
+    /// A query is registered before it is evaluated, because the state may change during a slow evaluation.
+    private func begin(_ pending: PendingQuery) {
+        if pending.options.index > 0 {
+            guard blocked.count < BlockingQueries.maxCount, executor.backend.beginWaiting(pending.call) else {
+                return pending.call.fail(ConsulError(429, "too many blocking queries"))
+            }
+            blocked.add(pending, in: executor.backend.keyspace)
+        }
+        evaluate(pending)
+    }
+
+    /// Evaluates some of the queries that have been woken or have timed out.
+    func deliver() {
+        for pending in blocked.takeWoken(in: executor.backend.keyspace, at: executor.backend.now) {
+            evaluate(pending)
+        }
+    }
+
+    /// Ends the blocked queries whose callers are no longer allowed to make them.
+    func reauthorize() { for pending in blocked.all { _ = isAllowed(pending) } }
+
+    private func evaluate(_ pending: PendingQuery) {
+        let (call, query, options) = (pending.call, pending.query, pending.options)
+        guard !pending.isEvaluating, isAllowed(pending) else { return }
+        pending.isWoken = false
+        let (state, isDue) = (executor.keyspace(for: call), pending.deadline <= executor.backend.now)
+        if query.cacheKey != nil {
+            guard isDue || options.isNew(query.topic.index(in: state), in: state),
+                !respondFromCache(pending, state)
+            else { return }
+        }
+        let work: @Sendable (Keyspace, Int) -> (index: UInt64, response: Response?)? = { state, maxBytes in
+            let index = query.topic.index(in: state, known: options.index)
+            return isDue || options.isNew(index, in: state) ? (index, query.render(state, maxBytes)) : nil
+        }
+        guard query.isSlow(state) else { return complete(pending, work(state, executor.maxResponseBytes)) }
+        pending.isEvaluating = true
+        // Of many equal queries that wake together, only the first is rendered.
+        executor.offload(
+            call, work,
+            isNeeded: { [unowned self] in
+                isAllowed(pending) && !respondFromCache(pending, executor.backend.keyspace)
+            },
+            then: { [weak self] in self?.complete(pending, $0) })
+    }
+
+    /// Ends the query if it is not allowed.
+    private func isAllowed(_ pending: PendingQuery) -> Bool {
+        if let error = executor.denial(of: pending.call, pending.query.permissions) {
+            pending.call.fail(error)
+        }
+        return !pending.call.isFinished
+    }
+
+    private func respondFromCache(_ pending: PendingQuery, _ state: Keyspace) -> Bool {
+        guard let key = cacheKey(of: pending.query), let cached = cache[key],
+            cached.index == pending.query.topic.index(in: state)
+        else { return false }
+        respond(pending, cached.response, cached.index)
+        return true
+    }
+
+    /// A query that names no permission is filtered for each caller instead, so its result is not shared.
+    private func cacheKey(of query: ConsulQuery) -> [UInt8]? {
+        query.permissions.isEmpty && executor.backend.isAuthEnabled ? nil : query.cacheKey
+    }
+
+    private func complete(_ pending: PendingQuery, _ result: (index: UInt64, response: Response?)?) {
+        pending.isEvaluating = false
+        guard let (index, response) = result else { return pending.isWoken ? evaluate(pending) : () }
+        if let key = cacheKey(of: pending.query), let response, response.body.count <= Self.maxCachedBytes / 2
+        {
+            // Replaced entries stay in the count, which only makes the cache start over sooner.
+            let cost = key.count + response.body.count + 512
+            if cachedBytes + cost > Self.maxCachedBytes { (cache, cachedBytes) = ([:], 0) }
+            (cache[key], cachedBytes) = ((index, response), cachedBytes + cost)
+        }
+        respond(pending, response, index)
+    }
+
+    private func respond(_ pending: PendingQuery, _ response: Response?, _ index: UInt64) {
+        guard var response, response.body.count <= executor.maxResponseBytes else {
+            return pending.call.fail(.responseTooLarge)
+        }
+        let contact = pending.options.maxLag == nil ? (isKnown: true, age: 0) : executor.backend.leaderContact
+        response.setField("X-Consul-Index", index)
+        response.addField("X-Consul-KnownLeader", contact.isKnown ? "true" as StaticString : "false")
+        response.setField("X-Consul-LastContact", Int(contact.age))
+        pending.call.finish(response)
+    }
+}

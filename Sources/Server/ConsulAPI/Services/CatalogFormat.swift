@@ -1,0 +1,126 @@
+import Cryptography
+import JSON
+import Store
+
+/// A host in the catalog. Parley has no agents, so each client address counts as a host with its own agent.
+struct CatalogNode {
+    /// The check by which Consul reports that a host's agent is alive.
+    static let livenessCheck = "serfHealth"
+
+    let name: String
+    private let instance: ServiceInstance
+
+    init(of instance: ServiceInstance) {
+        (name, self.instance) = (instance.node.isEmpty ? instance.address : instance.node, instance)
+    }
+
+    var address: String { instance.nodeAddress.isEmpty ? name : instance.nodeAddress }
+    var hasAgent: Bool { instance.origin != .catalog }
+    /// Traefik tells instances with equal IDs apart by this.
+    var id: String { instance.nodeID.isEmpty ? Self.id(ofNode: name) : instance.nodeID }
+
+    static func id(ofNode name: String) -> String { uuid(Crypto.digest(Array(name.utf8))) }
+
+    /// Returns the hosts of some instances, by name. The latest change describes a host.
+    static func all(of instances: [ServiceInstance]) -> [CatalogNode] {
+        Dictionary(instances.map(CatalogNode.init).map { ($0.name, $0) }) {
+            $1.instance.modifyIndex > $0.instance.modifyIndex ? $1 : $0
+        }.values.sorted { $0.name < $1.name }
+    }
+
+    func write(to json: inout JSONWriter, datacenter: String, metaName: String = "Meta") {
+        json.field("ID", id)
+        json.field("Node", name)
+        json.field("Address", address)
+        json.field("Datacenter", datacenter)
+        json.pairs(
+            "TaggedAddresses", hasAgent ? [NamedValue("lan", address), NamedValue("wan", address)] : [])
+        json.pairs(metaName, instance.nodeMeta)
+        json.indexes(of: instance)
+    }
+}
+
+/// A check as Consul lists it, which includes a host's liveness and an instance's maintenance.
+struct CatalogCheck {
+    let check: HealthCheck
+    private let node: String, type: String
+    private let instance: ServiceInstance
+
+    static func liveness(of node: CatalogNode) -> [CatalogCheck] {
+        let check = HealthCheck {
+            ($0.id, $0.name, $0.status) = (CatalogNode.livenessCheck, "Serf Health Status", .passing)
+        }
+        return node.hasAgent ? [CatalogCheck(check: check, node: node.name, type: "", instance: .init())] : []
+    }
+
+    static func all(of instance: ServiceInstance) -> [CatalogCheck] {
+        var checks = instance.checks.map {
+            ($0, $0.definition.kind == .manual ? "" : $0.definition.kind.word)
+        }
+        if let reason = instance.maintenance {
+            let id = "_service_maintenance:\(instance.id)"
+            checks.append(
+                (
+                    HealthCheck { ($0.id, $0.name, $0.notes) = (id, "Service Maintenance Mode", reason) },
+                    "maintenance"
+                ))
+        }
+        let node = CatalogNode(of: instance).name
+        return checks.map { CatalogCheck(check: $0, node: node, type: $1, instance: instance) }
+    }
+
+    func write(to json: inout JSONWriter) {
+        json.field("Node", node)
+        json.field("CheckID", check.id)
+        json.field("Name", check.name)
+        json.field("Status", check.status.word)
+        json.field("Notes", check.notes)
+        json.field("Output", check.output)
+        json.field("ServiceID", instance.id)
+        json.field("ServiceName", instance.service)
+        json.strings("ServiceTags", of: instance.tags)
+        json.field("Type", type)
+        json.pairs("Definition", [])
+        json.indexes(of: instance)
+    }
+}
+
+extension JSONWriter {
+    mutating func pairs(_ name: String, _ pairs: [NamedValue]) {
+        object(name) { json in for pair in pairs { json.field(pair.name, pair.value) } }
+    }
+
+    fileprivate mutating func indexes(of instance: ServiceInstance) {
+        field("CreateIndex", instance.createIndex)
+        field("ModifyIndex", instance.modifyIndex)
+    }
+
+    /// Writes the members of an instance. In the flat form they share an object with those of its host.
+    mutating func service(_ instance: ServiceInstance, isFlat: Bool = false) {
+        let prefix = isFlat ? "Service" : ""
+        field(prefix + "ID", instance.id)
+        field(isFlat ? "ServiceName" : "Service", instance.service)
+        strings(prefix + "Tags", of: instance.tags)
+        field(prefix + "Address", instance.address)
+        pairs(prefix + "Meta", instance.meta)
+        field(prefix + "Port", instance.port)
+        object(prefix + "Weights") { json in
+            json.field("Passing", instance.passingWeight)
+            json.field("Warning", instance.warningWeight)
+        }
+        field(prefix + "EnableTagOverride", instance.enablesTagOverride)
+        pairs(prefix + "Proxy", [])
+        pairs(prefix + "Connect", [])
+        if isFlat { field("ServiceKind", "") } else { indexes(of: instance) }
+    }
+
+    /// Writes an object with a member for each instance's ID.
+    mutating func services(_ name: String? = nil, of instances: [ServiceInstance]) {
+        var ids: Set<String> = [""]
+        object(name) { json in
+            for instance in instances where ids.insert(instance.id).inserted {
+                json.object(instance.id) { $0.service(instance) }
+            }
+        }
+    }
+}

@@ -1,0 +1,83 @@
+import HTTP
+import Store
+
+/// Serves a write to `/v1/catalog`, which names its host.
+struct CatalogWrites {
+    private let executor: CallExecutor
+    private let call: ConsulCall
+    private let fields: RequestObject
+    private let node: String
+
+    init(_ executor: CallExecutor, _ call: ConsulCall, datacenter: String) throws(ConsulError) {
+        let fields = try RequestObject(body: call.request.body)
+        guard try fields.string("Datacenter") ?? datacenter == datacenter else { throw .unknownDatacenter }
+        guard let node = try fields.string("Node"), Store.Limits.isValidName(node) else {
+            throw .badRequest("Must provide a valid node")
+        }
+        (self.executor, self.call, self.fields, self.node) = (executor, call, fields, node)
+    }
+
+    func register() throws(ConsulError) {
+        try fields.allowOnly([
+            "Datacenter", "WriteRequest", "ID", "Node", "Address", "NodeMeta", "Service", "Check", "Checks",
+        ])
+        guard let address = try fields.string("Address") else { throw .badRequest("Must provide address") }
+        let service = try fields.object("Service")
+        // The first is the host's own entry.
+        var instances = [ServiceInstance()]
+        if !service.isEmpty {
+            instances.append(
+                try ServiceInstance(service, nameField: "Service", others: ["CreateIndex", "ModifyIndex"]))
+        }
+        var actions: [any Action] = []
+        for definition in try fields.checks() {
+            let (check, id) = (try HealthCheck(catalog: definition), try definition.string("ServiceID") ?? "")
+            if let error = check.validationError { throw .badRequest(error) }
+            if let position = instances.firstIndex(where: { $0.id == id }) {
+                instances[position].checks.append(check)
+            } else {
+                actions.append(
+                    PutCheck { ($0.selector, $0.check) = (.id(id, node: node, orElsewhere: false), check) })
+            }
+        }
+        // A caller that only registers a service or its checks needs no permission for the host's entry.
+        if instances[0].checks.isEmpty, instances.count + actions.count > 1 { instances.removeFirst() }
+        for var instance in instances {
+            (instance.origin, instance.node, instance.nodeAddress) = (.catalog, node, address)
+            (instance.nodeID, instance.nodeMeta) = (
+                try fields.string("ID") ?? "", try fields.pairs("NodeMeta")
+            )
+            if let error = instance.validationError { throw .badRequest(error) }
+            actions.append(RegisterInstance { ($0.instance, $0.keepsOtherChecks) = (instance, true) })
+        }
+        call.audit(([node] + instances.map(\.id)).filter { !$0.isEmpty }.map { Array($0.utf8) })
+        write(actions[...])
+    }
+
+    private func write(_ actions: ArraySlice<any Action>) {
+        func start(_ action: some Action) { executor.write(call, action) { _ in write(actions.dropFirst()) } }
+        if let first = actions.first { start(first) } else { call.finish(.yes) }
+    }
+
+    func deregister() throws(ConsulError) {
+        try fields.allowOnly(["Datacenter", "WriteRequest", "Node", "Address", "ServiceID", "CheckID"])
+        let (service, check) = (try fields.string("ServiceID"), try fields.string("CheckID"))
+        call.audit([node, service ?? check].compactMap { $0.map { Array($0.utf8) } })
+        if let service {
+            remove(DeregisterInstance { $0.selector = .id(service, node: node, orElsewhere: false) })
+        } else if let check {
+            remove(
+                RemoveCheck {
+                    ($0.selector, $0.check) = (.check(check, node: node, orElsewhere: false), check)
+                })
+        } else {
+            remove(DeregisterNode { $0.node = node })
+        }
+    }
+
+    private func remove(_ action: some Action) {
+        executor.write(
+            call, action, recover: { ConsulError($0).status == 404 ? .yes : nil },
+            then: { _ in call.finish(.yes) })
+    }
+}

@@ -1,0 +1,53 @@
+import HTTPServer
+import Platform
+import Primitives
+
+/// Wires the node's Consul ports, and runs their part of each turn.
+final class ConsulComponents {
+    private let listeners: [ConsulListener]
+    private let worker: ReadWorker
+    private let metrics: NodeMetrics
+
+    /// Returns nil if the node has no such port.
+    init?(
+        _ sockets: [APISocket], components: NodeComponents, namespaces: NamespaceComponents,
+        on poller: borrowing Poller
+    ) throws(SystemError) {
+        guard !sockets.isEmpty else { return nil }
+        for socket in sockets { try socket.server.register(with: poller) }
+        let worker = try ReadWorker(named: "consul reads")
+        try poller.add(worker.results.wakeup.descriptor, token: NodeLoop.Token.consulReads, for: .read)
+        (self.worker, metrics) = (worker, components.services.metrics)
+        listeners = sockets.map {
+            ConsulListener($0, components: components, namespaces: namespaces, worker: worker)
+        }
+        metrics.enableConsul()
+        for socket in sockets {
+            let scope = socket.settings.namespace.map { " for the namespace '\($0)'" } ?? ""
+            let url = socket.url(in: components.services.environment)
+            namespaces.root.report(.notice("serving the Consul API\(scope) at \(url)"))
+        }
+    }
+
+    var deadline: Instant { listeners.reduce(.never) { min($0, $1.deadline) } }
+
+    /// Returns false if the event belongs to no Consul port.
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
+        for listener in listeners where listener.handle(event, on: poller) { return true }
+        guard event.token == NodeLoop.Token.consulReads else { return false }
+        worker.deliverResults()
+        return true
+    }
+
+    func dispatch(on poller: borrowing Poller) { for listener in listeners { listener.dispatch(on: poller) } }
+
+    func finishTurn(on poller: borrowing Poller) {
+        for listener in listeners { listener.finishTurn(on: poller) }
+        metrics.recordConsulQueries(blocked: listeners.reduce(0) { $0 + $1.blockedCount })
+    }
+
+    func close() {
+        for listener in listeners { listener.close() }
+        worker.stop()
+    }
+}
