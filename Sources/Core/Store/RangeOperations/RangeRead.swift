@@ -117,8 +117,8 @@ extension Keyspace {
         return unsafe range.withSearchKeys { unsafe current.count(from: $0, to: $1, upTo: limit) }
     }
 
-    /// Returns the newest revision that wrote or deleted a readable key of a range. Deletions count only while
-    /// they are in the revision history, which must be complete.
+    /// Returns the newest revision that wrote or deleted a readable key of a range. Deletions count only
+    /// while they are in the revision history, which must be complete.
     package func lastChange(in range: KeyRange) -> Revision {
         var last = Revision.zero
         for part in readableParts(of: range) {

@@ -44,7 +44,7 @@ final class CallExecutor {
         }
     }
 
-    /// Proposes an action, whose permissions the store checks. `recover` may turn a rejection into a response.
+    /// Proposes an action, whose permissions the store checks. `recover` may answer a rejection.
     func write<A: Action>(
         _ call: ConsulCall, _ action: A, recover: @escaping (Rejection) -> Response? = { _ in nil },
         then body: @escaping (A.Output) -> Void

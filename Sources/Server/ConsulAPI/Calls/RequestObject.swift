@@ -35,7 +35,10 @@ struct RequestObject {
 
     /// Whether a value is what Go's clients send for a field that was not set.
     private static func isZero(_ value: JSONValue) -> Bool {
-        value.members?.allSatisfy { isZero($0.value) }
+        // An empty `SidecarService` asks for a proxy with default settings.
+        value.members?.allSatisfy {
+            key($0.name) == key("SidecarService") ? $0.value.isNull : isZero($0.value)
+        }
             ?? [.null, .bool(false), .integer(0), .string(""), .string("0s"), .array([])].contains(value)
     }
 

@@ -185,7 +185,7 @@ final class ConnectionAdmission: Sendable {
     var securityWarnings: [String] {
         let requiresUsers = isAuthEnabled.load(ordering: .relaxed)
         var securityWarnings = (requiresClientCertificate || requiresUsers ? [] : exposedPorts).map {
-            "any \($0.api) client that reaches \($0.address) can read and change every key: see /help/security"
+            "any \($0) client that reaches \($1) can read and change every key: see /help/security"
         }
         guard isExposed else { return securityWarnings }
         if allowsInsecure {

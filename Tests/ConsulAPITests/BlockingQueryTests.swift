@@ -1,0 +1,63 @@
+import ConsulAPI
+import HTTP
+import Primitives
+import Store
+import Testing
+
+@Suite struct BlockingQueryTests {
+    private let node = TestNode()
+
+    private func block(_ path: String) -> Exchange {
+        node.get("\(path)&wait=9s&index=\(node.get(path).index)")
+    }
+
+    @Test func `only a change below the prefix wakes a query`() {
+        for key in ["a/1", "a/2"] { node.put("kv/\(key)") }
+        let query = block("kv/a/?keys")
+        node.put("kv/b")
+        #expect(query.status == nil)
+        node.send(.delete, "kv/a/2")
+        #expect(query.text == #"["a/1"]"# && query.index == 5 && node.server.blockedCount == 0)
+    }
+
+    @Test func `a compacted deletion is not missed, and compaction does not make clients spin`() {
+        for key in ["a/1", "a/2"] { node.put("kv/\(key)") }
+        let seen = node.get("kv/a/?keys").index
+        node.send(.delete, "kv/a/2")
+        for value in 1...3 { node.put("kv/b", "\(value)") }
+        node.apply(.compact(Revision(5)))
+        let first = node.get("kv/a/?keys&index=\(seen)")
+        #expect(first.text == #"["a/1"]"# && first.index > seen)
+        node.put("kv/b")
+        node.apply(.compact(Revision(6)))
+        #expect(node.get("kv/a/?keys&index=\(first.index)").status == nil)
+    }
+
+    @Test func `a query ends at its deadline, or when its client goes`() {
+        node.put("kv/a")
+        let future = node.get("kv/a?index=18446744073709551615&wait=9s")
+        for _ in 0..<100 { block("kv/a?raw").call?.cancel() }
+        #expect(node.server.blockedCount == 1 && node.server.deadline == .zero + .seconds(9))
+        node.now = node.server.deadline
+        node.server.deliver()
+        #expect(future.index == 2 && node.server.deadline == .never)
+    }
+
+    @Test func `a change during a slow evaluation is not missed`() {
+        for key in 0..<300 { node.put("kv/\(key)") }
+        node.holdsJobs = true
+        let query = node.get("kv/?keys&index=301")
+        node.put("kv/new")
+        #expect(query.status == nil)
+        node.finishJobs()
+        #expect(query.index == 302 && query.text.contains("new"))
+    }
+
+    @Test func `equal queries on a large service are rendered once`() {
+        for id in 0..<70 { node.put("agent/service/register", #"{"Name":"s","ID":"\#(id)"}"#) }
+        let queries = (0..<20).map { _ in block("health/service/s?passing") }
+        let jobs = node.jobCount
+        node.put("agent/service/deregister/0")
+        #expect(queries.allSatisfy { $0.column("Service", "ID")?.count == 69 } && node.jobCount == jobs + 1)
+    }
+}

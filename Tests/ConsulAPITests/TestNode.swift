@@ -1,0 +1,101 @@
+import HTTP
+import JSON
+import Primitives
+import Store
+import Testing
+
+@testable import ConsulAPI
+
+/// One request and its response.
+final class Exchange: ConsulChannel {
+    let address: String
+    weak var call: ConsulCall?
+    private(set) var response: Response?
+
+    init(address: String) { self.address = address }
+
+    func finish(_: ConsulCall, _ response: Response?) { self.response = response }
+
+    var status: Int? { response?.status }
+    var text: String { String(decoding: response?.body ?? [], as: UTF8.self) }
+    var json: JSONValue { (try? JSONValue(parsing: text)) ?? .null }
+    var index: UInt64 { response?.fieldText("X-Consul-Index").flatMap { UInt64($0) } ?? 0 }
+
+    /// Returns the text at this path in each element of the response.
+    func column(_ path: String...) -> [String]? {
+        json.elements?.map { path.reduce($0) { $0[$1] ?? .null }.string ?? "-" }
+    }
+}
+
+/// A server on a store that applies each write at once.
+final class TestNode: ConsulBackend {
+    var keyspace = Keyspace()
+    var now = Instant.zero
+    var responseBudget = 1 << 30
+    let members = [ConsulMember(name: "n1", host: "::1", port: 7071)]
+    let leaderContact = (isKnown: true, age: Int64(0))
+    let isAuthEnabled = false
+    /// Whether slow jobs wait for ``finishJobs()``.
+    var holdsJobs = false
+    private(set) var jobCount = 0
+    private var jobs: [() -> Void] = []
+    private(set) lazy var server = ConsulServer(backend: self, datacenter: "dc1")
+
+    init() { apply(.coordinate(.agree(.consulAPI))) }
+
+    @discardableResult func apply(_ operation: Store.Operation) -> Outcome {
+        let command = Command(requestID: .none, time: WallTime(milliseconds: 1), operation: operation)
+        return keyspace.apply(command, index: keyspace.appliedIndex.next, term: Term(1))
+    }
+
+    @discardableResult
+    func send(_ method: HTTP.Method, _ path: String, _ body: String = "", from address: String = "192.0.2.1")
+        -> Exchange
+    {
+        let exchange = Exchange(address: address)
+        let call = ConsulCall(
+            Request(method: method, target: "/v1/" + path, body: Array(body.utf8)), on: exchange)
+        exchange.call = call
+        server.begin(call)
+        server.deliver()
+        if !holdsJobs { finishJobs() }
+        return exchange
+    }
+
+    func get(_ path: String) -> Exchange { send(.get, path) }
+    @discardableResult func put(_ path: String, _ body: String = "") -> Exchange { send(.put, path, body) }
+    func session(_ body: String = "") throws -> String {
+        try #require(put("session/create", body).json["ID"]?.string)
+    }
+
+    func finishJobs() { while !jobs.isEmpty { jobs.removeFirst()() } }
+
+    /// Fires the timers that have this duration.
+    func fireTimers(of milliseconds: Int64) {
+        var due: [UInt64] = []
+        keyspace.coordination.forEachTimer { number, duration, _ in
+            if duration == milliseconds { due.append(number) }
+        }
+        apply(.coordinate(.timers(.fire(term: Term(1), due))))
+    }
+
+    func propose(
+        _ action: any Action, by _: ResolvedPrincipal?, then: @escaping (Result<Outcome, ConsulError>) -> Void
+    ) {
+        then(.success(apply(.act(action))))
+    }
+
+    func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
+        -> Bool
+    {
+        jobCount += 1
+        jobs.append { then(work()) }
+        return true
+    }
+
+    func readIndex(then: @escaping (ConsulError?) -> Void) { then(nil) }
+    func identify(_: ConsulCall) {}
+    func refreshAccess(then: @escaping () -> Void) { then() }
+    func admit(_: ConsulCall) -> Bool { true }
+    func beginWaiting(_: ConsulCall) -> Bool { true }
+}

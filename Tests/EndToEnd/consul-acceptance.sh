@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# The acceptance suite in ../shared, through a follower: Consul's command line, Prometheus, Traefik, OpenTofu, Vault, py-consul
+# and Patroni. CONSUL_TOOLS names a directory with those programs in bin, and the Python packages in venv.
+# shellcheck source=Tests/EndToEnd/lib.sh
+. "$(dirname "$0")/lib.sh"
+# shellcheck source=Tests/EndToEnd/consul-lib.sh
+. "$(dirname "$0")/consul-lib.sh"
+suites=${SUITES:-$(dirname "$0")/../../../shared/acceptance}
+if [ ! -d "$suites" ]; then
+    skip "no ../shared/acceptance"
+    exit
+fi
+tools=${CONSUL_TOOLS:-$WORK/tools}
+if [ ! -d "$tools" ]; then
+    micromamba create -qy -p "$tools" -c conda-forge consul traefik prometheus vault opentofu
+    python3 -m venv "$tools/venv"
+    "$tools/venv/bin/pip" install -q 'patroni[consul,psycopg2-binary]==4.1.5'
+fi
+
+for i in $NODES; do start_consul "$i" --check-networks 127.0.0.1/32; done
+wait_ready
+follower=$(consul_url $(($(leader) % 3 + 1)))
+run_suite() {
+    env PATH="$tools/venv/bin:$PATH:$tools/bin" PORT=$((PORT + 80)) bash "$suites/consul-clients.sh" "$follower" | tee "$WORK/suite.log"
+}
+check "the suite passes" run_suite
+same "no part was left out" "69 passed, 0 failed" "$(tail -n 1 "$WORK/suite.log")"
