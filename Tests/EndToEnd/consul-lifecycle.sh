@@ -100,7 +100,7 @@ same "and heartbeats" 403 "$(v1_status 1 agent/check/pass/service:web -X PUT)"
 parley limit set bob --requests 1 >/dev/null
 says "requests are limited" "rate limit" "$(v1 1 'kv/[1-20]')"
 TOKEN=$ann
-parley quota set app/ 1KiB >/dev/null
+parley quota set app/ --bytes 1KiB >/dev/null
 says "quotas apply" quota "$(v1_put 1 kv/app/large "$(seq 1000)")"
 
 lock=$(v1 1 kv/app/lock)
