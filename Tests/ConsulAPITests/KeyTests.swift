@@ -48,11 +48,9 @@ import Testing
             var operations: [KeyOperation] = []
             for _ in 0..<6 {
                 let verbs: [KeyOperation.Verb] = [.set, .set, .set, .delete, .deleteTree, .checkNotExists]
-                let key = (0..<Int.random(in: 1...3, using: &random)).map { _ in
-                    UInt8.random(in: 0...1, using: &random)
-                }
-                var step = KeyOperation(try #require(verbs.randomElement(using: &random)), key)
-                step.value = [.random(in: 0...2, using: &random)]
+                let key = (0...random.next(below: 3)).map { _ in UInt8(random.next(below: 2)) }
+                var step = KeyOperation(verbs[Int(random.next(below: 6))], key)
+                step.value = [UInt8(random.next(below: 3))]
                 switch step.verb {
                 case .set: expected[key] = step.value
                 case .delete: expected[key] = nil

@@ -16,7 +16,7 @@ struct InstanceFilter {
         let isOfService = call.route == .serviceHealth || call.route == .catalogService
         tags = isOfService ? call.texts("tag").filter { !$0.isEmpty } : []
         nodeMeta = call.texts("node-meta")
-        isPassingOnly = try call.route == .serviceHealth && call.flag("passing") == true
+        isPassingOnly = try call.flag("passing") == true && call.route == .serviceHealth
     }
 
     func cacheKey(path: [UInt8]) -> [UInt8] {
