@@ -163,6 +163,7 @@ enum ActionTable {
         [ApplyKeyOperations.self, CreateSession.self],
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
+        ServiceActions.all,
         NamespaceActions.all, [IdentifyHistory.self, SetCacheBudget.self],
         [
             ApplyRangeTransaction.self, CompactBelow.self, EditAccess.self, PublishEtcdURL.self,
