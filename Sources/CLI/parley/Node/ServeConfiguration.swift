@@ -173,8 +173,9 @@ extension Serve {
         }
         configuration.allowHosts = environment.list(http.allowHost, "PARLEY_ALLOW_HOST")
         configuration.corsOrigins = environment.list(http.corsOrigin, "PARLEY_CORS_ORIGIN")
-        configuration.checkNetworks = try CheckNetworks(
-            environment.list(http.checkNetworks, "PARLEY_CHECK_NETWORKS"))
+        configuration.checkNetworks = try withStartErrors { () throws(StartError) in
+            try CheckNetworks(environment.list(http.checkNetworks, "PARLEY_CHECK_NETWORKS"))
+        }
         if let level = try environment.value(logging.logLevel, "PARLEY_LOG_LEVEL") {
             configuration.logLevel = level.rawValue
         }
