@@ -18,7 +18,7 @@ up() {
         --tls-cert "$certs/n$1.crt" --tls-key "$certs/n$1.key" --tls-ca "$certs/ca.crt" --check-networks 127.0.0.1/32 "${@:2}"
 }
 says() { check "$1" grep -qE -- "$2" <<<"$3"; }
-serve() { timeout 20 "$PARLEY_BIN" serve --listen "127.0.0.1:$PORT" --data-dir "$WORK/unused" "$@"; }
+serve() { timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/unused" "$@"; }
 
 check "a malformed address is refused" fails_with --listen-consul serve --listen-consul false
 check "so is a datacenter's name" fails_with --consul-datacenter serve --consul-datacenter 'a b'

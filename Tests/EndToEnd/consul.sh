@@ -11,7 +11,7 @@ for i in $NODES; do within 30 prints 404 v1_status "$i" kv/a; done
 same "the peers" 3 "$(v1 1 status/peers | jq length)"
 same "a put" true "$(v1_put 1 'kv/a?flags=7&dc=east' one)"
 same "another node has it" '[7,"b25l"]' "$(v1 2 kv/a | jq -c '.[] | [.Flags, .Value]')"
-same "so has the native API" one "$(get "$(url 3)/kv/a?raw")"
+same "so has the native API" one "$(get "$(url 3)/kv/a")"
 block 2 'kv/a?raw'
 get -X PUT "$(url 3)/kv/a" -d two >/dev/null
 same "a native put wakes a blocking query" "two 200" "$(unblocked)"

@@ -3,7 +3,9 @@ import JSON
 import Primitives
 
 extension Response {
-    static let yes = json { $0.bool(true) }, no = json { $0.bool(false) }
+    // In one declaration, Swift 6.3 would run the first closure for both.
+    static let yes = json { $0.bool(true) }
+    static let no = json { $0.bool(false) }
 
     static func json(status: Int = 200, capacity: Int = 256, _ write: (inout JSONWriter) -> Void) -> Response
     {
