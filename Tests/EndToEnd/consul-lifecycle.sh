@@ -93,10 +93,12 @@ says "the audit log has the write" '"user":"ann"[^}]*/v1/session/create' "$(nati
 parley limit set bob --waiters 1 >/dev/null
 block 1 'kv/app/a?raw'
 same "blocking queries are limited" 429 "$(v1_status 1 'kv/app/a?index=99999')"
-parley role set none --allow read=queues >/dev/null
-parley user set bob --role none >/dev/null
+parley role set writer --allow write=kv:inbox >/dev/null
+parley user set bob --role writer >/dev/null
 says "a revoked permission ends a query" "403$" "$(unblocked)"
 same "and heartbeats" 403 "$(v1_status 1 agent/check/pass/service:web -X PUT)"
+same "a user that may only write can put" true "$(v1_put 1 kv/inbox v)"
+says "but gets no entry from a transaction" "lacks 'read'" "$(v1_put 1 txn '[{"KV":{"Verb":"set","Key":"inbox"}}]')"
 parley limit set bob --requests 1 >/dev/null
 says "requests are limited" "rate limit" "$(v1 1 'kv/[1-20]')"
 TOKEN=$ann

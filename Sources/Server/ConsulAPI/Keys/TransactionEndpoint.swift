@@ -19,6 +19,14 @@ struct TransactionEndpoint {
         let written = operations.filter(\.verb.isWrite)
         guard !written.isEmpty else { return read(operations, call) }
         call.audit(written.map(\.key))
+        // The result of `set` shows the key's session, and whether it already had the value.
+        let revealed = written.filter { $0.verb == .set }.map {
+            RequiredPermission(.read, .kv, .name($0.key))
+        }
+        executor.authorize(call, revealed) { write(operations, call) }
+    }
+
+    private func write(_ operations: [KeyOperation], _ call: ConsulCall) {
         executor.write(call, ApplyKeyOperations(operations)) { results in
             let lost = ConsulError.unavailable(
                 "the transaction was applied, but \(ConsulError.responseTooLarge.message)")
