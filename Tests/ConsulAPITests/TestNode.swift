@@ -93,6 +93,7 @@ final class TestNode: ConsulBackend {
         return true
     }
 
+    func row(_ key: [UInt8]) -> Row? { try? keyspace.row(key).get() }
     func readIndex(then: @escaping (ConsulError?) -> Void) { then(nil) }
     func identify(_: ConsulCall) {}
     func refreshAccess(then: @escaping () -> Void) { then() }

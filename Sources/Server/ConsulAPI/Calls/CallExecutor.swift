@@ -6,6 +6,8 @@ import Store
 final class CallExecutor {
     /// A larger response is rendered on another thread.
     static let maxInlineBytes = 256 << 10
+    /// A response up to this size is sent even if memory is short.
+    static let smallResponseBytes = 4 << 10
 
     let backend: any ConsulBackend
     /// The slow jobs that have not started. They run one at a time, so that each knows the free memory.
@@ -15,11 +17,11 @@ final class CallExecutor {
     init(_ backend: any ConsulBackend) { self.backend = backend }
 
     /// Returns why the caller lacks one of the permissions now; nil if it has them all.
-    func denial(of call: ConsulCall, _ required: [RequiredPermission]) -> ConsulError? {
+    func denial(of call: ConsulCall, _ required: @autoclosure () -> [RequiredPermission]) -> ConsulError? {
         guard backend.isAuthEnabled else { return nil }
         backend.identify(call)
         guard let caller = call.caller else { return call.token == nil ? .missingToken : .unknownToken }
-        return caller.authorizer.rejection(of: required).map(ConsulError.init)
+        return caller.authorizer.rejection(of: required()).map(ConsulError.init)
     }
 
     /// Runs `body` if the caller has the permissions. A call is denied only after this node has caught up,
@@ -68,7 +70,7 @@ final class CallExecutor {
     }
 
     /// The size of the largest response that fits in memory, where it exists twice while it is queued.
-    var maxResponseBytes: Int { max(4 << 10, backend.responseBudget / 2) }
+    var maxResponseBytes: Int { max(Self.smallResponseBytes, backend.responseBudget / 2) }
 
     /// Runs `work` on another thread, with the caller's view of the state and ``maxResponseBytes``.
     /// `isNeeded` is asked when the job's turn has come.

@@ -24,6 +24,8 @@ package protocol ConsulBackend: AnyObject {
     var responseBudget: Int { get }
     var isAuthEnabled: Bool { get }
 
+    /// Returns a key's current version. It is cheaper than a copy of ``keyspace``.
+    func row(_ key: [UInt8]) -> Row?
     func propose(
         _ action: any Action, by caller: ResolvedPrincipal?,
         then: @escaping (Result<Outcome, ConsulError>) -> Void)

@@ -13,6 +13,13 @@ extension Response {
         write(&json)
         return Response(status: status, contentType: "application/json", body: json.take())
     }
+
+    /// Adds the header fields of a read. The default for `contact` describes a linearizable one.
+    mutating func addQueryFields(index: UInt64, contact: (isKnown: Bool, age: Int64) = (true, 0)) {
+        setField("X-Consul-Index", index)
+        addField("X-Consul-KnownLeader", contact.isKnown ? "true" as StaticString : "false")
+        setField("X-Consul-LastContact", Int(contact.age))
+    }
 }
 
 extension JSONWriter {

@@ -12,7 +12,7 @@ struct KeyEndpoints {
     let queries: QueryRunner
 
     func serve(_ call: ConsulCall) throws(ConsulError) {
-        guard call.request.method != .get else { return try queries.run(query(of: call), for: call) }
+        guard call.request.method != .get else { return try read(call) }
         let operation = try call.request.method == .put ? put(call) : deletion(call)
         try operation.validate()
         call.audit()
@@ -52,6 +52,23 @@ struct KeyEndpoints {
     }
 
     // MARK: Reads
+
+    /// The most common request, a plain read of a small value, needs no query and no copy of the state.
+    private func read(_ call: ConsulCall) throws(ConsulError) {
+        guard call.request.query.isEmpty else { return try queries.run(query(of: call), for: call) }
+        executor.catchUp(call) {
+            if executor.denial(of: call, [RequiredPermission(.read, .kv, .name(call.argument))]) == nil,
+                let row = executor.backend.row(call.argument),
+                var response = Self.entries([row], CallExecutor.smallResponseBytes)
+            {
+                response.addQueryFields(index: row.modRevision.rawValue)
+                return call.finish(response)
+            }
+            do throws(ConsulError) { try queries.run(query(of: call), for: call, isCaughtUp: true) } catch {
+                call.fail(error)
+            }
+        }
+    }
 
     private func query(of call: ConsulCall) throws(ConsulError) -> ConsulQuery {
         let (key, listsKeys) = (call.argument, call.has("keys"))

@@ -47,8 +47,7 @@ struct TransactionEndpoint {
                     return ConsulError.responseTooLarge.response
                 }
                 var response = Self.response(results, operations)
-                response.addField("X-Consul-KnownLeader", "true" as StaticString)
-                response.setField("X-Consul-LastContact", 0)
+                response.addQueryFields(index: state.revision.rawValue)
                 return response
             } catch { return ConsulError(error).response }
         }

@@ -28,9 +28,10 @@ final class QueryRunner {
 
     init(_ executor: CallExecutor) { self.executor = executor }
 
-    func run(_ query: ConsulQuery, for call: ConsulCall) throws(ConsulError) {
+    func run(_ query: ConsulQuery, for call: ConsulCall, isCaughtUp: Bool = false) throws(ConsulError) {
         let pending = PendingQuery(call, query, try ReadOptions(call), at: executor.backend.now)
         executor.authorize(call, query.permissions) { [self] in
+            if isCaughtUp { return begin(pending) }
             if let maxLag = pending.options.maxLag, executor.backend.leaderContact.age <= maxLag {
                 return begin(pending)
             }
@@ -122,10 +123,8 @@ final class QueryRunner {
         guard var response, response.body.count <= executor.maxResponseBytes else {
             return pending.call.fail(.responseTooLarge)
         }
-        let contact = pending.options.maxLag == nil ? (isKnown: true, age: 0) : executor.backend.leaderContact
-        response.setField("X-Consul-Index", index)
-        response.addField("X-Consul-KnownLeader", contact.isKnown ? "true" as StaticString : "false")
-        response.setField("X-Consul-LastContact", Int(contact.age))
+        let isStale = pending.options.maxLag != nil
+        response.addQueryFields(index: index, contact: isStale ? executor.backend.leaderContact : (true, 0))
         pending.call.finish(response)
     }
 }

@@ -59,6 +59,12 @@ final class ConsulReplicaAdapter: ConsulBackend, EnvironmentAccess {
         )
     }
 
+    func row(_ key: [UInt8]) -> Row? {
+        // `inout`, because reading the property would copy the node.
+        func read(_ node: inout Node) -> Row? { try? node.replica.keyspace.row(key).get() }
+        return read(&core.node)
+    }
+
     func wake() {
         namespace?.recordActivity()
         needsTurn = true
