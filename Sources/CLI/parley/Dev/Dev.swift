@@ -30,6 +30,12 @@ struct Dev: ParsableCommand {
     @Option(help: ArgumentHelp("With --dns, the first node's DNS port.", valueName: "port"))
     var dnsPort = 8600
 
+    @Flag(help: "Also serve Consul's HTTP API.")
+    var consul = false
+
+    @Option(help: ArgumentHelp("With --consul, the first node's port for that API.", valueName: "port"))
+    var consulPort = 8500
+
     @Flag(help: "Also serve etcd's v3 API.")
     var etcd = false
 
@@ -83,8 +89,9 @@ struct Dev: ParsableCommand {
         if enableFaults { extra.append("--enable-faults") }
         if let logLevel { extra += ["--log-level", logLevel.rawValue] }
         var plan = try DevPlan(nodes: nodes, port: port, directory: dataDir, extraArguments: extra)
-        if etcd { try plan.serveEtcd(from: etcdPort) }
-        if dns { try plan.serveDNS(from: dnsPort) }
+        if etcd { try plan.assign(\.etcdPort, from: etcdPort, option: "--etcd-port") }
+        if consul { try plan.assign(\.consulPort, from: consulPort, option: "--consul-port") }
+        if dns { try plan.assign(\.dnsPort, from: dnsPort, option: "--dns-port") }
         return plan
     }
 }

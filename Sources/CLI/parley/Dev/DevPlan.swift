@@ -11,6 +11,7 @@ struct DevPlan {
         var port: UInt16
         var directory: String
         var dnsPort: UInt16?
+        var consulPort: UInt16?
         var etcdPort: UInt16?
         var url: String { "http://127.0.0.1:\(port)" }
     }
@@ -37,25 +38,18 @@ struct DevPlan {
         }
     }
 
-    mutating func serveEtcd(from port: Int) throws(CommandFailure) {
-        try assign(\.etcdPort, from: port, option: "--etcd-port")
-    }
-
-    mutating func serveDNS(from port: Int) throws(CommandFailure) {
-        try assign(\.dnsPort, from: port, option: "--dns-port")
-    }
-
-    private mutating func assign(_ field: WritableKeyPath<Member, UInt16?>, from port: Int, option: String)
+    /// Gives the nodes consecutive ports for a further API.
+    mutating func assign(_ api: WritableKeyPath<Member, UInt16?>, from port: Int, option: String)
         throws(CommandFailure)
     {
-        let taken = [nodes[0].port, nodes[0].etcdPort].compactMap(\.self)
+        let taken = [nodes[0].port, nodes[0].etcdPort, nodes[0].consulPort].compactMap { $0 }
         guard (1...65536 - nodes.count).contains(port),
             taken.allSatisfy({ abs(port - Int($0)) >= nodes.count })
         else {
             throw .usage(
                 "\(option) \(port): the nodes need \(nodes.count) further consecutive ports from 1 to 65535")
         }
-        for index in nodes.indices { nodes[index][keyPath: field] = UInt16(port + index) }
+        for index in nodes.indices { nodes[index][keyPath: api] = UInt16(port + index) }
     }
 
     /// The value of `--cluster`.
@@ -63,11 +57,14 @@ struct DevPlan {
 
     /// The command line of one node.
     func arguments(of node: Member) -> [String] {
-        let dns = node.dnsPort.map { ["--listen-dns", "127.0.0.1:\($0)"] } ?? []
+        let ports = [("etcd", node.etcdPort), ("consul", node.consulPort), ("dns", node.dnsPort)]
+        let listeners = ports.flatMap { api, port in
+            port.map { ["--listen-\(api)", "127.0.0.1:\($0)"] } ?? []
+        }
         return [
             "serve", "--name", node.name, "--listen", "127.0.0.1:\(node.port)", "--advertise", node.url,
             "--data-dir", node.directory, "--cluster", cluster, "--log-format", "json", "--exit-with-stdin",
-        ] + extraArguments + dns + (node.etcdPort.map { ["--listen-etcd", "127.0.0.1:\($0)"] } ?? [])
+        ] + extraArguments + listeners
     }
 
     /// Creates and locks the directory, and checks that it belongs to this cluster. The lock is held until
@@ -107,6 +104,7 @@ struct DevPlan {
         for node in nodes {
             try check(node.port, of: node, option: "--port")
             if let port = node.dnsPort { try check(port, of: node, option: "--dns-port") }
+            if let port = node.consulPort { try check(port, of: node, option: "--consul-port") }
             if let port = node.etcdPort { try check(port, of: node, option: "--etcd-port") }
         }
     }

@@ -13,17 +13,19 @@ import Store
 final class NodeLoop: EnvironmentAccess {
     /// The poller tokens that do not belong to the HTTP server.
     enum Token {
-        static let peers: UInt64 = 9
         static let mailbox: UInt64 = 1
         static let signals: UInt64 = 2
         static let datagrams: UInt64 = 3
         static let relay: UInt64 = 4
         static let etcdReads: UInt64 = 5
+        static let peers: UInt64 = 9
+        static let consulReads: UInt64 = 15
     }
 
     let environment: NodeEnvironment
     let components: NodeComponents
     private let namespaces: NamespaceComponents
+    private var consul: ConsulComponents?
     private let etcd = EtcdComponents()
     private let process: ProcessResources
     private let scheduler = TurnScheduler()
@@ -51,6 +53,7 @@ final class NodeLoop: EnvironmentAccess {
     /// Runs until the node has stopped, or failed.
     func run() throws(StartError) {
         defer {
+            consul?.close()
             etcd.close()
             namespaces.close()
             dns = nil
@@ -76,6 +79,10 @@ final class NodeLoop: EnvironmentAccess {
         }
         namespaces.host.prepare(on: poller)
         do throws(SystemError) {
+            consul = try ConsulComponents(
+                process.consulSockets, components: components, namespaces: namespaces, on: poller)
+        } catch { throw .failure("can't serve the Consul API: \(error)") }
+        do throws(SystemError) {
             try etcd.start(process.etcdSockets, components: components, namespaces: namespaces, on: poller)
         } catch { throw .failure("can't serve the etcd API: \(error)") }
         // Timers that expired while the data was loading do not count as event loop delay.
@@ -91,6 +98,7 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.admission)
         dns?.dispatch(on: poller)
         dispatchRequests()
+        consul?.dispatch(on: poller)
         etcd.dispatch(on: poller)
         scheduler.run(.timers)
         scheduler.run(.replicate)
@@ -99,6 +107,7 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.afterEffects)
         scheduler.run(.deliver)
         namespaces.finishTurn(on: poller)
+        consul?.finishTurn(on: poller)
         etcd.finishTurn(on: poller)
         scheduler.run(.flush)
         process.http.flush(on: poller)
@@ -109,6 +118,7 @@ final class NodeLoop: EnvironmentAccess {
         var due = min(process.http.deadline, process.inlineTransport.deadline)
         if due > .zero {
             due = min(due, scheduler.nextDeadline, namespaces.deadline, etcd.deadline)
+            if let consul { due = min(due, consul.deadline) }
         }
         if let dns { due = min(due, dns.deadline) }
         poller.wait(until: due, into: &ready)
@@ -127,6 +137,7 @@ final class NodeLoop: EnvironmentAccess {
     private func readEvents() {
         for event in ready {
             if process.http.handle(event, on: poller) || etcd.handle(event, on: poller) { continue }
+            if consul?.handle(event, on: poller) == true { continue }
             switch event.token {
             case Token.peers: pollPeers()
             case Token.mailbox: drainMailbox()
