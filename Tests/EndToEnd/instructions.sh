@@ -2,9 +2,8 @@
 # A performance regression guard for noisy machines: callgrind counts the instructions that nodes execute per request, and
 # instruction-limits.txt has the limits. KEEP=DIRECTORY saves each workload's profiles for callgrind_annotate.
 #
-# The counts must not depend on timing. One request is outstanding at a time, so no batches form. The replicated workloads use
-# two nodes, so that every request waits for the follower. Timers and background jobs only add instructions, so the lowest
-# round counts, and a workload that is over its limit gets more rounds.
+# The counts must not depend on timing. One request is outstanding at a time, so no batches form. Timers and background jobs
+# only add instructions, so the lowest round counts, and a workload that is over its limit gets more rounds.
 # shellcheck source=lib.sh
 source "$(dirname "$0")/lib.sh"
 LIMITS=$(dirname "$0")/instruction-limits.txt
@@ -12,14 +11,14 @@ MIN_ROUNDS=4 MAX_ROUNDS=30 REQUESTS=30
 VALUE=$(printf '%0256d' 0)
 KEYS="key/[1001-$((1000 + 20 * REQUESTS)):20]" # curl expands this to $REQUESTS keys
 
-start_counted() { # start_counted [FLAG...]: starts $NODES. Zeroing the spare log segment is paced by time, and is not counted
+start_counted() { # starts $NODES. Zeroing the spare log segment is paced by time, and is not counted
     local node
     for node in $NODES; do
         SWIFT_DETERMINISTIC_HASHING=1 valgrind --quiet --tool=callgrind --instr-atstart=no \
             --toggle-collect='*prepareSlice*' --collect-atstart=yes \
             --vgdb-prefix="$WORK/vgdb" --callgrind-out-file="$WORK/profile$node" \
             "$PARLEY_BIN" serve --name "n$node" --listen "127.0.0.1:$((PORT + node - 1))" --data-dir "$WORK/n$node" \
-            --cluster "$(cluster)" "$@" </dev/null >>"$WORK/n$node.log" 2>&1 &
+            --cluster "$(cluster)" --heartbeat-interval 1s --election-timeout 10s </dev/null >>"$WORK/n$node.log" 2>&1 &
         PID[$node]=$!
     done
 }
@@ -31,20 +30,21 @@ callgrind() { # callgrind COMMAND...: sends a monitor command to $NODES. They po
     done
     for sender in "${senders[@]}"; do wait "$sender"; done
 }
+find_leader() { local node; node=$(leader) && [ -n "$node" ] && LEADER=$(url "$node"); }
 prepare() { # loads the keys and starts counting
     wait_ready
+    within 120 find_leader
     jq -nc --arg value "$VALUE" 'range(1000; 2000) | {key: "key/\(.)", $value}' |
-        get -m 60 "$(url "$(leader)")/kv?timeout=30s" --data-binary @- >/dev/null
-    same "the keys are loaded" 1000 "$(get "$(url "$(leader)")/kv?count" | jq .count)"
+        get -m 60 "$LEADER/kv?timeout=30s" --data-binary @- >/dev/null
+    same "the keys are loaded" 1000 "$(get "$LEADER/kv?count" | jq .count)"
     callgrind instrumentation on
 }
 measure() { # measure WORKLOAD PATH [CURL_ARGUMENT...]
-    local round count lowest=0 limit server
+    local round count lowest=0 limit
     limit=$(awk -v workload="$1" '$1 == workload { print $2 }' "$LIMITS")
-    server=$(url "$(leader)")
     for ((round = 0; round < MIN_ROUNDS || (lowest > limit && round < MAX_ROUNDS); round++)); do
         rm -f "$WORK"/profile?.*
-        get -m 60 --fail-early "$server$2" "${@:3}" >/dev/null
+        get -m 60 --fail-early "$LEADER$2" "${@:3}" >/dev/null
         callgrind dump
         count=$(awk -v requests=$REQUESTS '$1 == "totals:" { sum += $2 } END { printf "%d", sum / requests }' "$WORK"/profile?.*)
         if ((round == 0 || count < lowest)); then lowest=$count; fi
@@ -55,17 +55,14 @@ measure() { # measure WORKLOAD PATH [CURL_ARGUMENT...]
     check "$1: the count is at least a third of the limit" test $((3 * lowest)) -ge "$limit"
 }
 
-# The pair elects its leader while the single node is measured.
-NODES="2 3" start_counted --heartbeat-interval 500ms --election-timeout 4s
-NODES=1
+if [ "${1:-}" = replicated ]; then
+    # With two nodes, every request waits for the follower.
+    NODES="1 2" PREFIX=replicated-
+else
+    NODES=1 PREFIX=
+fi
 start_counted
 prepare
-measure put "/kv/$KEYS" -X PUT --data-binary "$VALUE"
-measure get "/kv/$KEYS"
-measure range "/kv?start=$KEYS&limit=100"
-end KILL 1
-
-NODES="2 3"
-prepare
-measure replicated-put "/kv/$KEYS" -X PUT --data-binary "$VALUE"
-measure replicated-get "/kv/$KEYS"
+measure "${PREFIX}put" "/kv/$KEYS" -X PUT --data-binary "$VALUE"
+measure "${PREFIX}get" "/kv/$KEYS"
+[ -n "$PREFIX" ] || measure range "/kv?start=$KEYS&limit=100"
