@@ -144,7 +144,7 @@ let package = Package(
             "CLI/Bench",
             [
                 "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
-                "COpenSSL",
+                "COpenSSL", "CNghttp2",
                 "TLS", arguments,
             ]),
         target(

@@ -151,10 +151,11 @@ import Testing
         let workload = Workload(
             dialect: .native, keys: 10, valueSize: 8, rangeSize: 10, writePercent: 50, prefix: "b/", seed: 1)
         var run = BenchRun(
-            targets: [try BenchTarget(try #require(Endpoint(node.url)))], connections: 1, workload: workload,
+            targets: [try BenchTarget(try #require(Endpoint(node.url)))], connections: 1,
             requestTimeout: .milliseconds(500), pids: [], poller: try Poller())
         try run.connect()
-        let result = run.measure(.get, rate: 50, warmUp: .zero, duration: .milliseconds(300))
+        let result = run.measure(
+            OperationScript(.get, workload), rate: 50, warmUp: .zero, duration: .milliseconds(300))
         #expect(result.failed == 2)
         #expect(result.latency.count + UInt64(result.failed + result.unsent) == 15)
         #expect(result.firstError == "status 404")
@@ -166,10 +167,11 @@ import Testing
         let workload = Workload(
             dialect: .native, keys: 10, valueSize: 8, rangeSize: 10, writePercent: 50, prefix: "b/", seed: 1)
         var run = BenchRun(
-            targets: [try BenchTarget(try #require(Endpoint(node.url)))], connections: 1, workload: workload,
+            targets: [try BenchTarget(try #require(Endpoint(node.url)))], connections: 1,
             requestTimeout: .seconds(1), pids: [], poller: try Poller())
         try run.connect()
-        let result = run.measure(.get, rate: 100, warmUp: .zero, duration: .milliseconds(200))
+        let result = run.measure(
+            OperationScript(.get, workload), rate: 100, warmUp: .zero, duration: .milliseconds(200))
         #expect(result.failed == 1)
         #expect(result.unsent == 0)
         #expect(result.latency.count == 19)

@@ -58,7 +58,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Bench": (
             [
                 "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
-                "COpenSSL",
+                "COpenSSL", "CNghttp2",
                 "TLS", "ArgumentParser",
             ], ["Glibc", "Synchronization"]
         ),

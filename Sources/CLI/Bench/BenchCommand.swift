@@ -13,7 +13,7 @@ struct Bench: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Benchmark a cluster or a datagram link.",
         discussion: "Without a subcommand, benchmarks a cluster: see parley bench cluster --help.",
-        subcommands: [BenchCommand.self, LinksBench.self, MessagesBench.self],
+        subcommands: [BenchCommand.self, ReportCommand.self, LinksBench.self, MessagesBench.self],
         defaultSubcommand: BenchCommand.self)
 }
 
@@ -108,14 +108,16 @@ struct BenchCommand: ParsableCommand {
             try Poller(batch: 1024)
         }
         var run = BenchRun(
-            targets: try targets(.process), connections: load.connections, workload: workload,
+            targets: try targets(.process), connections: load.connections,
             requestTimeout: load.timeout.span, pids: try Self.parsePIDs(target.pids), poller: poller)
         try run.connect()
-        if !load.noLoad { try run.load() }
+        let workload = workload
+        if !load.noLoad { _ = try run.complete(LoadScript(workload)) }
         var results: [BenchResult] = []
         for operation in operations.isEmpty ? BenchOperation.allCases : operations {
             let result = run.measure(
-                operation, rate: load.rate, warmUp: load.warmUp.span, duration: load.duration.span)
+                OperationScript(operation, workload), rate: load.rate, warmUp: load.warmUp.span,
+                duration: load.duration.span)
             if json { Terminal.write(result.json + [10]) }
             results.append(result)
         }
@@ -124,7 +126,7 @@ struct BenchCommand: ParsableCommand {
         if let failed {
             throw CommandFailure(
                 .unavailable,
-                "no \(failed.operation.rawValue) request succeeded: \(failed.firstError ?? "no response")"
+                "no \(failed.operation) request succeeded: \(failed.firstError ?? "no response")"
             )
         }
     }
@@ -133,16 +135,16 @@ struct BenchCommand: ParsableCommand {
         Terminal.write(Terminal.table([BenchResult.header] + results.map(\.row)), to: STDOUT_FILENO)
         for result in results {
             if let error = result.firstError {
-                Terminal.line("\(result.operation.rawValue): the first failure was: \(error)")
+                Terminal.line("\(result.operation): the first failure was: \(error)")
             }
             if result.unsent > 0 {
                 Terminal.line(
-                    "\(result.operation.rawValue): \(result.unsent) scheduled requests could not be sent")
+                    "\(result.operation): \(result.unsent) scheduled requests could not be sent")
             }
             if result.clientLoad > 0.9 {
                 Terminal.line(
                     """
-                    \(result.operation.rawValue): the load generator was CPU-bound, so the server may be \
+                    \(result.operation): the load generator was CPU-bound, so the server may be \
                     faster than measured
                     """
                 )
@@ -174,8 +176,10 @@ struct BenchCommand: ParsableCommand {
             return pid
         }
     }
+}
 
-    private func check(_ condition: Bool, _ message: String) throws {
+extension ParsableArguments {
+    func check(_ condition: Bool, _ message: String) throws {
         guard condition else { throw ValidationError(message) }
     }
 }

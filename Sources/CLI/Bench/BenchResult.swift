@@ -5,7 +5,7 @@ import Telemetry
 
 /// The result of one measurement.
 struct BenchResult {
-    var operation: BenchOperation
+    var operation: String
     var connections: Int
     /// The target rate in requests per second; nil if each connection sends its next request as soon as it
     /// has a response.
@@ -49,7 +49,7 @@ struct BenchResult {
     var json: [UInt8] {
         var writer = JSONWriter()
         writer.beginObject()
-        writer.field("operation", operation.rawValue)
+        writer.field("operation", operation)
         writer.field("connections", connections)
         if let rate { writer.field("rate", rate) }
         writer.field("seconds", Double(elapsed.milliseconds) / 1000)
@@ -72,7 +72,7 @@ struct BenchResult {
     var row: [String] {
         let mode = rate.map { "\(Int($0))/s" } ?? "\(connections) conn."
         let cpu = serverMicrosecondsPerRequest.map { "\(rounded($0)) us" } ?? "-"
-        return [operation.rawValue, mode, "\(Int(requestsPerSecond.rounded()))", "\(failed + unsent)"]
+        return [operation, mode, "\(Int(requestsPerSecond.rounded()))", "\(failed + unsent)"]
             + quantiles.map { milliseconds($0.value) } + [cpu]
     }
 

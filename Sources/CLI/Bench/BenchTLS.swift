@@ -47,13 +47,14 @@ final class BenchTLSSession {
 
     /// Completes the handshake, and verifies that the server's certificate names `host`.
     init(
-        _ context: BenchTLSContext, socket: Int32, host: String, timeout: Instant.TimeAmount
+        _ context: BenchTLSContext, socket: Int32, host: String, usesHTTP2: Bool, timeout: Instant.TimeAmount
     ) throws(CommandFailure) {
         guard let pointer = SSL_new(context.pointer) else {
             throw CommandFailure(.failure, "cannot set up TLS: \(lastTLSError())")
         }
         self.pointer = pointer
         var isReady = SSL_set_fd(pointer, socket) == 1
+        if usesHTTP2 { isReady = isReady && SSL_set_alpn_protos(pointer, "\u{2}h2", 3) == 0 }
         if X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(pointer), host) != 1 {
             // Sets the server name (SNI). This is the expansion of the macro SSL_set_tlsext_host_name, which
             // Swift can't call. OpenSSL copies the name.

@@ -26,14 +26,27 @@ struct ResponseParser {
     private var state = State.head
     /// The part of the head, chunk size line or trailer line received so far.
     private var line: [UInt8] = []
-    private var status = 0
+    private(set) var status = 0
     private var closes = false
+    private var head: [UInt8] = []
+    /// How many bytes of a body are kept.
+    var bodyLimit = 0
+    var body: [UInt8] = []
 
     /// Prepares for the next response.
     mutating func reset() {
         state = .head
         line.removeAll(keepingCapacity: true)
+        body.removeAll(keepingCapacity: true)
         closes = false
+    }
+
+    /// Returns a header of the last response, by its name in lower case.
+    func header(_ name: StaticString) -> String? {
+        for field in head.split(separator: 10) {
+            if let value = value(of: name, in: field) { return String(decoding: value, as: UTF8.self) }
+        }
+        return nil
     }
 
     /// Parses newly received bytes.
@@ -56,6 +69,7 @@ struct ResponseParser {
 
     private mutating func feedBody(_ rest: inout ArraySlice<UInt8>, _ remaining: Int) -> String? {
         let count = min(remaining, rest.count)
+        body += rest.prefix(min(count, bodyLimit - body.count))
         rest = rest.dropFirst(count)
         state = count == remaining ? .done : .body(remaining: remaining - count)
         return nil
@@ -63,30 +77,30 @@ struct ResponseParser {
 
     private mutating func feedChunkData(_ rest: inout ArraySlice<UInt8>, _ remaining: Int) -> String? {
         let count = min(remaining, rest.count)
+        body += rest.prefix(min(count, bodyLimit - body.count))
         rest = rest.dropFirst(count)
         state = count == remaining ? .chunkSize : .chunkData(remaining: remaining - count)
         return nil
     }
 
     private mutating func feedHead(_ rest: inout ArraySlice<UInt8>) -> String? {
-        var index = rest.startIndex
-        while index < rest.endIndex {
-            let byte = rest[index]
-            line.append(byte)
-            index += 1
+        while let end = rest.firstIndex(of: 10) {
+            line += rest[...end]
+            rest = rest[(end + 1)...]
             let count = line.count
-            if byte == 10, count >= 4, line[count - 2] == 13, line[count - 3] == 10, line[count - 4] == 13 {
-                rest = rest[index...]
+            if count >= 4, line[count - 2] == 13, line[count - 3] == 10, line[count - 4] == 13 {
                 return finishHead()
             }
         }
-        rest = rest[index...]
+        line += rest
+        rest = []
         return line.count > ResponseParser.headLimit ? "the head is too long" : nil
     }
 
     private mutating func finishHead() -> String? {
-        defer { line.removeAll(keepingCapacity: true) }
-        let lines = line.split(separator: 10)
+        swap(&head, &line)
+        line.removeAll(keepingCapacity: true)
+        let lines = head.split(separator: 10)
         guard let first = lines.first, first.count >= 12, first.starts(with: "HTTP/1.".utf8),
             let code = decimal(first[(first.startIndex + 9)..<(first.startIndex + 12)])
         else { return "not an HTTP/1.1 response" }

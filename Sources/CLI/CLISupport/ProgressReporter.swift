@@ -118,7 +118,7 @@ extension ProgressReporter {
     }
 
     /// Formats a number with thousands separators, such as `1,234,567`.
-    private static func grouped(_ number: Int) -> String {
+    package static func grouped(_ number: Int) -> String {
         let digits = String(number)
         var text = ""
         for (index, digit) in digits.enumerated() {

@@ -1,0 +1,76 @@
+#!/usr/bin/env bash
+# `parley bench report` against Parley and a real etcd, both with TLS and authentication.
+# shellcheck source=lib.sh
+source "$(dirname "$0")/lib.sh"
+# shellcheck source=secured.sh
+source "$(dirname "$0")/secured.sh"
+# shellcheck source=etcd-lib.sh
+source "$(dirname "$0")/etcd-lib.sh"
+NODES=1 ETCD_SCHEME=https
+AT=$(etcd_url 5) PARLEY_ENDPOINTS=$(endpoints)
+export PARLEY_ENDPOINTS ETCDCTL_CACERT=$PARLEY_CA
+# shellcheck disable=SC2119 # the flags are optional
+start_secured
+start_real_etcd 5 --cert-file "$WORK/certs/n1.crt" --key-file "$WORK/certs/n1.key" --bcrypt-cost 4
+{ ctl put bench/other 1 && ctl user add root:secret && ctl auth enable; } >/dev/null 2>&1
+export ETCDCTL_USER=root:secret
+enable_authentication
+admin put bench/other 1 >/dev/null
+grant bench 'read,write,watch=kv:bench/*' 'write,acquire=tasks:bench-*'
+act_as bench
+
+OUT=$WORK/report
+report() {
+    "$PARLEY_BIN" bench report --output "$OUT" --duration 100ms --rounds 2 --keys 200 --watchers 20 --tasks 100 --timeout 60s "$@"
+}
+compare() { report --etcd "$AT" --etcd-ca "$PARLEY_CA" --etcd-user root "$@" <<<"${PASSWORD:-secret}"; }
+results() { jq -c ".results | $1" "$OUT/report.json"; }
+key_count() { get "$(url 1)/kv?prefix=bench/&count" | jq .count; }
+task_count() { admin task counts | jq "[.. | .$1? | numbers] | add"; }
+has_valid_charts() { # has_valid_charts COUNT
+    python3 - "$OUT" "$1" <<'PYTHON'
+import pathlib, re, sys, xml.dom.minidom
+directory = pathlib.Path(sys.argv[1])
+charts = re.findall(r"\]\((.*\.svg)\)", (directory / "report.md").read_text())
+for chart in charts:
+    xml.dom.minidom.parse(str(directory / chart))
+sys.exit(len(charts) != int(sys.argv[2]))
+PYTHON
+}
+
+check "the default workloads succeed" compare
+same "both systems have two rounds of every row, but etcd has no tasks" '[12,11]' \
+    "$(results 'map(select(.per_second.median > 0 and (.server_cpu_us.rounds | length) == 2)) | group_by(.system) | map(length)')"
+same "the tasks were completed" 200 "$(task_count completed)"
+check "the linked charts are valid XML" has_valid_charts 4
+check "the report names etcd's version and API" grep -q '^- etcd 3\..*gRPC with TLS' "$OUT/report.md"
+
+check "the growth series succeed" compare grow-keys grow-watches grow-connections --max-keys 2000 --max-watches 150 --max-connections 20
+same "each step has a memory figure" 16 "$(results 'map(select(.node_memory_mib.median > 1)) | length')"
+check "each series has two charts" has_valid_charts 6
+same "only the other key is left in Parley" 1 "$(key_count)"
+same "only the other key is left in etcd" bench/other "$(ctl get --prefix '' --keys-only)"
+
+"$PARLEY_BIN" bench report tasks --output "$OUT" --keys 100 --tasks 3000 --rounds 100 2>"$WORK/interrupted" &
+PID[bench]=$!
+has_ready_tasks() { [ "$(task_count ready)" -gt 0 ]; }
+within 60 has_ready_tasks
+end TERM bench
+same "an interrupted run fails" '1 parley: interrupted' "$STATUS $(<"$WORK/interrupted")"
+same "it leaves no keys and no unfinished tasks" '1 0 0' "$(key_count) $(task_count ready) $(task_count claimed)"
+
+"$PARLEY_BIN" bench report stale --output "$OUT" --keys 100 --duration 200ms --rounds 100 >/dev/null 2>&1 &
+PID[bench]=$!
+has_loaded() { [ "$(key_count)" = 101 ]; }
+within 60 has_loaded
+get -X DELETE "$(url 1)/kv?prefix=bench/" >/dev/null
+end 0 bench # only waits
+same "failed reads give an error instead of a rate" '5 [null,"status 404"]' "$STATUS $(results '.[0] | [.per_second, .error[:10]]')"
+
+grant bench 'read,write=kv:bench/*'
+check "a denied watch is reported" fails_with 'status 403' report watch stale
+same "the other workload still has its rate" '[true,false]' "$(results 'map(has("per_second"))')"
+PASSWORD=wrong check "a wrong etcd password is reported" fails_with 'invalid user ID or password' compare
+check "an untrusted etcd is reported" fails_with 'TLS handshake failed' report --etcd "$AT"
+check "an unsafe prefix is rejected" fails_with '--prefix may contain only' report --prefix 'a&all'
+same "failed runs leave no keys" 0 "$(key_count)"
