@@ -33,7 +33,8 @@ struct BarChart {
         }
         return """
             <svg xmlns="http://www.w3.org/2000/svg" width="\(Self.width)" height="\(y)" \
-            viewBox="0 0 \(Self.width) \(y)" role="img" font-family="sans-serif" font-size="12" fill="#1f2937">
+            viewBox="0 0 \(Self.width) \(y)" role="img" \
+            font-family="sans-serif" font-size="12" fill="#1f2937">
             <title>\(escapeMarkup(title))</title>
             <rect width="100%" height="100%" fill="white"/>
             \(elements.joined(separator: "\n"))
