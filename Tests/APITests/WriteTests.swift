@@ -39,6 +39,22 @@ import Testing
         #expect(short.json["key"]?.string == key)
     }
 
+    @Test(arguments: ["x", "\"", "\\", "\u{1f}", "\u{7f}", "ä"])
+    func `a listing escapes a special character at any position of a value`(_ special: String) throws {
+        var fixture = Fixture()
+        for length in [0, 14, 15, 16, 40] {
+            for position in 0...length {
+                let value =
+                    String(repeating: "a", count: position) + special
+                    + String(repeating: "b", count: length - position)
+                _ = try fixture.answer(.put, "/kv/k", body: value)
+                let fast = try fixture.answer(.get, "/kv?prefix=k")
+                let general = try fixture.answer(.get, "/kv?prefix=k&pretty")
+                #expect(fast.text == general.text.filter { $0 != " " && $0 != "\n" } + "\n")
+            }
+        }
+    }
+
     @Test func `a non-UTF-8 key is base64-encoded in the response`() throws {
         var fixture = Fixture()
         let response = try fixture.answer(
