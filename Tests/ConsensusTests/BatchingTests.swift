@@ -17,7 +17,7 @@ extension Solo {
 
     /// Both followers acknowledge the entries up to `index`.
     fileprivate mutating func acknowledge(_ index: UInt64) {
-        let response = AppendResponse(previous: .origin, outcome: .matched(LogIndex(index)))
+        let response = AppendResponse(previous: .origin, outcome: .matched(upTo: LogIndex(index)))
         turn(
             .received(message(2, 1, .appendResponse(response))),
             .received(message(3, 1, .appendResponse(response))))
