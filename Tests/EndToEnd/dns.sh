@@ -88,7 +88,7 @@ end_all
 
 "$PARLEY_BIN" dev --port "$PORT" --dns --dns-port "$(dns_port 1)" --data-dir "$WORK/dev" >"$WORK/n5.log" 2>&1 &
 PID[5]=$!
-within 60 grep -q "dig @" "$WORK/n5.log"
+within 60 grep -qs "dig @" "$WORK/n5.log"
 within 30 quietly service register web --address 10.0.0.7 --port 80
 becomes "parley dev serves DNS" "1 1 80 0a000007.addr.parley." records 3 $web SRV
 end TERM 5
