@@ -59,7 +59,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Bench": (
             [
                 "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
-                "COpenSSL",
+                "COpenSSL", "CNghttp2",
                 "TLS", "ArgumentParser",
             ], ["Glibc", "Synchronization"]
         ),
@@ -81,6 +81,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "WatchProtocol", "COpenAPI", "CWebUI",
             ], []
         ),
+        "ConsulAPI": (["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography"], []),
         "EtcdAPI": (["Primitives", "JSON", "Store", "Watches", "Cryptography"], []),
         "Wire": (["Primitives", "Clocks", "JSON", "Consensus", "Replication"], []),
     ],
@@ -104,6 +105,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
                 "Watches", "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Cryptography",
+                "ConsulAPI",
                 "GRPC", "EtcdAPI",
             ], ["Glibc", "Synchronization"]
         )

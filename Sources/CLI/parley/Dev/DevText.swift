@@ -12,6 +12,8 @@ enum DevText {
         let other = plan.nodes.first { $0.name != leader }?.name ?? leader
         let dns = plan.nodes[0].dnsPort.map { "\n  dig @127.0.0.1 -p \($0) web.service.parley SRV" } ?? ""
         let size = plan.nodes.count == 1 ? "A node runs" : "\(plan.nodes.count) nodes run"
+        let consul =
+            plan.nodes[0].consulPort.map { "\n  consul kv get -http-addr 127.0.0.1:\($0) greeting" } ?? ""
         let etcd = plan.nodes[0].etcdPort.map { "\n  etcdctl --endpoints 127.0.0.1:\($0) get greeting" } ?? ""
         return """
 
@@ -24,7 +26,7 @@ enum DevText {
               curl '\(first)/kv?prefix=&keys'
               curl \(first)/leader
               curl '\(last)/members?pretty'
-              curl -X POST '\(first)/leader/transfer?to=\(other)'\(etcd)\(dns)
+              curl -X POST '\(first)/leader/transfer?to=\(other)'\(etcd)\(consul)\(dns)
 
             Ctrl-C stops the nodes. Until then, what happens:
             """

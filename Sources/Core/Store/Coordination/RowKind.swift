@@ -183,6 +183,15 @@ public enum RowKind: UInt8, Sendable {
     /// An index of instances, keyed by node and the instance's key.
     case instanceByNode = 166
 
+    /// A Consul session, keyed by the id of its lease.
+    case session = 170
+    /// The coordination counter when a session last began or ended; a single row.
+    case sessionIndex = 171
+    /// The timer of a key's lock delay, keyed by an empty name and the key.
+    case keyLockDelay = 172
+    /// A session that ends with a health check, keyed by node, check id and session id.
+    case checkSession = 173
+
     /// The order of a revision's writes, keyed by revision.
     case writeOrder = 140
     /// Present while the changes of the compact revision are kept; a single row.

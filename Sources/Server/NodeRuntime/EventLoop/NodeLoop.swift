@@ -1,5 +1,6 @@
 import HTTPServer
 import NodeCore
+import PeerTransport
 import Platform
 import Primitives
 import Replication
@@ -17,11 +18,14 @@ final class NodeLoop: EnvironmentAccess {
         static let datagrams: UInt64 = 3
         static let relay: UInt64 = 4
         static let etcdReads: UInt64 = 5
+        static let peers: UInt64 = 9
+        static let consulReads: UInt64 = 15
     }
 
     let environment: NodeEnvironment
     let components: NodeComponents
     private let namespaces: NamespaceComponents
+    private var consul: ConsulComponents?
     private let etcd = EtcdComponents()
     private let process: ProcessResources
     private let scheduler = TurnScheduler()
@@ -30,6 +34,7 @@ final class NodeLoop: EnvironmentAccess {
     private let signals: SignalSource
     private var runsSince = Instant.zero
     private var ready: [Poller.Ready] = []
+    private var peerReports: [PeerReport] = []
     private var inputs: [NodeInput] = []
 
     init(
@@ -48,6 +53,7 @@ final class NodeLoop: EnvironmentAccess {
     /// Runs until the node has stopped, or failed.
     func run() throws(StartError) {
         defer {
+            consul?.close()
             etcd.close()
             namespaces.close()
             dns = nil
@@ -73,6 +79,10 @@ final class NodeLoop: EnvironmentAccess {
         }
         namespaces.host.prepare(on: poller)
         do throws(SystemError) {
+            consul = try ConsulComponents(
+                process.consulSockets, components: components, namespaces: namespaces, on: poller)
+        } catch { throw .failure("can't serve the Consul API: \(error)") }
+        do throws(SystemError) {
             try etcd.start(process.etcdSockets, components: components, namespaces: namespaces, on: poller)
         } catch { throw .failure("can't serve the etcd API: \(error)") }
         // Timers that expired while the data was loading do not count as event loop delay.
@@ -88,6 +98,7 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.admission)
         dns?.dispatch(on: poller)
         dispatchRequests()
+        consul?.dispatch(on: poller)
         etcd.dispatch(on: poller)
         scheduler.run(.timers)
         scheduler.run(.replicate)
@@ -96,6 +107,7 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.afterEffects)
         scheduler.run(.deliver)
         namespaces.finishTurn(on: poller)
+        consul?.finishTurn(on: poller)
         etcd.finishTurn(on: poller)
         scheduler.run(.flush)
         process.http.flush(on: poller)
@@ -103,9 +115,10 @@ final class NodeLoop: EnvironmentAccess {
     }
 
     private func waitForEvents() {
-        var due = process.http.deadline
+        var due = min(process.http.deadline, process.inlineTransport.deadline)
         if due > .zero {
             due = min(due, scheduler.nextDeadline, namespaces.deadline, etcd.deadline)
+            if let consul { due = min(due, consul.deadline) }
         }
         if let dns { due = min(due, dns.deadline) }
         poller.wait(until: due, into: &ready)
@@ -124,7 +137,9 @@ final class NodeLoop: EnvironmentAccess {
     private func readEvents() {
         for event in ready {
             if process.http.handle(event, on: poller) || etcd.handle(event, on: poller) { continue }
+            if consul?.handle(event, on: poller) == true { continue }
             switch event.token {
+            case Token.peers: pollPeers()
             case Token.mailbox: drainMailbox()
             case Token.signals: handleSignals()
             case Token.datagrams: components.cluster.gossip.receive()
@@ -133,7 +148,14 @@ final class NodeLoop: EnvironmentAccess {
             default: namespaces.host.handle(event)
             }
         }
+        if process.inlineTransport.deadline <= now { pollPeers() }
         process.http.decrypt()
+    }
+
+    private func pollPeers() {
+        process.inlineTransport.poll(into: &peerReports)
+        for report in peerReports { components.inputRouter.route(.peer(report)) }
+        peerReports.removeAll(keepingCapacity: true)
     }
 
     private func drainMailbox() {

@@ -199,6 +199,7 @@ extension Keyspace {
     private mutating func recordChange(
         of subject: ServiceInstance, from old: ServiceInstance?, to new: ServiceInstance?
     ) -> UInt64 {
+        if let old { expireSessions(boundTo: old, replacedBy: new) }
         let (oldRows, newRows) = (old?.indexRows ?? [], new?.indexRows ?? [])
         for row in oldRows where !newRows.contains(row) { coordination.remove(row) }
         for row in newRows where !oldRows.contains(row) { coordination.set(row) }
