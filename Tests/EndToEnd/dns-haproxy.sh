@@ -2,7 +2,7 @@
 # HAProxy, configured as in the manual, follows a service through SRV records while instances and the leader fail.
 # shellcheck source=dns-lib.sh
 source "$(dirname "$0")/dns-lib.sh"
-up() { start_dns "$1" --check-networks 127.0.0.1/32; }
+up() { start_dns "$1" --check-networks 127.0.0.1/32 --listen-consul "127.0.0.1:$((PORT + 9 + $1))"; }
 for i in $NODES; do up "$i"; done
 wait_ready
 within 30 quietly service register probe --address 127.0.0.1
@@ -52,10 +52,20 @@ launch 6
 launch 7
 expect "instances come" "6 7"
 
+# Counts the instances in the three views of all nodes. Starting a process for each would dominate the measured time.
+count_entries() {
+    local name=(web.service.parley SRV)
+    {
+        dig -r @127.0.0.1 +short "${name[@]}" -p $((PORT + 3)) "${name[@]}" -p $((PORT + 4)) "${name[@]}" -p $((PORT + 5)) &
+        get "http://127.0.0.1:[$PORT-$((PORT + 2))]/services/web?passing" \
+            "http://127.0.0.1:[$((PORT + 10))-$((PORT + 12))]/v1/health/service/web?passing"
+    } | grep -oE 'addr.parley|"port":|"Port":' | wc -l
+}
+same "HTTP, DNS and Consul's API have both instances on all nodes" 18 "$(count_entries)"
 # The server keeps running, so only DNS can take it out of HAProxy.
 started=$(date +%s%3N)
 rm "$WORK/6/health"
-within 30 nodes_show 7
+within 30 prints 9 count_entries
 elapsed=$(($(date +%s%3N) - started))
 check "a failed instance leaves the views of all nodes within a second ($elapsed ms)" test "$elapsed" -lt 1000
 expect "an instance fails" 7

@@ -44,7 +44,7 @@ package struct DNSResponse {
     /// A short text for an Extended DNS Error (RFC 8914), which `dig` prints.
     var reason: String?
 
-    /// Encodes as many records as fit. Only a missing answer or SOA counts as truncation (RFC 2181, section 9).
+    /// Encodes as many records as fit. Only a missing answer or SOA is truncation (RFC 2181, section 9).
     package func encoded(for query: DNSQuery) -> [UInt8] {
         let options = query.edns == nil ? [] : optRecord
         var writer = RecordWriter(query.question, limit: query.maxResponseBytes - options.count)

@@ -43,7 +43,7 @@ public struct DNSPort: Sendable {
         self.domains = try domains.map { text throws(StartError) in
             guard let domain = DomainName(text), domain.encodedSize <= ServiceZone.maxDomainBytes else {
                 throw .usage(
-                    "--dns-domain \"\(text)\" is not a domain name of at most \(ServiceZone.maxDomainBytes) bytes"
+                    "--dns-domain \"\(text)\" is not a domain of up to \(ServiceZone.maxDomainBytes) bytes"
                 )
             }
             return domain
