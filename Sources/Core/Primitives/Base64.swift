@@ -15,18 +15,22 @@ public enum Base64 {
 
     /// Appends the padded encoding of `bytes` to `output`.
     public static func encode(_ bytes: Span<UInt8>, into output: inout [UInt8]) {
-        output.reserveCapacity(output.count + (bytes.count + 2) / 3 * 4)
-        var offset = 0
-        while offset < bytes.count {
-            let left = bytes.count - offset
-            let a = bytes[offset]
-            let b = left > 1 ? bytes[offset + 1] : 0
-            let c = left > 2 ? bytes[offset + 2] : 0
-            output.append(alphabet[Int(a >> 2)])
-            output.append(alphabet[Int(a << 4 & 48 | b >> 4)])
-            output.append(left > 1 ? alphabet[Int(b << 2 & 60 | c >> 6)] : UInt8(ascii: "="))
-            output.append(left > 2 ? alphabet[Int(c & 63)] : UInt8(ascii: "="))
-            offset += 3
+        let alphabet = alphabet
+        // Chunks of this size are encoded on the stack.
+        let chunk = 768
+        for start in stride(from: 0, to: bytes.count, by: chunk) {
+            output.append(atMost: chunk / 3 * 4) { text in
+                for offset in stride(from: start, to: min(start + chunk, bytes.count), by: 3) {
+                    let left = bytes.count - offset
+                    let a = bytes[offset]
+                    let b = left > 1 ? bytes[offset + 1] : 0
+                    let c = left > 2 ? bytes[offset + 2] : 0
+                    text.byte(alphabet[Int(a >> 2)])
+                    text.byte(alphabet[Int(a << 4 & 48 | b >> 4)])
+                    text.byte(left > 1 ? alphabet[Int(b << 2 & 60 | c >> 6)] : UInt8(ascii: "="))
+                    text.byte(left > 2 ? alphabet[Int(c & 63)] : UInt8(ascii: "="))
+                }
+            }
         }
     }
 
