@@ -27,6 +27,21 @@ import WAL
         try disk.sync(file)
     }
 
+    @Test func `a removed file is closed in the background`() throws {
+        let file = try disk.lock(path("a"))
+        #expect(link(path("a"), path("b")) == 0)
+        try disk.remove(file.path)
+        #expect((try? disk.lock(path("b"))) == nil)
+        disk.closeRemoved(file)
+        // Closing the descriptor releases its lock.
+        var second: DiskFile?
+        for _ in 0..<3_000 where second == nil {
+            usleep(10_000)
+            second = try? disk.lock(path("b"))
+        }
+        disk.close(try #require(second))
+    }
+
     @Test func `data written at any offset is read back`() throws {
         let file = try disk.create(path("a"))
         defer { disk.close(file) }

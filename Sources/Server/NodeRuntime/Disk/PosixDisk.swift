@@ -24,6 +24,9 @@ public struct PosixDisk: Disk, Sendable {
         _ = Glibc.close(file.number)
     }
 
+    /// Closes a removed file in the background.
+    public func closeRemoved(_ file: DiskFile) { FileReclaimer.close(file.number) }
+
     /// Returns the file's length (`fstat`).
     public func size(of file: DiskFile) throws(DiskError) -> Int {
         var status = stat()
