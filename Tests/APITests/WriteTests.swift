@@ -48,8 +48,8 @@ import Testing
                     String(repeating: "a", count: position) + special
                     + String(repeating: "b", count: length - position)
                 _ = try fixture.answer(.put, "/kv/k", body: value)
-                let fast = try fixture.answer(.get, "/kv?prefix=k")
-                let general = try fixture.answer(.get, "/kv?prefix=k&pretty")
+                let fast = try #require(try fixture.get("/kv?prefix=k"))
+                let general = try #require(try fixture.get("/kv?prefix=k&pretty"))
                 #expect(fast.text == general.text.filter { $0 != " " && $0 != "\n" } + "\n")
             }
         }

@@ -26,7 +26,7 @@ struct BenchTarget {
         let authority = String(node.dropFirst(isEncrypted ? 8 : 7))
         basePath = Array(endpoint.url.utf8.dropFirst(node.utf8.count))
         guard !authority.contains("/") else {
-            throw .usage("bench needs a URL without a path other than /ns/NAME, not \(endpoint)")
+            throw .usage("--endpoints and --etcd take URLs with no path but /ns/NAME, not \(endpoint)")
         }
         tls = isEncrypted ? try BenchTLSContext(environment) : nil
         let credentials = endpoint.token.map { "\r\nAuthorization: Bearer \($0)" } ?? ""

@@ -16,7 +16,7 @@ struct DNSSettings: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "A service that DNS shows to anyone, such as web, web-* or *; may be repeated. (default: all, "
+            "A service that DNS shows to all, such as web, web-* or *; may be repeated. (default: all, "
                 + "but none if clients must authenticate)", valueName: "[namespace/]service"))
     var dnsPublish: [String] = []
 

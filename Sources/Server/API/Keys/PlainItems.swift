@@ -1,5 +1,5 @@
-// Fast paths for the JSON of keys that need no escaping. They produce the same bytes as `JSONWriter`'s general
-// methods.
+// Fast paths for the JSON of keys that need no escaping. They produce the same bytes as `JSONWriter`'s
+// general methods.
 
 import JSON
 import Primitives

@@ -263,15 +263,17 @@ private func run(
     let auditFile = try openAuditFile(configuration, reports: mailbox)
     let environment = NodeEnvironment(configuration: configuration, memberList: memberList, report: report)
     let (processID, salt) = (UInt64(clamping: Clock.wallMicroseconds()), directory.identity?.salt ?? 0)
-    let channel = try PeerTransportSelector(
-        environment: environment, threaded: peers, headers: headers, files: files)
-    try channel.inline.register(with: resources.poller, token: NodeLoop.Token.peers)
+    let inline = try InlinePeerTransport(limits: PeerTransport.Limits(), headers: headers, files: files)
+    try inline.register(with: resources.poller, token: NodeLoop.Token.peers)
+    let channel = PeerTransportSelector(
+        environment: environment, inline: inline, threaded: peers,
+        usesSystemAuthorities: files.authorities == nil)
     let process = ProcessResources(
         gate: admission,
         http: HTTPTransport(environment: environment, server: resources.server, inbound: resources.inbound),
         datagrams: DatagramTransport(
             socket: resources.socket, environment: environment, processID: processID),
-        peerChannel: channel, inlineTransport: channel.inline,
+        peerChannel: channel, inlineTransport: inline,
         makeTransport: { try PeerTransport(headers: $0, files: files, report: $1) },
         makeRelayTransport: { try RelayTransport(files: files, idleConnections: $0) }, resolver: addresses,
         faultControl: configuration.enablesFaults ? FaultControl() : nil, queues: queues,

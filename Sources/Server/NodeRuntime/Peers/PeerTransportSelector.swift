@@ -1,7 +1,4 @@
-import Curl
 import PeerTransport
-import Platform
-import Primitives
 
 /// Sends the root replica's messages from the event loop where that is cheap, and everything else through
 /// the transport thread.
@@ -10,17 +7,17 @@ final class PeerTransportSelector: PeerChannel, EnvironmentAccess {
     private static let maxInlinePeers = 6
 
     let environment: NodeEnvironment
-    let inline: InlinePeerTransport
+    private let inline: InlinePeerTransport
     private let threaded: PeerTransport
     /// Loading the system's certificate authorities blocks a TLS connection for tens of milliseconds.
     private let usesSystemAuthorities: Bool
 
     init(
-        environment: NodeEnvironment, threaded: PeerTransport, headers: [String], files: ClientFiles
-    ) throws(SystemError) {
-        (self.environment, self.threaded) = (environment, threaded)
-        usesSystemAuthorities = files.authorities == nil
-        inline = try InlinePeerTransport(limits: PeerTransport.Limits(), headers: headers, files: files)
+        environment: NodeEnvironment, inline: InlinePeerTransport, threaded: PeerTransport,
+        usesSystemAuthorities: Bool
+    ) {
+        (self.environment, self.inline, self.threaded) = (environment, inline, threaded)
+        self.usesSystemAuthorities = usesSystemAuthorities
     }
 
     func post(_ command: PeerCommand) -> Bool {
