@@ -21,6 +21,15 @@ package struct Probe: Sendable {
     package init(id: UInt64, url: String, timeoutMilliseconds: Int) {
         (self.id, self.url, self.timeoutMilliseconds) = (id, url, timeoutMilliseconds)
     }
+
+    /// The headers in the syntax of `CURLOPT_HTTPHEADER`.
+    package var headerLines: [String] {
+        // Some servers answer 411 to a POST or PUT without a length.
+        let needsLength =
+            (method == "POST" || method == "PUT")
+            && !headers.contains { $0.lowercased().hasPrefix("content-length:") }
+        return ["Connection: close"] + headers + (needsLength ? ["Content-Length: 0"] : [])
+    }
 }
 
 /// Runs probes concurrently on one thread, without proxies, redirects or the node's own certificate.
@@ -41,7 +50,7 @@ package final class ProbeRunner {
 
         init(_ probe: Probe, allows: @escaping AddressFilter) {
             (self.probe, self.allows) = (probe, allows)
-            headers = HeaderList(["Connection: close"] + probe.headers)
+            headers = HeaderList(probe.headerLines)
             let context = UnsafeRawPointer(Unmanaged.passUnretained(self).toOpaque())
             easy.set(CURLOPT_URL, probe.url)
             easy.set(CURLOPT_TIMEOUT_MS, probe.timeoutMilliseconds)
