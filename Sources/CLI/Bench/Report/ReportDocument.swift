@@ -135,7 +135,7 @@ struct ReportDocument {
             """
             Each figure is the median of \(formatCount(load.rounds, "round")) of \
             \(load.duration.defaultValueDescription), each after a warm-up. Clusters take turns. A round of \
-            the task workload lasts for \(ProgressReporter.grouped(load.tasks)) tasks.
+            the task workload lasts for \(ProgressReporter.grouped(load.tasks)) tasks, and has no warm-up.
             """,
             """
             Unless a row says otherwise, there are 64 connections and \
@@ -147,6 +147,7 @@ struct ReportDocument {
             CPU is per operation, summed over the endpoints. Memory is the resident size of the largest \
             node, and includes what earlier workloads left. Both come from the servers' metrics.
             """,
+            "Values need no escaping in JSON, and gRPC calls are not multiplexed. Both favour Parley.",
             "A workload in which any request failed has no figures.",
         ]
     }

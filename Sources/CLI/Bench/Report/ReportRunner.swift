@@ -47,8 +47,10 @@ struct ReportRunner {
         var cells: [Report.Cell] = clusters.map {
             $0.isEtcd && scenario.kind == .tasks ? .unsupported : .measured([])
         }
-        for _ in 0..<load.rounds {
-            for (index, cluster) in clusters.enumerated() {
+        let order = Array(clusters.enumerated())
+        for round in 0..<load.rounds {
+            // One cluster's background work can reach into the next measurement, so the order alternates.
+            for (index, cluster) in round % 2 == 0 ? order : order.reversed() {
                 guard case .measured(let samples) = cells[index] else { continue }
                 let measurement = Measurement(
                     scenario: scenario, cluster: cluster, load: load, interruption: interruption)

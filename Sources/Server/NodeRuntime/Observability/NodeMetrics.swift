@@ -116,7 +116,7 @@ final class NodeMetrics {
             help: "Audit records that could not be written to the --audit-log file.")
         commits = metrics.histogram(
             "parley_raft_commit_seconds",
-            help: "On the leader: time from appending an entry to committing it.",
+            help: "On the leader: time from starting to write a batch of entries to committing it.",
             bounds: Metrics.latencyBounds)
         expiredLeases = metrics.counter(
             "parley_leases_expired_total", help: "Leases that expired without being renewed.")
