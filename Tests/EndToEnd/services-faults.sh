@@ -85,8 +85,8 @@ wait_ready
 same "a backup has the registry" '["beating","probed"]' "$(ids web)"
 check "with new indexes" test "$(index_of dead)" -gt "$index"
 same "active checks are disabled by default" feature_disabled "$(register web/new "$probe")"
-check "and existing ones are blocked" within 30 explains web/probed "critical the address is not in"
-check "which the doctor reports" within 30 finds checks_blocked
+check "the doctor reports that existing ones are blocked" within 30 finds checks_blocked
+check "and they keep their status" is web/probed passing
 end TERM 1
 start 1 --check-networks 127.0.0.2
 wait_ready

@@ -40,6 +40,15 @@ import Testing
         #expect(verdicts(at: 25) == ["critical"])
     }
 
+    @Test mutating func `a leader that may not probe a healthy instance neither fails nor removes it`() {
+        track(1, .tcp, .passing)
+        for seconds in stride(from: 0, to: 100, by: 10) {
+            let due = scheduler.advance(to: time(seconds))
+            scheduler.recordBlockedProbe(1, output: "blocked")
+            #expect(due.count == 1 && !scheduler.hasVerdicts)
+        }
+    }
+
     @Test mutating func `a new leader grants a whole TTL and a grace period`() {
         track(1, .ttl, .passing, at: 100, isInherited: true)
         #expect(verdicts(at: 111) == [])

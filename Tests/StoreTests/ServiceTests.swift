@@ -36,18 +36,17 @@ private func registration(
         run(UpdateCheck { $0.selector = .key(Self.key) })
         run(registration("db"))
         #expect(registered > empty && index == registered && !store.changed.contains(.service("web")))
-        let catalog = store.keyspace.registry.catalogIndex
         run(UpdateCheck { ($0.selector, $0.status) = (.key(Self.key), .warning) })
         let warned = index
-        #expect(warned > registered && store.keyspace.registry.catalogIndex == catalog)
+        #expect(warned > registered)
         run(DeregisterInstance { $0.selector = .key(Self.key) })
-        #expect(index > warned && store.keyspace.registry.catalogIndex > catalog)
+        #expect(index > warned)
         #expect(store.keyspace.revision == Keyspace().revision)
     }
 
     @Test mutating func `summaries follow the instances, and removal frees every row`() throws {
         run(registration { ($0.node, $0.tags) = ("h", ["x", "y", "x", ""]) })
-        run(registration("web", "b") { ($0.node, $0.tags) = ("h", ["y"]) })
+        run(registration("web", "b") { ($0.node, $0.tags, $0.checks[0].id) = ("h", ["y"], "b") })
         run(registration { ($0.node, $0.tags, $0.checks[0].status) = ("h", ["z"], .critical) })
         let copy = try store.keyspace.restored()
         #expect(copy.digest == store.keyspace.digest && copy.memoryUsage[.services] > 0)
@@ -57,13 +56,22 @@ private func registration(
         #expect(store.keyspace.memoryUsage[.services] == 0 && store.keyspace.registry.counts.total == 0)
     }
 
+    @Test mutating func `a mistyped IPv4 address is not taken for a host name`() {
+        for address in ["10.0.0.256", "10.0.0", "10..0.1", "80"] {
+            let rejection = run(registration { $0.address = address })
+            #expect(rejection != nil && instance == nil)
+        }
+    }
+
     @Test mutating func `IDs count per node`() {
         for node in ["h1", "h2"] { run(registration { $0.node = node }) }
-        let elsewhere = run(UpdateCheck { $0.selector = .check("ttl", node: "h3", orElsewhere: true) })
-        #expect(elsewhere == .ambiguous("ttl"))
+        let elsewhere = run(UpdateCheck { $0.selector = .check("ttl", node: "h3") })
+        #expect(elsewhere == .checkNotFound("ttl"))
+        let duplicate = run(registration("web", "b") { $0.node = "h1" })
+        #expect(duplicate == .invalid("the check ID 'ttl' is in use on this node"))
         run(registration("db") { $0.node = "h1" })
         #expect(store.keyspace.instances(of: "web").map(\.node) == ["h2"])
-        run(DeregisterInstance { $0.selector = .id("a", node: "h2", orElsewhere: false) })
+        run(DeregisterInstance { $0.selector = .id("a", node: "h2") })
         #expect(store.keyspace.services().map(\.name) == ["db"])
     }
 

@@ -35,7 +35,7 @@ package struct HealthCheckStats: DiagnosticCheck {
             .checksBlocked, .warning,
             "A health check has a target outside the --check-networks of \(reporter.node).",
             on: [reporter.node],
-            effect: "The instance is critical, although it may be healthy.",
+            effect: "The check keeps its last status, which may be wrong.",
             next: "\(list)  # correct the target, or give all nodes the same --check-networks")
         let late = Finding(
             .checksLate, .warning, "Health checks on \(reporter.node) are \(formatDuration(delay)) late.",

@@ -120,6 +120,12 @@ package struct CheckScheduler {
         }
     }
 
+    /// Ends a probe that this node may not make. A leader with other networks than its predecessor must not
+    /// fail healthy instances, so only a check that is critical already gets the explanation.
+    package mutating func recordBlockedProbe(_ version: UInt64, output: String) {
+        recordProbe(version, entries[version]?.check.status == .critical ? .critical : nil, output: output)
+    }
+
     /// Fires the timers, and returns the checks to probe now.
     package mutating func advance(to now: Instant) -> [HealthCheck] {
         while let version = expiries.takeDue(at: now) {

@@ -30,7 +30,7 @@ package struct Session: ActionResult, FieldCodable {
     }
 
     fileprivate func selector(ofCheck check: String) -> InstanceSelector {
-        .check(check, node: node, orElsewhere: false)
+        .check(check, node: node)
     }
 
     fileprivate func row(ofCheck check: String) -> RowKey { RowKey(.checkSession, names: [node, check, id]) }

@@ -128,7 +128,9 @@ extension HTTPAPI {
     package static func problem(_ rejection: ServiceRejection) -> Problem {
         switch rejection {
         case .instanceNotFound(let id):
-            Problem(.instanceNotFound, "there is no instance '\(readable(id.utf8))'")
+            Problem(
+                .instanceNotFound,
+                "there is no instance '\(readable(id.utf8))'; one from the Consul API needs its node")
         case .checkNotFound(""): Problem(.checkNotFound, "the instance has no TTL check")
         case .checkNotFound(let id): Problem(.checkNotFound, "there is no check '\(readable(id.utf8))'")
         case .ambiguous(let id): Problem(.invalid, "several instances or checks have the id '\(id)'")

@@ -63,7 +63,10 @@ package final class ConsulCall {
     package var token: [UInt8]? {
         if let token = query["token"]?.value, !token.isEmpty { return token }
         if let token = request.field("x-consul-token"), !token.isEmpty { return Array(token) }
-        return request.field("authorization").flatMap { $0.starts(with: "Bearer ".utf8) ? Array($0) : nil }
+        guard let field = request.field("authorization"),
+            field.starts(with: "bearer ".utf8, by: { $0 | 32 == $1 })
+        else { return nil }
+        return Array(field.dropFirst(7))
     }
 
     // MARK: Parameters

@@ -53,7 +53,7 @@ struct AgentWrites {
     func deregisterCheck() throws(ConsulError) {
         let id = try call.name(of: "check ID")
         call.audit()
-        write(RemoveCheck { ($0.selector, $0.check) = (.check(id, node: node, orElsewhere: false), id) })
+        write(RemoveCheck { ($0.selector, $0.check) = (.check(id, node: node), id) })
     }
 
     func updateCheck() throws(ConsulError) {
@@ -66,14 +66,14 @@ struct AgentWrites {
     func heartbeat(_ status: HealthStatus, output: String? = nil) throws(ConsulError) {
         var action = UpdateCheck()
         action.check = try call.name(of: "check ID")
-        action.selector = .check(action.check, node: node, orElsewhere: false)
+        action.selector = .check(action.check, node: node)
         (action.status, action.output) = (
             status, HealthCheck.truncated(output ?? call.texts("note").first ?? "")
         )
         write(action)
     }
 
-    private func instance(_ id: String) -> InstanceSelector { .id(id, node: node, orElsewhere: false) }
+    private func instance(_ id: String) -> InstanceSelector { .id(id, node: node) }
 
     private func write(_ action: some Action) {
         executor.write(call, action) { _ in call.finish(Response(status: 200)) }

@@ -37,7 +37,7 @@ struct CatalogWrites {
                 instances[position].checks.append(check)
             } else {
                 actions.append(
-                    PutCheck { ($0.selector, $0.check) = (.id(id, node: node, orElsewhere: false), check) })
+                    PutCheck { ($0.selector, $0.check) = (.id(id, node: node), check) })
             }
         }
         // A caller that only registers a service or its checks needs no permission for the host's entry.
@@ -64,11 +64,11 @@ struct CatalogWrites {
         let (service, check) = (try fields.string("ServiceID"), try fields.string("CheckID"))
         call.audit([node, service ?? check].compactMap { $0.map { Array($0.utf8) } })
         if let service {
-            remove(DeregisterInstance { $0.selector = .id(service, node: node, orElsewhere: false) })
+            remove(DeregisterInstance { $0.selector = .id(service, node: node) })
         } else if let check {
             remove(
                 RemoveCheck {
-                    ($0.selector, $0.check) = (.check(check, node: node, orElsewhere: false), check)
+                    ($0.selector, $0.check) = (.check(check, node: node), check)
                 })
         } else {
             remove(DeregisterNode { $0.node = node })

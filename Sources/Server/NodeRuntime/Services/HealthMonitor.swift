@@ -77,10 +77,13 @@ final class HealthMonitor: LoopComponent {
     func finishProbes(_ reports: [ProbeReport], epoch: UInt64) {
         guard epoch == self.epoch else { return }
         for probe in reports {
-            checks.recordProbe(probe.version, probe.status, output: probe.output)
             metrics.recordProbe(probe.isBlocked ? "blocked" : probe.status?.word ?? "aborted")
-            guard probe.isBlocked else { continue }
-            if blockedUntil <= now { report(.warning("a health check failed: \(probe.output)")) }
+            guard probe.isBlocked else {
+                checks.recordProbe(probe.version, probe.status, output: probe.output)
+                continue
+            }
+            checks.recordBlockedProbe(probe.version, output: probe.output)
+            if blockedUntil <= now { report(.warning("a health check can't run: \(probe.output)")) }
             blockedUntil = now + .seconds(60)
         }
     }

@@ -13,7 +13,7 @@ struct ProbeReport: Sendable {
 
     static func blocked(_ version: UInt64) -> ProbeReport {
         ProbeReport(
-            version: version, status: .critical, output: "the address is not in --check-networks",
+            version: version, output: "the address is not in --check-networks",
             isBlocked: true)
     }
 }
@@ -60,7 +60,8 @@ final class ProbeThread {
         let url = definition.kind == .tcp ? "http://\(definition.target)" : definition.target
         var probe = Probe(id: check.version, url: url, timeoutMilliseconds: Int(definition.timeout))
         if definition.kind == .http { probe.method = definition.method }
-        probe.headers = definition.headers.map { "\($0.name): \($0.value)" }
+        // libcurl drops a header that ends in a colon, and sends `Name;` as an empty one.
+        probe.headers = definition.headers.map { $0.name + ($0.value.isEmpty ? ";" : ": " + $0.value) }
         probe.skipsTLSVerification = definition.skipsTLSVerification
         return probe
     }

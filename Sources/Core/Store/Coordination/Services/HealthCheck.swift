@@ -140,6 +140,11 @@ package enum CheckTarget {
 
     /// Returns whether text has the characters of a host name or an IP address.
     static func isHost(_ text: String) -> Bool {
+        // Only digits and dots make no host name (RFC 1123, section 2.1).
+        if text.utf8.allSatisfy({ $0 == 46 || 48...57 ~= $0 }) {
+            let parts = text.split(separator: ".", omittingEmptySubsequences: false)
+            return parts.count == 4 && parts.allSatisfy { $0.count <= 3 && UInt8($0) != nil }
+        }
         let colons = text.utf8.count { $0 == 58 }
         let alphabet = colons > 0 ? "0123456789abcdef:." : "0123456789abcdefghijklmnopqrstuvwxyz-_."
         return 1...253 ~= text.utf8.count && colons != 1

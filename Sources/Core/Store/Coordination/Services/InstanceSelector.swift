@@ -3,24 +3,24 @@ package import Primitives
 /// Names an instance, fully or by a part of its identity.
 package enum InstanceSelector: BinaryCodable, Equatable {
     case key(InstanceKey)
-    /// The instance with this ID on a node. With `orElsewhere`, the only such instance anywhere also matches.
-    case id(String, node: String, orElsewhere: Bool)
+    /// The instance with this ID on a node.
+    case id(String, node: String)
     /// The same for the instance that has a check with this ID.
-    case check(String, node: String, orElsewhere: Bool)
+    case check(String, node: String)
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .key(let key): writer.tagged(1, key)
-        case .id(let id, let node, let orElsewhere): writer.tagged(2, id, node, orElsewhere)
-        case .check(let id, let node, let orElsewhere): writer.tagged(3, id, node, orElsewhere)
+        case .id(let id, let node): writer.tagged(2, id, node)
+        case .check(let id, let node): writer.tagged(3, id, node)
         }
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
         case 1: self = .key(try reader.next())
-        case 2: self = .id(try reader.next(), node: try reader.next(), orElsewhere: try reader.next())
-        case 3: self = .check(try reader.next(), node: try reader.next(), orElsewhere: try reader.next())
+        case 2: self = .id(try reader.next(), node: try reader.next())
+        case 3: self = .check(try reader.next(), node: try reader.next())
         default: throw .malformed
         }
     }
@@ -33,21 +33,20 @@ extension Keyspace {
         case .key(let key):
             if let found = instance(key) { return found }
             throw .service(.instanceNotFound(key.id))
-        case .id(let id, let node, let orElsewhere):
-            if let found = try lookUp(id, in: .instanceByID, node, orElsewhere) { return found }
+        case .id(let id, let node):
+            if let found = try lookUp(id, in: .instanceByID, node) { return found }
             throw .service(.instanceNotFound(id))
-        case .check(let id, let node, let orElsewhere):
-            if let found = try lookUp(id, in: .instanceByCheck, node, orElsewhere) { return found }
+        case .check(let id, let node):
+            if let found = try lookUp(id, in: .instanceByCheck, node) { return found }
             throw .service(.checkNotFound(id))
         }
     }
 
     private func lookUp(
-        _ id: String, in index: RowKind, _ node: String, _ orElsewhere: Bool
+        _ id: String, in index: RowKind, _ node: String
     ) throws(Rejection) -> ServiceInstance? {
         guard Limits.isValidName(id), node.isPrintable else { return nil }
-        var rows = coordination.keys(RowKey(index, names: [id, node]), limit: 2)
-        if rows.isEmpty, orElsewhere { rows = coordination.keys(RowKey(index, id), limit: 2) }
+        let rows = coordination.keys(RowKey(index, names: [id, node]), limit: 2)
         guard rows.count < 2 else { throw .service(.ambiguous(id)) }
         return rows.first.flatMap { instance($0.trailingInstanceKey) }
     }

@@ -69,7 +69,7 @@ package struct RegisterInstance: Action {
     /// Returns the instance of another service that has the same ID on the same node.
     private func displaced(in state: Keyspace) -> ServiceInstance? {
         guard !instance.node.isEmpty else { return nil }
-        let other = try? state.instance(selectedBy: .id(instance.id, node: instance.node, orElsewhere: false))
+        let other = try? state.instance(selectedBy: .id(instance.id, node: instance.node))
         return other?.key == instance.key ? nil : other
     }
 
@@ -82,6 +82,13 @@ package struct RegisterInstance: Action {
             new.checks = others + new.checks
         }
         if let error = new.validationError { throw .service(.invalid(error)) }
+        // Consul's heartbeats name only a check, so its ID must be unique on its node.
+        for check in instance.checks where !instance.node.isEmpty {
+            let owner = try? state.instance(selectedBy: .check(check.id, node: instance.node))
+            if let owner, owner.id != instance.id {
+                throw .service(.invalid("the check ID '\(check.id)' is in use on this node"))
+            }
+        }
         guard state.hasCapacity else { throw .coordination(.full) }
         guard old != nil || state.registry.counts.total < Limits.serviceInstances else {
             throw .service(.tooMany)

@@ -42,8 +42,6 @@ package struct ServiceSummary: FieldCodable, Equatable {
 package struct RegistrySummary: FieldCodable, Equatable {
     /// Moves with every change.
     package fileprivate(set) var index: UInt64 = 1
-    /// Moves when the set of services, or the set of a service's tags, changes.
-    package fileprivate(set) var catalogIndex: UInt64 = 1
     package fileprivate(set) var counts = HealthCounts()
     /// The index of every service without instances, so that a removed service needs no tombstone.
     fileprivate var removalIndex: UInt64 = 1
@@ -53,7 +51,6 @@ package struct RegistrySummary: FieldCodable, Equatable {
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&index)
-        try f.hidden(&catalogIndex)
         try f.hidden(&counts)
         try f.hidden(&removalIndex)
         try f.hidden(&floor)
@@ -63,8 +60,6 @@ package struct RegistrySummary: FieldCodable, Equatable {
 extension RowKey {
     /// Reported as changed when ``RegistrySummary/index`` moves.
     package static let registry = RowKey(.serviceRegistry)
-    /// Reported as changed when ``RegistrySummary/catalogIndex`` moves.
-    package static let serviceCatalog = RowKey(.serviceTag)
 
     /// The row that is reported as changed when a service's index moves.
     package static func service(_ name: String) -> RowKey { RowKey(.service, ServiceName.folded(name)) }
@@ -191,7 +186,7 @@ extension Keyspace {
     mutating func advanceRegistryIndexes() {
         guard var registry: RegistrySummary = coordination.value(.registry) else { return }
         let index = coordination.lastNumber
-        (registry.index, registry.catalogIndex, registry.floor) = (index, index, index)
+        (registry.index, registry.floor) = (index, index)
         coordination.set(.registry, registry)
     }
 
@@ -209,7 +204,6 @@ extension Keyspace {
         if !subject.key.isNodeEntry {
             let row = RowKey.service(subject.service)
             var service = service(subject.service) ?? ServiceSummary { $0.name = subject.service }
-            let wasEmpty = service.counts.total == 0
             service.index = registry.index
             service.counts.move(from: old?.status, to: new?.status)
             registry.counts.move(from: old?.status, to: new?.status)
@@ -220,27 +214,20 @@ extension Keyspace {
                 coordination.set(row, service)
             }
             coordination.notifications.append(.changed(row))
-            let tagsChanged = countTags(from: old?.tagRows ?? [], to: new?.tagRows ?? [])
-            if tagsChanged || wasEmpty || service.counts.total == 0 {
-                registry.catalogIndex = registry.index
-                coordination.notifications.append(.changed(.serviceCatalog))
-            }
+            countTags(from: old?.tagRows ?? [], to: new?.tagRows ?? [])
         }
         coordination.set(.registry, registry)
         coordination.notifications.append(.changed(.registry))
         return registry.index
     }
 
-    /// Updates the use counts of tags. Returns whether a tag appeared or disappeared.
-    private mutating func countTags(from old: [RowKey], to new: [RowKey]) -> Bool {
-        guard old != new else { return false }
-        var hasChanged = false
+    /// Updates the use counts of tags.
+    private mutating func countTags(from old: [RowKey], to new: [RowKey]) {
+        guard old != new else { return }
         for (row, step) in new.map({ ($0, 1) }) + old.map({ ($0, -1) }) {
             let count: Int = coordination.value(row) ?? 0
             if count + step == 0 { coordination.remove(row) } else { coordination.set(row, count + step) }
-            if count == 0 || count + step == 0 { hasChanged = true }
         }
-        return hasChanged
     }
 }
 
