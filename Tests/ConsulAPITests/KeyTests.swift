@@ -16,6 +16,13 @@ import Testing
         #expect(try #require(try node.keyspace.row([97]).get()).type == nil)
     }
 
+    @Test func `a transaction with countless fields and a long session name are refused`() {
+        let fields = (0..<10_000).map { #""f\#($0)":0"# }.joined(separator: ",")
+        #expect(node.put("txn", #"[{"KV":{"Verb":"get","Key":"a",\#(fields)}}]"#).status == 413)
+        let name = String(repeating: "n", count: 1_025)
+        #expect(node.put("session/create", #"{"Name":"\#(name)"}"#).status == 400)
+    }
+
     @Test func `an expired session releases its key after the lock delay`() throws {
         let (a, b) = (try node.session(#"{"ttl":"10s"}"#), try node.session())
         #expect([a, b, a].map { node.put("kv/l?flags=7&acquire=\($0)").text } == ["true", "false", "true"])

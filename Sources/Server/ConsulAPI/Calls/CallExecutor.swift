@@ -73,9 +73,10 @@ final class CallExecutor {
     var maxResponseBytes: Int { max(Self.smallResponseBytes, backend.responseBudget / 2) }
 
     /// Runs `work` on another thread, with the caller's view of the state and ``maxResponseBytes``.
-    /// `isNeeded` is asked when the job's turn has come.
+    /// `isNeeded` is asked when the job's turn has come. The call fails with `refusal` if the queue is full.
     func offload<Value: Sendable>(
         _ call: ConsulCall, _ work: @escaping @Sendable (Keyspace, Int) -> Value,
+        refusal: ConsulError = .rateLimited,
         isNeeded: @escaping () -> Bool = { true }, then body: @escaping (Value) -> Void
     ) {
         let start = { [unowned self] in
@@ -87,9 +88,11 @@ final class CallExecutor {
                 if !call.isFinished { body(value) }
                 startSlowJob()
             }
-            if !isSlowJobRunning { call.fail(.rateLimited) }
+            if !isSlowJobRunning { call.fail(refusal) }
         }
-        guard slowJobs.count < BlockingQueries.maxCount else { return call.fail(.rateLimited) }
+        // The request bodies of clients that have left must not accumulate.
+        if !call.request.body.isEmpty { slowJobs.removeAll { $0.call.isFinished } }
+        guard slowJobs.count < BlockingQueries.maxCount else { return call.fail(refusal) }
         slowJobs.append((call, start))
         startSlowJob()
     }

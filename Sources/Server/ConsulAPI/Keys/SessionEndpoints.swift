@@ -19,6 +19,10 @@ struct SessionEndpoints {
         action.session.name = try fields.string("Name") ?? ""
         action.session.node = try fields.string("Node") ?? call.channel.address
         action.session.ttlText = try fields.string("TTL") ?? ""
+        let texts = [action.session.name, action.session.node, action.session.ttlText]
+        guard texts.allSatisfy({ $0.utf8.count <= 1_024 }) else {
+            throw .badRequest("a session's Name, Node and TTL may have 1024 bytes each")
+        }
         if let ttl = try fields.duration("TTL"), ttl > .zero {
             guard ttl >= .seconds(1), ttl <= .seconds(86_400) else {
                 throw .unavailable("Invalid Session TTL '\(ttl.nanoseconds)', must be between [1s=24h0m0s]")

@@ -35,7 +35,7 @@ struct TransactionEndpoint {
             }
             executor.offload(
                 call, { Self.bytes(of: results) > $1 ? lost.response : Self.response(results, operations) },
-                then: call.finish)
+                refusal: lost, then: call.finish)
         }
     }
 
@@ -59,6 +59,13 @@ struct TransactionEndpoint {
     }
 
     private static func operations(in body: [UInt8]) throws(ConsulError) -> [KeyOperation] {
+        // Parsing millions of tiny values would stall the event loop. Base 64 has none of these characters.
+        let punctuation = body.count {
+            $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "[") || $0 == UInt8(ascii: "{")
+        }
+        guard punctuation <= 64 * KeyOperation.maxCount else {
+            throw ConsulError(413, "Transaction contains too many operations or fields")
+        }
         guard let elements = try RequestObject.parse(body).elements else {
             throw .badRequest("Request decode failed: the body must be an array of operations")
         }
