@@ -25,7 +25,7 @@ public struct PosixDisk: Disk, Sendable {
     }
 
     /// Closes a removed file in the background.
-    public func closeRemoved(_ file: DiskFile) { FileReclaimer.close(file.number) }
+    public func closeRemoved(_ file: DiskFile) { FileReclaimer.close(file) }
 
     /// Returns the file's length (`fstat`).
     public func size(of file: DiskFile) throws(DiskError) -> Int {
