@@ -51,7 +51,6 @@ struct FaultyRun {
             : Configuration(voters: ids)
         let tight = generator.next(below: 2) == 0
         cluster = Cluster(count, configuration: configuration, seed: generator.next()) { options in
-            if seed % 2 == 0 { options.batchDelay = Raft.Options.productionBatchDelay }
             if tight {
                 options.maxEntriesPerAppend = 2
                 options.maxBytesPerAppend = 20

@@ -14,7 +14,6 @@ struct Leadership: Sendable {
     /// Whether the commit index must be recomputed, because something that it depends on has changed.
     var mayCommit = true
     var reads = ReadRounds()
-    var batching = Batching()
     var transfer: Transfer?
     /// The peers that failed to take over in an automatic transfer.
     var failedTransferees: [NodeID] = []

@@ -30,11 +30,6 @@ extension Raft {
         /// The minimum time between two leadership transfers that this node starts because its network link
         /// is saturated.
         public var saturationCooldown: Instant.TimeAmount = .seconds(300)
-        /// The longest time for which a leader collects new entries while earlier ones are uncommitted. Zero
-        /// turns batching across flushes off.
-        public var batchDelay = Instant.TimeAmount.zero
-        /// The ``batchDelay`` of a real node.
-        public static var productionBatchDelay: Instant.TimeAmount { .milliseconds(2) }
         /// The maximum number of payload bytes in flight to one peer.
         public var maxBytesInFlight = 8 << 20
         /// The maximum number of appends in flight to one peer.

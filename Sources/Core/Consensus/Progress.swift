@@ -23,8 +23,6 @@ struct Progress: Sendable {
     private(set) var window = Inflights()
     /// The highest commit index sent to the peer, whether or not it arrived.
     var commitSent = LogIndex.zero
-    /// Until when the peer is assumed to have clients that wait for the commit index.
-    var hasClientsUntil = Instant.zero
     /// The latest ReadIndex heartbeat round that the peer has acknowledged.
     private(set) var round: UInt64 = 0
     /// Whether the peer's last heartbeat response echoed a ReadIndex round number. A peer that abstains (may

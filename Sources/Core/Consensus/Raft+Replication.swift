@@ -129,22 +129,14 @@ extension Raft {
     }
 
     /// Sends the new commit index to each peer that has the entries but has not been sent that index.
-    mutating func sendCommitUpdates(at now: Instant, into effects: inout [Effect]) {
+    mutating func sendCommitUpdates(into effects: inout [Effect]) {
         guard let count = leadership?.peers.count else { return }
-        let mayHold = leadership?.batching.mayHoldCommitUpdate(at: now) == true
-        var isHeld = false
         for peerIndex in 0..<count {
             guard let peer = leadership?.peers[peerIndex], peer.commitSent < min(peer.match, commit) else {
                 continue
             }
-            if mayHold, peer.hasClientsUntil <= now {
-                isHeld = true
-            } else {
-                sendHeartbeat(to: peerIndex, into: &effects)
-            }
+            sendHeartbeat(to: peerIndex, into: &effects)
         }
-        let delay = options.batchDelay
-        leadership?.batching.setHoldsCommitUpdate(isHeld, delay: delay, at: now)
     }
 
     private mutating func sendHeartbeat(to peerIndex: Int, into effects: inout [Effect]) {

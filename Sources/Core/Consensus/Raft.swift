@@ -159,36 +159,20 @@ public struct Raft: Sendable {
     }
 
     /// Makes the next flush write the commit index, even if nothing else has changed.
-    public mutating func persistCommit() {
-        durability.markHardStateDirty()
-        endBatch()
-    }
-
-    /// Makes the next flush emit everything that a leader holds back; see ``Options/batchDelay``.
-    public mutating func endBatch() { leadership?.batching.release() }
-
-    /// Records that a peer's clients wait for entries to commit, so its commit index updates must not wait.
-    public mutating func recordClients(of peer: NodeID, at now: Instant) {
-        guard let index = leadership?.peerIndex(of: peer) else { return }
-        let end = now + options.heartbeatInterval
-        leadership?.peers[index].hasClientsUntil = end
-    }
+    public mutating func persistCommit() { durability.markHardStateDirty() }
 
     /// Ends an event loop iteration and emits the batched effects: one disk write for all new entries,
     /// appends to peers, a heartbeat round for pending reads, and commit index updates.
     public mutating func flush(at now: Instant, into effects: inout [Effect]) {
         advanceLeaderCommit(at: now, into: &effects)
         if isOutOfService, role == .leader { transferOnceReplicated(at: now, into: &effects) }
-        let (last, committed, delay) = (log.lastIndex, commit, options.batchDelay)
-        if leadership?.batching.holdsEntries(upTo: last, commit: committed, delay: delay, at: now) != true {
-            let state = HardState(term: term, vote: vote, commit: commit)
-            if let persist = durability.takePersist(state, lastIndex: log.lastIndex) {
-                effects.append(.persist(persist))
-            }
-            replicateToAll(at: now, into: &effects)
+        let state = HardState(term: term, vote: vote, commit: commit)
+        if let persist = durability.takePersist(state, lastIndex: log.lastIndex) {
+            effects.append(.persist(persist))
         }
+        replicateToAll(at: now, into: &effects)
         beginReads(at: now, into: &effects)
-        sendCommitUpdates(at: now, into: &effects)
+        sendCommitUpdates(into: &effects)
         if commit > announcedCommit {
             announcedCommit = commit
             effects.append(.committed(commit))
@@ -200,9 +184,7 @@ public struct Raft: Sendable {
     /// later.
     public var deadline: Instant {
         if let leadership {
-            return min(
-                leadership.nextHeartbeat, leadership.transfer?.deadline ?? .never,
-                leadership.batching.deadline)
+            return min(leadership.nextHeartbeat, leadership.transfer?.deadline ?? .never)
         }
         return min(isPromotable ? electionDeadline : .never, forwardedReads.deadline)
     }
@@ -266,9 +248,7 @@ extension Raft {
         case .installSnapshot(let reference):
             receiveInstallSnapshot(reference, from: message.from, at: now, into: &effects)
         case .timeoutNow: receiveTimeoutNow(from: message.from, at: now, into: &effects)
-        case .readIndexRequest(let token):
-            recordClients(of: message.from, at: now)
-            receiveReadIndexRequest(token, from: message.from, into: &effects)
+        case .readIndexRequest(let token): receiveReadIndexRequest(token, from: message.from, into: &effects)
         case .readIndexResponse(let token, let index):
             receiveReadIndexResponse(token, index, from: message.from, into: &effects)
         }

@@ -280,12 +280,6 @@ public struct Replica: Sendable {
             raft.flush(at: now, into: &raftEffects)
             performRaftEffects(at: now, into: &effects)
         }
-        if deferredIndex == keyspace.appliedIndex.next {
-            // The followers should apply the large command at the same time as this node.
-            raft.endBatch()
-            raft.flush(at: now, into: &raftEffects)
-            performRaftEffects(at: now, into: &effects)
-        }
         if !keyspace.isHistoryComplete, now >= nextHistory {
             keyspace.continueHistory(limits.changesPerTurn)
             nextHistory = now + limits.historyInterval
@@ -316,7 +310,6 @@ public struct Replica: Sendable {
             stepRaft(.received(message), at: now, into: &effects)
             recordLeaderCommit(of: message)
         case .forward(let forward):
-            raft.recordClients(of: peer, at: now)
             handle(forward, from: peer, wall: wall, into: &effects)
         case .forwardRejected(let rejection):
             handle(rejection, from: peer, at: now, into: &effects)

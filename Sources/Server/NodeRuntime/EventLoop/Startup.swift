@@ -75,7 +75,6 @@ extension RestoreSettings {
         var options = Raft.Options(id: localID)
         options.heartbeatInterval = configuration.heartbeat
         options.electionTimeout = configuration.electionTimeout..<(configuration.electionTimeout * 2)
-        options.batchDelay = Raft.Options.productionBatchDelay
         options.maxUncommittedBytes = memory.share(of: options.maxUncommittedBytes)
         options.maxBytesInFlight = memory.share(of: options.maxBytesInFlight)
         self.init(

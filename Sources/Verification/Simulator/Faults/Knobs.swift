@@ -43,7 +43,6 @@ public struct Knobs: Sendable {
     public init() {
         log = WAL.Limits(segmentBytes: 256 << 10, spareSliceBytes: 256 << 10)
         replica.minLevel = .newest
-        raft.batchDelay = Raft.Options.productionBatchDelay
     }
 
     /// Resets a group to its defaults.
