@@ -23,7 +23,7 @@ func plainPrefix(_ bytes: Span<UInt8>, from start: Int) -> Int {
     return position - start
 }
 
-/// Whether no byte needs escaping. For long texts, this is several times faster than `plainPrefix`.
+/// Whether no byte needs escaping. It checks sixteen bytes at a time.
 func isPlainText(_ bytes: Span<UInt8>) -> Bool {
     typealias Block = SIMD16<Int8>
     guard bytes.count >= Block.scalarCount else { return plainPrefix(bytes, from: 0) == bytes.count }

@@ -1,7 +1,7 @@
 public import Platform
 public import Primitives
 
-/// A command to a ``PeerTransport``'s thread.
+/// A command to a ``PeerTransport`` or an ``InlinePeerTransport``.
 public enum PeerCommand: Sendable {
     /// Sets the resolved addresses for `authority`, the `host:port` in a peer's URLs. The transport does no
     /// DNS lookups, so a peer is unreachable until it has received this command.
@@ -25,7 +25,7 @@ public enum PeerCommand: Sendable {
     case stop
 }
 
-/// The result of a ``PeerCommand``. ``PeerTransport`` passes it to a callback on the transport's thread.
+/// The result of a ``PeerCommand``.
 public enum PeerReport: Sendable, Equatable {
     /// The peer responded, with any status.
     case responded(peer: NodeID, batch: UInt64, status: Int, body: [UInt8])

@@ -35,7 +35,7 @@ package protocol ConsulBackend: AnyObject {
     func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
         -> Bool
 
-    /// Sets the call's `caller` from its credentials and the current users; nil if they name nobody.
+    /// Sets the call's `caller` from its credentials and the current users; nil if no user matches.
     func identify(_ call: ConsulCall)
     /// Waits until every change of users and permissions that was committed before the call is known here.
     func refreshAccess(then: @escaping () -> Void)

@@ -4,7 +4,7 @@ import WAL
 
 /// Closes unlinked files on a thread of its own.
 ///
-/// The last `close` frees a file's blocks and cached pages, which takes tens of milliseconds for a log
+/// The last `close` frees a file's blocks and cached pages, which can be slow for a whole log
 /// segment. A compaction can drop dozens of segments, and writes must not wait for that.
 enum FileReclaimer {
     /// The pause after each file, in which the disk serves the log.

@@ -9,7 +9,7 @@ final class PeerTransportSelector: PeerChannel, EnvironmentAccess {
     let environment: NodeEnvironment
     private let inline: InlinePeerTransport
     private let threaded: PeerTransport
-    /// Loading the system's certificate authorities blocks a TLS connection for tens of milliseconds.
+    /// Loading the system's certificate authorities for a TLS connection would block the event loop.
     private let usesSystemAuthorities: Bool
 
     init(
