@@ -1,11 +1,16 @@
-"""relay.py PORT TARGET FILE: forwards TCP and UDP from one loopback port to another, and appends the datagrams to FILE."""
+"""relay.py PORT TARGET FILE [DELAY]: forwards TCP and UDP from one loopback port to another.
+
+It appends the datagrams to FILE, and holds back the first bytes of each TCP connection for DELAY seconds.
+"""
 
 import contextlib
 import socket
 import sys
 import threading
+import time
 
 HERE, THERE = (("127.0.0.1", int(port)) for port in sys.argv[1:3])
+DELAY = float(sys.argv[4]) if len(sys.argv) > 4 else 0
 
 
 def spawn(function, *arguments):
@@ -13,6 +18,7 @@ def spawn(function, *arguments):
 
 
 def copy(source, sink):
+    time.sleep(DELAY)
     with contextlib.suppress(OSError):
         while data := source.recv(65536):
             sink.sendall(data)

@@ -27,7 +27,7 @@ public struct MultiHandle: ~Copyable {
         public var getHeaders: [String] = []
         /// The TLS files for verifying servers and authenticating to them.
         public var files = ClientFiles()
-        /// The timeout for connecting.
+        /// The timeout for connecting, including the TLS handshake.
         public var connectTimeout = Instant.TimeAmount.seconds(1)
         /// The maximum idle time of a reused connection. It must be shorter than the servers' idle timeout.
         public var idleConnectionAge = Instant.TimeAmount.seconds(60)
@@ -60,6 +60,8 @@ public struct MultiHandle: ~Copyable {
         package var body: [UInt8] = []
         package init() {}
     }
+
+    package enum Phase { case connect, handshake, request }
 
     private let multi: UnsafeMutableRawPointer
     private let callbackState: UnsafeMutablePointer<CallbackState>
@@ -177,6 +179,11 @@ public struct MultiHandle: ~Copyable {
     public mutating func failWithTimeout(_ slot: Int) -> Finished {
         let error = CurlError(CURLE_OPERATION_TIMEDOUT, reached: cancel(slot))
         return Finished(slot: slot, outcome: .failure(error), body: [], contentRange: nil)
+    }
+
+    /// Returns how far a transfer has come. Without ``ClientFiles/hooks``, a handshake counts as connecting.
+    package func phase(of slot: Int) -> Phase {
+        slots[slot].tls?.isHandshaking == true ? .handshake : slots[slot].easy.hasSent ? .request : .connect
     }
 
     /// Returns a counter that changes while a transfer makes progress: the bytes that the server has
@@ -314,7 +321,7 @@ private struct Slot: ~Copyable {
     /// libcurl does not copy it.
     private var route: UnsafeMutablePointer<curl_slist>?
     private let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
-    private var tls: TLSHookState?
+    private(set) var tls: TLSHookState?
     private(set) var sink: StreamSink?
 
     init(_ number: Int, _ settings: MultiHandle.Settings) {
@@ -379,6 +386,7 @@ private struct Slot: ~Copyable {
     ) {
         easy.set(CURLOPT_URL, url)
         tls?.failure = nil
+        tls?.isHandshaking = false
         if address != self.address { connect(to: address) }
         easy.set(CURLOPT_TIMEOUT_MS, timeout.map { max(1, Int($0.milliseconds)) } ?? 0)
         response.pointee.clear()

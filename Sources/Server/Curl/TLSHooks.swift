@@ -27,6 +27,8 @@ public final class TLSHooks: Sendable, Equatable {
 final class TLSHookState {
     /// The reason why a hook aborted the current transfer.
     var failure: String?
+    /// Whether the current transfer has a TCP connection, and is waiting for the TLS handshake.
+    var isHandshaking = false
     private let hooks: TLSHooks
     private let handle: UnsafeMutableRawPointer
 
@@ -42,6 +44,7 @@ final class TLSHookState {
         _ = parley_curl_set_tls_function(handle) { _, context, data in
             guard let context, let data else { return CURLE_SSL_CONNECT_ERROR }
             let state = Unmanaged<TLSHookState>.fromOpaque(data).takeUnretainedValue()
+            state.isHandshaking = true
             state.failure = state.hooks.configure(context)
             return state.failure == nil ? CURLE_OK : CURLE_SSL_CERTPROBLEM
         }
@@ -50,6 +53,7 @@ final class TLSHookState {
     /// Rechecks the server's certificate for the current transfer, and returns whether it is still accepted.
     /// If not, the caller aborts the transfer, which closes the connection.
     func acceptsServer() -> Bool {
+        isHandshaking = false
         guard let connection = parley_curl_tls_connection(handle) else { return true }
         failure = hooks.recheck(connection)
         return failure == nil

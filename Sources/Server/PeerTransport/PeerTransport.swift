@@ -24,8 +24,11 @@ public final class PeerTransport: Sendable {
         /// The maximum number of bytes queued for one peer. When the limit is exceeded, the oldest queued
         /// batch (POST request) is reported as failed.
         public var queuedBytesPerPeer = 32 * 1024 * 1024
-        /// The timeout for connecting.
+        /// The timeout for establishing a TCP connection.
         public var connectTimeout = Instant.TimeAmount.seconds(1)
+        /// The timeout for a connection with its TLS handshake. Unlike TCP's handshake, that needs the peer's
+        /// process to run, so a short timeout would keep an overloaded peer from ever being reconnected.
+        public var handshakeTimeout = Instant.TimeAmount.seconds(10)
         /// How long a batch (POST request) may make no progress before it fails. Without this limit,
         /// connections stuck in TCP's retransmission backoff would delay traffic long after a network fault
         /// has healed.

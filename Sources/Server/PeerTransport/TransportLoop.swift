@@ -41,7 +41,8 @@ struct TransportLoop: ~Copyable {
         var settings = MultiHandle.Settings()
         settings.postHeaders = Self.contentType + headers
         settings.getHeaders = headers
-        settings.connectTimeout = limits.connectTimeout
+        // libcurl has one timeout for both handshakes, so with TLS the stall check enforces TCP's.
+        settings.connectTimeout = files.hooks == nil ? limits.connectTimeout : limits.handshakeTimeout
         settings.idleConnections = limits.idleConnections
         settings.files = files
         multi = MultiHandle(settings)
@@ -150,7 +151,13 @@ struct TransportLoop: ~Copyable {
         for slot in work.indices {
             guard case .send = work[slot] else { continue }
             nextStallCheck = now + stallCheckInterval
-            if stallDetectors[slot].isStalled(multi.progress(of: slot), for: limits.sendTimeout, at: now) {
+            let limit =
+                switch multi.phase(of: slot) {
+                case .connect: limits.connectTimeout
+                case .handshake: limits.handshakeTimeout
+                case .request: limits.sendTimeout
+                }
+            if stallDetectors[slot].isStalled(multi.progress(of: slot), for: limit, at: now) {
                 complete(multi.failWithTimeout(slot))
             }
         }
