@@ -10,19 +10,9 @@ import Replication
 import Store
 
 /// Gives the Consul API access to a replica, and to the node's users and rate limits.
-final class ConsulReplicaAdapter: ConsulBackend, EnvironmentAccess {
-    private static let timeout = Instant.TimeAmount.seconds(5)
-
-    let environment: NodeEnvironment
-    let components: NodeComponents
-    let core: ReplicaCore
-    /// Nil for the root replica.
-    let namespace: NamespaceReplica?
+final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
     private let root: RootReplica
     private let socket: APISocket
-    private let worker: ReadWorker
-    /// Whether the replica has input that only its next turn will process.
-    var needsTurn = false
     /// The number of blocking queries of each client that has a limit on them.
     private var waiters: [RateLimitKey: Int] = [:]
 
@@ -30,12 +20,10 @@ final class ConsulReplicaAdapter: ConsulBackend, EnvironmentAccess {
         _ components: NodeComponents, namespace: NamespaceReplica?, root: RootReplica, socket: APISocket,
         worker: ReadWorker
     ) {
-        (environment, core) = (components.services.environment, components.services.core)
-        (self.components, self.namespace, self.root) = (components, namespace, root)
-        (self.socket, self.worker) = (socket, worker)
+        (self.root, self.socket) = (root, socket)
+        super.init(components, namespace: namespace, worker: worker)
     }
 
-    var keyspace: Keyspace { core.node.replica.keyspace }
     var now: Instant { root.now }
     var responseBudget: Int { components.services.buffers.limit - socket.server.bufferedOutput }
 
@@ -65,11 +53,6 @@ final class ConsulReplicaAdapter: ConsulBackend, EnvironmentAccess {
         return read(&core.node)
     }
 
-    func wake() {
-        namespace?.recordActivity()
-        needsTurn = true
-    }
-
     func propose(
         _ action: any Action, by caller: ResolvedPrincipal?,
         then: @escaping (Result<Outcome, ConsulError>) -> Void
@@ -83,7 +66,7 @@ final class ConsulReplicaAdapter: ConsulBackend, EnvironmentAccess {
         }
         // Writes of keys skip the slow casts below.
         guard type(of: action) != ApplyKeyOperations.self else { return submit() }
-        if let refusal = configuration.checkNetworks.refusal(of: action) {
+        if let refusal = configuration.checkNetworks.refusal(of: action, on: configuration.name) {
             return then(.failure(ConsulError(403, refusal)))
         }
         guard let heartbeat = action as? UpdateCheck else { return submit() }
@@ -99,15 +82,7 @@ final class ConsulReplicaAdapter: ConsulBackend, EnvironmentAccess {
     }
 
     func readIndex(then: @escaping (ConsulError?) -> Void) {
-        wake()
-        let token = core.pending.insert(.continuation { then($0.map(ConsulError.init)) })
-        core.step(.read(token: token, deadline: now + Self.timeout))
-    }
-
-    func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
-        -> Bool
-    {
-        worker.submit(work, then: then)
+        readIndex(before: now + Self.timeout) { then($0.map(ConsulError.init)) }
     }
 
     // MARK: Authentication

@@ -7,31 +7,18 @@ import Replication
 import Store
 
 /// Gives the etcd services access to the root replica, or to a namespace's.
-final class EtcdReplicaAdapter: EtcdReplica, EnvironmentAccess {
-    private static let timeout = Instant.TimeAmount.seconds(5)
-
-    let environment: NodeEnvironment
-    let components: NodeComponents
-    let core: ReplicaCore
-    /// Nil for the root replica.
-    let namespace: NamespaceReplica?
-    private let worker: ReadWorker
+final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
     private let unsentBytes: () -> Int
-    /// Whether the replica has input that only its next turn will process.
-    var needsTurn = false
     private var transfers: [(target: NodeID, deadline: Instant, completion: (EtcdError?) -> Void)] = []
 
     init(
         _ components: NodeComponents, namespace: NamespaceReplica?, worker: ReadWorker,
         unsentBytes: @escaping () -> Int
     ) {
-        (environment, core) = (components.services.environment, components.services.core)
-        (self.components, self.namespace, self.worker, self.unsentBytes) = (
-            components, namespace, worker, unsentBytes
-        )
+        self.unsentBytes = unsentBytes
+        super.init(components, namespace: namespace, worker: worker)
     }
 
-    var keyspace: Keyspace { core.node.replica.keyspace }
     var isNamespace: Bool { namespace != nil }
     var responseBudget: Int { components.services.buffers.limit - unsentBytes() }
 
@@ -55,11 +42,6 @@ final class EtcdReplicaAdapter: EtcdReplica, EnvironmentAccess {
         return status
     }
 
-    func wake() {
-        namespace?.recordActivity()
-        needsTurn = true
-    }
-
     func propose(
         _ operation: Operation, by caller: ResolvedPrincipal?,
         then: @escaping (Result<Outcome, EtcdError>) -> Void
@@ -78,15 +60,7 @@ final class EtcdReplicaAdapter: EtcdReplica, EnvironmentAccess {
     }
 
     func readIndex(then: @escaping (EtcdError?) -> Void) {
-        wake()
-        let token = core.pending.insert(.continuation { then($0.map(EtcdError.init)) })
-        core.step(.read(token: token, deadline: now + Self.timeout))
-    }
-
-    func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
-        -> Bool
-    {
-        worker.submit(work, then: then)
+        readIndex(before: now + Self.timeout) { then($0.map(EtcdError.init)) }
     }
 
     func millisecondsLeft(onTimer timer: UInt64) -> Int64? {

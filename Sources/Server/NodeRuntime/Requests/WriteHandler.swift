@@ -109,7 +109,7 @@ final class WriteHandler: LoopComponent {
     /// Takes over a heartbeat, or rejects a check that can't run. Returns false for all other actions.
     private func servesWithoutLog(_ action: any Action, _ plan: WritePlan, on handle: RequestHandle) -> Bool {
         guard type(of: action).code.family == UpdateCheck.code.family else { return false }
-        if let refusal = configuration.checkNetworks.refusal(of: action) {
+        if let refusal = configuration.checkNetworks.refusal(of: action, on: configuration.name) {
             responder.reject(handle, .featureDisabled, plan.traits, detail: refusal)
             return true
         }

@@ -24,13 +24,15 @@ public struct CheckNetworks: Sendable {
 
     /// Returns why a check that the action adds could never run. This only gives an early error: the
     /// networks are enforced when a probe connects.
-    func refusal(of action: any Action) -> String? {
+    func refusal(of action: any Action, on node: String) -> String? {
         let checks =
             (action as? RegisterInstance)?.instance.checks ?? (action as? PutCheck).map { [$0.check] }
         for check in checks ?? [] where check.definition.isActive {
-            if isEmpty { return "HTTP and TCP checks are disabled: start the nodes with --check-networks" }
+            if isEmpty {
+                return "HTTP and TCP checks are disabled on \(node): start the nodes with --check-networks"
+            }
             if let host = CheckTarget.host(of: check.definition), parseIPAddress(host).map(allows) == false {
-                return "checks may not connect to \(host), which is not in --check-networks"
+                return "checks may not connect to \(host), which is not in --check-networks on \(node)"
             }
         }
         return nil

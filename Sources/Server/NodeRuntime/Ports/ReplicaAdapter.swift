@@ -1,0 +1,43 @@
+import API
+import NodeCore
+import Primitives
+import Replication
+import Store
+
+/// What the etcd and Consul APIs both need from the replica that a port serves.
+class ReplicaAdapter: EnvironmentAccess {
+    static let timeout = Instant.TimeAmount.seconds(5)
+
+    let environment: NodeEnvironment
+    let components: NodeComponents
+    let core: ReplicaCore
+    /// Nil for the root replica.
+    let namespace: NamespaceReplica?
+    private let worker: ReadWorker
+    /// Whether the replica has input that only its next turn will process.
+    final var needsTurn = false
+
+    init(_ components: NodeComponents, namespace: NamespaceReplica?, worker: ReadWorker) {
+        (environment, core) = (components.services.environment, components.services.core)
+        (self.components, self.namespace, self.worker) = (components, namespace, worker)
+    }
+
+    final var keyspace: Keyspace { core.node.replica.keyspace }
+
+    final func wake() {
+        namespace?.recordActivity()
+        needsTurn = true
+    }
+
+    /// Calls `then` when the replica has applied all committed writes, or with the reason why it can't.
+    final func readIndex(before deadline: Instant, then: @escaping (ProblemCode?) -> Void) {
+        wake()
+        core.step(.read(token: core.pending.insert(.continuation(then)), deadline: deadline))
+    }
+
+    final func offload<Value: Sendable>(
+        _ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void
+    ) -> Bool {
+        worker.submit(work, then: then)
+    }
+}
