@@ -55,7 +55,7 @@ import Testing
         ("ns.parley", 0),
         ("orders.ns.parley", 0), ("cart.service.orders.ns.parley", 0), ("cart.service.parley", 3),
         ("red.web.service.parley", 3), ("web.parley", 3), ("0a00000g.addr.parley", 3),
-        ("web._tcp.service.parley", 3),
+        ("web._tcp.service.parley", 3), ("2.web.service.parley", 0), ("1.2.web.service.parley", 3),
     ])
     func `a negative answer has the SOA`(name: String, code: Int) throws {
         let reply = try ask(query(name, .aaaa))
@@ -70,6 +70,12 @@ import Testing
         for record in reply.additional {
             #expect(try ask(query(record.owner, record.type ?? .soa)).answers.map(\.data) == [record.data])
         }
+    }
+
+    @Test(arguments: [UInt8(0), 0x80]) func `the DO bit is copied`(bit: UInt8) throws {
+        var request = query("web.service.parley", payloadSize: 1_232)
+        request[request.count - 4] = bit
+        #expect(try Array(ask(request).bytes.suffix(4)) == [bit, 0, 0, 0])
     }
 
     @Test func `a host name becomes an alias`() throws {

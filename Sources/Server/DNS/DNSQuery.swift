@@ -34,7 +34,7 @@ package struct DNSQuery: Sendable {
     private let isOverTCP: Bool
     /// Nil if the query is malformed.
     private(set) var question: Question?
-    private(set) var edns: (payloadSize: Int, version: UInt8)?
+    private(set) var edns: (payloadSize: Int, version: UInt8, isDNSSECOK: Bool)?
 
     /// Returns nil for a message that must be ignored. Responding to a response could start a loop.
     package init?(_ message: ArraySlice<UInt8>, isOverTCP: Bool) {
@@ -62,7 +62,7 @@ package struct DNSQuery: Sendable {
             _ = try reader.raw(Int(reader.uint16()))
             guard type == RecordType.opt.rawValue else { continue }
             guard edns == nil, owner?.labels == [], index >= firstAdditional else { throw Malformed() }
-            edns = (Int(size), ttl[1])
+            edns = (Int(size), ttl[1], ttl[2] & 0x80 != 0)
         }
         try reader.expectEnd()
         return question

@@ -46,7 +46,7 @@ package struct DNSResponse {
 
     /// Encodes as many records as fit. Only a missing answer or SOA is truncation (RFC 2181, section 9).
     package func encoded(for query: DNSQuery) -> [UInt8] {
-        let options = query.edns == nil ? [] : optRecord
+        let options = query.edns == nil ? [] : optRecord(for: query)
         var writer = RecordWriter(query.question, limit: query.maxResponseBytes - options.count)
         var (answerCount, authorityCount, additionalCount) = (0, 0, options.isEmpty ? 0 : 1)
         var flags = HeaderFlag.response | code.rawValue & 0xf
@@ -70,13 +70,16 @@ package struct DNSResponse {
         return networkBytes([query.id, flags] + counts.map { UInt16($0) }) + writer.bytes + options
     }
 
-    private var optRecord: [UInt8] {
+    private func optRecord(for query: DNSQuery) -> [UInt8] {
         let (extendedError, otherError): (UInt16, UInt16) = (15, 0)
         var data: [UInt8] = []
         if let text = reason?.utf8 {
             data = networkBytes([extendedError, UInt16(2 + text.count), otherError]) + text
         }
         let (size, extendedCode) = (UInt16(DNSQuery.maxDatagramBytes), (code.rawValue >> 4) << 8)
-        return [0] + networkBytes([RecordType.opt.rawValue, size, extendedCode, 0, UInt16(data.count)]) + data
+        // The DO bit must be copied, even without DNSSEC (RFC 3225, section 3).
+        let flags: UInt16 = query.edns?.isDNSSECOK == true ? 0x8000 : 0
+        let fields: [UInt16] = [RecordType.opt.rawValue, size, extendedCode, flags, UInt16(data.count)]
+        return [0] + networkBytes(fields) + data
     }
 }

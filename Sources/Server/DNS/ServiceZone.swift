@@ -58,8 +58,14 @@ package struct ServiceZone {
             case .service(let name, let tag, let namespace):
                 switch lookUp(name, namespace) {
                 case .failure(let code, let reason): return DNSResponse(code: code, reason: reason)
-                case .instances(var instances):
-                    if let tag { instances = instances.filter { $0.tags.contains(tag) } }
+                case .instances(let all):
+                    let instances = tag.map { tag in all.filter { $0.tags.contains(tag) } } ?? all
+                    // NXDOMAIN would also deny the longer names of tags that contain dots (RFC 8020).
+                    if instances.isEmpty, let tag,
+                        all.contains(where: { $0.tags.contains { $0.hasSuffix("." + tag) } })
+                    {
+                        return DNSResponse(code: .noError, zone: domain)
+                    }
                     return response(with: instances, type, in: domain, maxBytes: query.maxResponseBytes)
                 }
             }
