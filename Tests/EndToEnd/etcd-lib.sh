@@ -30,3 +30,26 @@ start_real_etcd() {
     within 30 is_etcd_healthy "$client"
 }
 is_etcd_healthy() { [ "$(status "$1/health")" = 200 ]; }
+# Starts the nodes with TLS and authentication; `ctl` is then root. Needs secured.sh.
+start_secured_etcd() {
+    local i
+    "$PARLEY_BIN" certs "$WORK/certs" --node n1=127.0.0.1 --node n2=127.0.0.1 --node n3=127.0.0.1 >/dev/null
+    echo "cacert = \"$PARLEY_CA\"" >>"$WORK/.curlrc"
+    export ETCD_SCHEME=https ETCDCTL_CACERT=$PARLEY_CA
+    for i in $NODES; do restart_secured_etcd "$i"; done
+    wait_ready
+    within 10 has_client_urls
+    { ctl user add root:root-secret && ctl role add root && ctl user grant-role root root && ctl auth enable; } >/dev/null
+    export ETCDCTL_USER=root:root-secret
+    mkdir "$WORK/root"
+    printf 'cacert = "%s"\nuser = "%s"\n' "$PARLEY_CA" "$ETCDCTL_USER" >"$WORK/root/.curlrc"
+}
+secured_leader() { CURL_HOME=$WORK/root leader; }
+restart_secured_etcd() { start_etcd "$1" --tls-cert "$WORK/certs/n$1.crt" --tls-key "$WORK/certs/n$1.key" --tls-ca "$PARLEY_CA"; }
+add_etcd_user() { # add_etcd_user NAME read|readwrite PREFIX: the password is NAME-secret
+    ctl role add "$1"
+    ctl role grant-permission "$1" --prefix "$2" "$3"
+    ctl user add "$1:$1-secret"
+    ctl user grant-role "$1" "$1"
+} >/dev/null
+ctl_as() { ETCDCTL_USER=$1:$1-secret ctl "${@:2}"; }
