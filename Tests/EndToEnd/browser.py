@@ -6,6 +6,7 @@ Each line of standard input is a word and what belongs to it; each is answered b
   go URL          opens a page
   size WIDTH      as wide as this, and a phone if that is narrow
   downloads DIR   saves downloads in this directory
+  insecure        accepts any TLS certificate
   do JS           does it, and tells what it gives as JSON
   until JS        waits until it is true; "not in time" after 15 seconds
   console         what was complained of since the last time, as a JSON list
@@ -100,6 +101,8 @@ class Browser:
                       mobile=width < 600)
         elif word == "downloads":
             self.call("Browser.setDownloadBehavior", behavior="allow", downloadPath=rest)
+        elif word == "insecure":
+            self.call("Security.setIgnoreCertificateErrors", ignore=True)
         elif word == "do":
             return json.dumps(self.evaluate(rest))
         elif word == "until":

@@ -5,33 +5,14 @@ source "$(dirname "$0")/lib.sh"
 # shellcheck source=clients/python/install.sh
 source "$(dirname "$0")/clients/python/install.sh"
 install_wheel
-NODES=1
-url() { echo "https://127.0.0.1:$((PORT + $1 - 1))"; }
-parley() { "$PARLEY_BIN" "$@"; }
-parley certs certs --node n1=127.0.0.1 --node n2=127.0.0.1 >/dev/null
-export CURL_CA_BUNDLE=$WORK/certs/ca.crt PARLEY_CA=$WORK/certs/ca.crt PARLEY_ENDPOINTS PARLEY_AUTH_TOKEN
-is_ready() { [ "$(status "$(url "$1")/readyz")" = 200 ]; }
-up() {
-    start "$1" --tls-cert "certs/n$1.crt" --tls-key "certs/n$1.key" --tls-ca certs/ca.crt "${@:2}"
-    within 60 is_ready "$1"
-    PARLEY_ENDPOINTS=$(url "$1")
-}
-api() { get -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$PARLEY_ENDPOINTS$1"; }
+# shellcheck source=restored-lib.sh
+source "$root/Tests/EndToEnd/restored-lib.sh"
 
-up 1
-PARLEY_AUTH_TOKEN=$(parley auth bootstrap)
+start_original
 id=$(parley task add square 12 | jq -r .id)
-{
-    parley auth enable
-    parley task fail "$id" --final --token "$(parley task claim | jq .token)"
-    parley schedule set s '0 12 1 7 *' k --time-zone Asia/Kolkata
-    parley backup all.parley
-    end KILL 1
-    rm -r n1
-    parley restore all.parley --name n1 --data-dir n1 --cluster "$(cluster)" --cluster-name second
-} >/dev/null
-up 1 --cluster-name second
-up 2 --cluster-name second --join "$(url 1)"
+parley task fail "$id" --final --token "$(parley task claim | jq .token)" >/dev/null
+parley schedule set s '0 12 1 7 *' k --time-zone Asia/Kolkata >/dev/null
+restore_and_join
 
 same "a schedule keeps its zone" "Asia/Kolkata 07-01T06:30" "$(api /schedules/s | jq -r '"\(.time_zone) \(.next[5:16])"')"
 check "the failed task is counted" grep -qxF 'parley_kind_tasks{kind="square",state="failed"} 1' <(api /metrics/work)

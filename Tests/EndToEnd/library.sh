@@ -51,3 +51,13 @@ end_all
 scenarios() { PARLEY_BIN=$PARLEY_BIN PORT=$PORT python3 "$root/Tests/EndToEnd/clients/run.py" "$@"; }
 check "the async client passes the shared scenarios" scenarios --driver "$bin/driver"
 check "the examples survive faults" scenarios --leader "$bin/leader" --config "$bin/config" --worker "$bin/worker"
+
+. "$root/Tests/EndToEnd/restored-lib.sh"
+start_original
+id=$(parley task add square 12 | jq -r .id)
+restore_and_join
+same "the first example runs on a node that joined a restored, secured cluster" db1 "$(timeout 60 "$bin/start")"
+same "with its fenced write" v42 "$(parley get deployed)"
+"$bin/worker" w >/dev/null &
+PID[worker]=$!
+same "and the worker completes a restored task" 144 "$(api "/tasks/$id?wait=9s" | jq -r .result)"

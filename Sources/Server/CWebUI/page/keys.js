@@ -46,8 +46,13 @@ async function loadChanges() {
     problem = null;
     if (isTreeMerged()) return;
     const from = since ?? Math.max(1, treeRevision() - 20);
+    const diff = (from) => look("/diff", { from, keys: true, limit: 50 });
     try {
-        changes = await look("/diff", { from, keys: true, limit: 50 });
+        changes = await diff(from).catch((refusal) => {
+            // After a compaction or a restore, the history is shorter than the default range.
+            if (since !== null || refusal.code !== "compacted") throw refusal;
+            return diff(refusal.problem.compact_revision);
+        });
     } catch (refusal) {
         if (refusal.status === 401) throw refusal;
         problem = refusal.message;
