@@ -1,5 +1,6 @@
 import HTTP
 import JSON
+import Store
 import Testing
 
 @Suite struct ServiceTests {
@@ -40,6 +41,46 @@ import Testing
             #expect(node.get("session/list").column("ID") == sessions)
         }
         #expect(node.put("session/create", body).text.contains("service:web"))
+    }
+
+    @Test(arguments: [
+        ("service", #"{"Name":"web","Check":{"TTL":"9s"}}"#),
+        ("service", #"{"Name":"web","Check":{"TTL":"90s","Timeout":"90s"}}"#),
+        ("check", #"{"ID":"service:web","Name":"c","ServiceID":"web","TTL":"9s"}"#),
+    ])
+    func `a repeated registration keeps the status and sessions, and restarts the TTL`(
+        kind: String, body: String
+    ) throws {
+        var version: UInt64? { node.keyspace.instances(of: "web").first?.checks.first?.version }
+        node.put("agent/service/register", web)
+        let (id, first) = (try node.session(#"{"ServiceChecks":[{"ID":"service:web"}]}"#), version)
+        #expect(node.put("agent/\(kind)/register", body).status == 200)
+        node.fireTimers(of: 1)
+        #expect(node.get("health/checks/web").column("Status") == ["passing"] && version != first)
+        #expect(node.get("session/list").column("ID") == [id])
+    }
+
+    @Test func `a native instance is deregistered under the node that the catalog lists`() {
+        func register(_ service: String) {
+            let action = RegisterInstance {
+                ($0.instance.service, $0.instance.id, $0.instance.address) = (service, "a", "10.0.0.5")
+            }
+            node.apply(.act(action))
+        }
+        func deregister(on host: String) -> Int? {
+            node.put("catalog/deregister", #"{"Node":"\#(host)","ServiceID":"a"}"#).status
+        }
+        register("web")
+        #expect(deregister(on: "10.0.0.6") == 200)
+        #expect(node.get("catalog/service/web").column("Node") == ["10.0.0.5"])
+        #expect(deregister(on: "10.0.0.5") == 200 && node.get("catalog/service/web").text == "[]")
+        ["web", "db"].forEach(register)
+        #expect(deregister(on: "10.0.0.5") == 409 && node.keyspace.services().count == 2)
+    }
+
+    @Test func `a metadata filter without a value matches an empty value`() {
+        node.put("catalog/register", #"{"Node":"db","Address":"192.0.2.9","NodeMeta":{"spot":""}}"#)
+        #expect(node.get("catalog/nodes?node-meta=spot").column("Node") == ["db"])
     }
 
     @Test func `the catalog holds hosts without agents`() {

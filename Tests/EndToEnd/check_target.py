@@ -20,6 +20,8 @@ async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
         file = Path(sys.argv[2], name)
         status = file.read_text().strip() if file.is_file() else "200"
         writer.write(f"HTTP/1.1 {status} Status\r\nLocation: /followed\r\n\r\n".encode())
+        if name == "unfinished":
+            await reader.read()
         while name == "endless":
             writer.write(bytes(65536))
             await writer.drain()

@@ -94,3 +94,8 @@ same "an address outside the networks is rejected" feature_disabled "$(register 
 register web/named "{\"http\":\"http://localhost:${TARGET#*:}/\"}" >/dev/null
 check "a name is checked after it is resolved" within 30 explains web/named "critical the address is not in"
 same "and the target saw no request" "$probes" "$(wc -l <"$WORK/probes")"
+
+call PUT /ns/moved --json '{"replicas":1}' >/dev/null
+AT=$(url 1)/ns/moved register web/named "{\"http\":\"http://localhost:${TARGET#*:}/\"}" >/dev/null
+names_namespace() { call GET /doctor | jq -e 'any(.findings[]; .code == "checks_blocked" and (.detail | contains("moved")))' >/dev/null; }
+check "the doctor reports a namespace's blocked checks" within 30 names_namespace

@@ -42,6 +42,7 @@ echo 302 >"$WORK/redirect"
 http plain '"failure_threshold":2,"headers":{"X-Key":"secret"}'
 http redirect
 http endless '"timeout_ms":60000'
+http unfinished '"timeout_ms":500'
 http hang '"timeout_ms":200'
 register probed/tcp "{\"tcp\":\"$TARGET\",\"interval_ms\":200}" >/dev/null
 register silent/a '{"ttl_ms":200}' >/dev/null
@@ -53,6 +54,7 @@ echo 429 >"$WORK/plain"
 check "429 is a warning" within 30 is probed/plain warning
 check "a redirect is not followed" within 30 explains probed/redirect "critical HTTP 302"
 check "an endless body is cut off" within 30 is probed/endless passing
+check "the status counts even if the body never ends" within 30 is probed/unfinished passing
 check "a target that hangs times out" within 30 explains probed/hang "critical Timeout"
 check "a TCP check passes" within 30 is probed/tcp passing
 end KILL 99

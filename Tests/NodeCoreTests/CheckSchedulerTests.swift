@@ -67,9 +67,15 @@ import Testing
         track(1, .ttl, .critical)
         track(2, .ttl, .passing, at: 5)
         track(3, .ttl, .critical, at: 10)
-        track(4, .ttl, .critical, at: 20)
         #expect(verdicts(at: 39) == [])
         #expect(verdicts(at: 40) == ["remove"])
+    }
+
+    @Test mutating func `a new registration of a critical check restarts the time to its removal`() {
+        track(1, .ttl, .critical)
+        track(2, .ttl, .critical, at: 20)
+        #expect(verdicts(at: 49) == [])
+        #expect(verdicts(at: 50) == ["remove"])
     }
 
     @Test mutating func `critical targets that hang leave room for the others`() {

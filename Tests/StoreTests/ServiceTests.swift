@@ -88,6 +88,21 @@ private func registration(
         #expect(instance?.checks.map(\.id) == ["added"])
     }
 
+    @Test(arguments: [(HealthStatus.passing, false), (.critical, true)])
+    mutating func `a repeated registration restarts a probe only if it is critical`(
+        status: HealthStatus, restarts: Bool
+    ) throws {
+        let probed = registration {
+            ($0.checks[0].definition.kind, $0.checks[0].definition.target) = (.tcp, "10.0.0.1:80")
+            $0.checks[0].status = status
+        }
+        run(probed)
+        let first = try #require(instance)
+        run(probed)
+        #expect((instance?.checks[0].version != first.checks[0].version) == restarts)
+        #expect(instance?.modifyIndex == first.modifyIndex)
+    }
+
     @Test mutating func `a verdict is void in another term or after a newer registration`() throws {
         func removal(of version: UInt64, term: UInt64) -> RecordVerdicts {
             let verdict = CheckVerdict { ($0.instance, $0.version) = (Self.key, version) }

@@ -27,6 +27,8 @@ struct Table {
     var items = "items"
     /// Whether the list is paginated.
     var hasPages = true
+    /// The paths of fields whose presence matters even if their text is empty.
+    var flags: Set<String> = []
 
     /// The maximum number of rows shown; the summary counts all items.
     private static let maxRows = 1_000
@@ -76,6 +78,10 @@ struct Table {
         let names = path.split(separator: ".").map(String.init)
         let parent = names.dropLast().reduce(Optional(item)) { value, name in value?[name] }
         guard let parent, let name = names.last else { return "-" }
+        if let elements = parent.elements {
+            return text(.array(elements.compactMap { $0[name] }.filter { $0 != .string("") }))
+        }
+        if flags.contains(path), parent[name] == .string("") { return booleanLabels.yes }
         guard let value = parent[name] else {
             return parent.bytes(name).map { Terminal.printable($0) } ?? "-"
         }
@@ -157,8 +163,8 @@ extension Table {
         noun: "instance",
         columns: ["id", "address", "port", "status", "tags", "node", "maintenance"].map {
             ($0.uppercased(), $0)
-        },
-        state: "status", items: "instances", hasPages: false)
+        } + [("OUTPUT", "checks.output")],
+        state: "status", items: "instances", hasPages: false, flags: ["maintenance"])
     static let tasks = Table(
         noun: "task",
         columns: [

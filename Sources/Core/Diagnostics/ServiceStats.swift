@@ -23,6 +23,8 @@ package struct ServiceStats: DiagnosticCheck {
 /// Reports a leader that can't run its HTTP and TCP checks as registered.
 package struct HealthCheckStats: DiagnosticCheck {
     private let isBlocked: Bool, delay: Instant.TimeAmount
+    /// Nil for the default namespace.
+    package var namespace: String?
 
     /// `delay` is how long the oldest due probe has waited.
     package init(isBlocked: Bool, delay: Instant.TimeAmount) {
@@ -30,15 +32,17 @@ package struct HealthCheckStats: DiagnosticCheck {
     }
 
     package func findings(by reporter: ReportingNode) -> [Finding] {
-        let list = "curl '\(reporter.url)/services?pretty'"
+        let list = "curl '\(reporter.url)\(namespace.map { "/ns/\($0)" } ?? "")/services?pretty'"
+        let scope = namespace.map { " of the namespace \($0)" } ?? ""
         let blocked = Finding(
             .checksBlocked, .warning,
-            "A health check has a target outside the --check-networks of \(reporter.node).",
+            "A health check\(scope) has a target outside the --check-networks of \(reporter.node).",
             on: [reporter.node],
             effect: "The check keeps its last status, which may be wrong.",
             next: "\(list)  # correct the target, or give all nodes the same --check-networks")
         let late = Finding(
-            .checksLate, .warning, "Health checks on \(reporter.node) are \(formatDuration(delay)) late.",
+            .checksLate, .warning,
+            "Health checks\(scope) on \(reporter.node) are \(formatDuration(delay)) late.",
             on: [reporter.node], [Evidence("delay_ms", delay)],
             effect: "Failures and recoveries of instances are noticed late.",
             next: "\(list)  # remove instances that hang, or lower timeout_ms")

@@ -109,7 +109,8 @@ package final class ProbeRunner {
 
         func result(_ code: CURLcode) -> Probe.Result {
             if code == CURLE_OK, probe.method == nil { return .connected }
-            if code == CURLE_OK || receivedBytes > Self.maxBytes { return .responded(status: easy.status) }
+            // The status decides, even if the body is slow, endless or cut short.
+            if code == CURLE_OK || easy.status >= 200 { return .responded(status: easy.status) }
             if lackedSocket || code == CURLE_OUT_OF_MEMORY { return .aborted }
             return wasBlocked && !wasAllowed ? .blocked : .failed(String(cString: curl_easy_strerror(code)))
         }

@@ -35,8 +35,8 @@ struct ServiceRegister: ParsableCommand, AcceptsRawBytes {
     var interval: DurationArgument?
     @Option(
         help: ArgumentHelp(
-            "Remove the instance when it has been critical for this long; 0s for never. (default: 1m with a "
-                + "command)", valueName: "time"))
+            "Remove the instance when it has been critical for this long; 0s for never. With a command, only "
+                + "missed heartbeats count. (default: 1m with a command)", valueName: "time"))
     var deregisterAfter: DurationArgument?
     @Argument(parsing: .postTerminator, help: "The command to run, after --.") var command: [String] = []
     @OptionGroup(title: "Connection") var connection: ClientOptions

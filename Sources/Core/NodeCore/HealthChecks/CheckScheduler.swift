@@ -64,7 +64,7 @@ package struct CheckScheduler {
             let start = now + (isInherited ? Self.delay(ofInherited: check) : .zero)
             var entry = Entry(instance: instance, check: check, due: previous?.due ?? start)
             if !check.definition.isActive { entry.due = start + entry.interval }
-            if check.status == .critical { entry.criticalSince = previous?.criticalSince ?? start }
+            if check.status == .critical { entry.criticalSince = start }
             insert(entry)
         }
         expiries.dropStale(entries)

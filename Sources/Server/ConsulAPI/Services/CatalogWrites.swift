@@ -64,7 +64,7 @@ struct CatalogWrites {
         let (service, check) = (try fields.string("ServiceID"), try fields.string("CheckID"))
         call.audit([node, service ?? check].compactMap { $0.map { Array($0.utf8) } })
         if let service {
-            remove(DeregisterInstance { $0.selector = .id(service, node: node) })
+            executor.catchUp(call) { remove(DeregisterInstance { $0.selector = selector(of: service) }) }
         } else if let check {
             remove(
                 RemoveCheck {
@@ -72,6 +72,19 @@ struct CatalogWrites {
                 })
         } else {
             remove(DeregisterNode { $0.node = node })
+        }
+    }
+
+    /// A native instance has no node, and is listed under its address.
+    private func selector(of id: String) -> InstanceSelector {
+        let (state, registered) = (executor.backend.keyspace, InstanceSelector.id(id, node: node))
+        guard (try? state.instance(selectedBy: registered)) == nil else { return registered }
+        do throws(Rejection) {
+            let native = try state.instance(selectedBy: .id(id, node: ""))
+            return native.address == node ? .key(native.key) : registered
+        } catch {
+            // The store names the cause if several services share the ID.
+            return ConsulError(error).status == 404 ? registered : .id(id, node: "")
         }
     }
 

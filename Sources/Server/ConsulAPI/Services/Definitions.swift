@@ -93,7 +93,7 @@ extension HealthCheck {
         default:
             throw .badRequest("Invalid check: it needs either a TTL, or an Interval with one of HTTP and TCP")
         }
-        definition.timeout = try fields.milliseconds("Timeout") ?? 10_000
+        definition.timeout = try definition.isActive ? fields.milliseconds("Timeout") ?? 10_000 : 10_000
         definition.method = try fields.string("Method") ?? "GET"
         definition.headers = try fields.value("Header", "an object of arrays of strings", Self.headers) ?? []
         definition.skipsTLSVerification = try fields.flag("TLSSkipVerify")

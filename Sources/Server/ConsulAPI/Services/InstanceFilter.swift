@@ -15,7 +15,7 @@ struct InstanceFilter {
     init(_ call: ConsulCall) throws(ConsulError) {
         let isOfService = call.route == .serviceHealth || call.route == .catalogService
         tags = isOfService ? call.texts("tag").filter { !$0.isEmpty } : []
-        nodeMeta = call.texts("node-meta")
+        nodeMeta = call.texts("node-meta").map { $0.contains(":") ? $0 : $0 + ":" }
         isPassingOnly = try call.flag("passing") == true && call.route == .serviceHealth
     }
 

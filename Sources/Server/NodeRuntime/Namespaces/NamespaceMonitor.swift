@@ -47,6 +47,13 @@ final class NamespaceMonitor: EnvironmentAccess {
         return entries.map { stats(of: $0, live: live) }
             + (isLeader && !entries.isEmpty ? [placementStats(live: live)] : [])
             + host.replicas.flatMap(\.components.operations.backups.stats)
+            + entries.compactMap(healthCheckStats)
+    }
+
+    private func healthCheckStats(of namespace: Namespace) -> (any DiagnosticCheck)? {
+        var stats = host.replica(of: namespace.group)?.components.services.doctor.healthChecks
+        stats?.namespace = namespace.name
+        return stats
     }
 
     private func placementStats(live: Set<NodeID>) -> PlacementStats {

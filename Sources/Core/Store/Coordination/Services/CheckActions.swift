@@ -20,7 +20,7 @@ package struct PutCheck: InstanceAction {
     }
 
     package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> InstanceChange {
-        var register = RegisterInstance { $0.keepsOtherChecks = true }
+        var register = RegisterInstance { ($0.keepsOtherChecks, $0.keepsStatus) = (true, true) }
         if case .key(let key) = selector, key.isNodeEntry, state.instance(key) == nil {
             (register.instance.node, register.instance.origin) = (key.node, .agent)
         } else {

@@ -39,13 +39,14 @@ extension InstanceAction {
     }
 }
 
-/// Creates or replaces an instance. Maintenance, and the status of unchanged active checks, are kept.
+/// Creates or replaces an instance. Maintenance, and the status of unchanged active checks, are kept. TTLs
+/// and deregistration periods start again.
 package struct RegisterInstance: Action {
     package static let code = ActionCode(141, 1), minLevel = FormatLevel.services, consumesSpace = true
     package var instance = ServiceInstance()
     /// Whether existing checks stay although `instance` does not list them.
     package var keepsOtherChecks = false
-    /// Whether unchanged TTL checks keep their status too.
+    /// Whether TTL checks and changed checks keep their status too, as in Consul.
     package var keepsStatus = false
     package init() {}
 
@@ -104,14 +105,16 @@ package struct RegisterInstance: Action {
 
     private func start(_ check: inout HealthCheck, replacing old: ServiceInstance?, in state: inout Keyspace)
     {
-        if check.definition.isActive || keepsStatus && check.definition.kind == .ttl,
-            let previous = old?.indexOfCheck(check.id).flatMap({ old?.checks[$0] }),
-            previous.definition.encoded == check.definition.encoded
-        {
-            (check.status, check.output, check.version) = (previous.status, previous.output, previous.version)
-        } else {
-            check.set(check.status, output: check.output, in: &state)
+        if let previous = old?.indexOfCheck(check.id).flatMap({ old?.checks[$0] }) {
+            let isSameProbe =
+                check.definition.isActive && previous.definition.encoded == check.definition.encoded
+            if isSameProbe || keepsStatus && check.definition.kind != .manual {
+                (check.status, check.output) = (previous.status, previous.output)
+            }
+            // A new version would discard the failed probes that count towards the threshold.
+            if isSameProbe, previous.status != .critical { return check.version = previous.version }
         }
+        check.set(check.status, output: check.output, in: &state)
     }
 }
 
