@@ -85,6 +85,7 @@ struct LeaderWriteTests {
         var owner = ReplicaHarness(tune: { $0.maxUncommittedEntries = 4 })
         owner.lead()
         owner.turn(owner.put(1), owner.put(2))
+        owner.now = owner.now + owner.replica.limits.batchDelay
         let term = owner.replica.raft.term
         let effects = owner.turn(
             .received(.forward(Forward(term: term, commands: [owner.command(8)])), from: NodeID(2)),
@@ -182,6 +183,7 @@ struct LeaderWriteTests {
             ])
         internalWrite.requestID = ReplicaHarness.request(8)
         internalWrite.token = 8
+        owner.now = owner.now + limits.batchDelay
         #expect(owner.turn(.write(internalWrite)).rejected.isEmpty)
         #expect(owner.commit().answered == [4, 5, 6, 8])
         #expect(owner.turn(owner.put(9), owner.put(10), owner.put(11)).rejected == [11: .overloaded])

@@ -46,6 +46,7 @@ extension Raft {
         {
             return send(.readIndexRequest(token: number), to: leader, into: &effects)
         }
+        guard let count = leadership?.reads.count, count > 0 else { return }
         // Thesis 6.4: "If the leader has not yet marked an entry from its current term committed, it waits
         // until it has done so. […] The leader saves its current commit index in a local variable readIndex."
         // A membership change may have shrunk the quorum enough to confirm the current round.

@@ -1,4 +1,4 @@
-import Primitives
+package import Primitives
 
 // The leader's side of replication: sending entries, handling responses and advancing the commit index.
 
@@ -106,7 +106,7 @@ extension Raft {
     /// Thesis, figure 3.1: "If there exists an N such that N > commitIndex, a majority of matchIndex[i] ≥ N,
     /// and log[N].term == currentTerm: set commitIndex = N". The leader's own match index is its durable
     /// index.
-    mutating func advanceLeaderCommit(at now: Instant, into effects: inout [Effect]) {
+    package mutating func advanceLeaderCommit(at now: Instant, into effects: inout [Effect]) {
         guard let leadership, leadership.mayCommit else { return }
         self.leadership?.mayCommit = false
         let quorumIndex = configuration.quorum.greatest { node in

@@ -162,8 +162,11 @@ public struct Raft: Sendable {
     public mutating func persistCommit() { durability.markHardStateDirty() }
 
     /// Ends an event loop iteration and emits the batched effects: one disk write for all new entries,
-    /// appends to peers, a heartbeat round for pending reads, and commit index updates.
-    public mutating func flush(at now: Instant, into effects: inout [Effect]) {
+    /// appends to peers, a heartbeat round for pending reads, and commit index updates. A caller that holds
+    /// the updates back should flush again soon, or they wait for the next append or heartbeat.
+    public mutating func flush(
+        at now: Instant, holdsCommitUpdates: Bool = false, into effects: inout [Effect]
+    ) {
         advanceLeaderCommit(at: now, into: &effects)
         if isOutOfService, role == .leader { transferOnceReplicated(at: now, into: &effects) }
         let state = HardState(term: term, vote: vote, commit: commit)
@@ -172,7 +175,7 @@ public struct Raft: Sendable {
         }
         replicateToAll(at: now, into: &effects)
         beginReads(at: now, into: &effects)
-        sendCommitUpdates(into: &effects)
+        if !holdsCommitUpdates { sendCommitUpdates(into: &effects) }
         if commit > announcedCommit {
             announcedCommit = commit
             effects.append(.committed(commit))

@@ -169,12 +169,12 @@ extension Replica {
         nextTimer = next
     }
 
-    /// Proposes a command issued by the leader itself, before or after the other proposals of this loop
-    /// iteration.
+    /// Proposes a command issued by the leader itself, before or after the other queued proposals.
     mutating func propose(_ command: CoordinationCommand, wall: WallTime, first: Bool = false) {
         let command = Command(requestID: .none, time: wall, operation: .coordinate(command))
         let proposal = QueuedProposal(
             requestID: .none, term: raft.term, origin: nil, payload: command.encode())
         proposals.insert(proposal, at: first ? 0 : proposals.count)
+        batching.releaseWrites()
     }
 }

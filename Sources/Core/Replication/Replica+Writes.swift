@@ -199,10 +199,12 @@ extension Replica {
         }
     }
 
-    /// Passes this loop iteration's proposals to Raft.
+    /// Passes the queued proposals to Raft, unless they wait for the previous batch.
     mutating func propose(at now: Instant, into effects: inout [ReplicaEffect]) {
         defer { proposeMembers(at: now, into: &effects) }
         guard !proposals.isEmpty else { return }
+        let isLeader = raft.role == .leader && raft.transferTarget == nil
+        if isLeader, nextConfiguration == nil, batching.holdsWrites(at: now) { return }
         // A leader's queued proposals all belong to its current term. A node can't start and win an election
         // within one event loop iteration, because its own vote counts only once it is durable.
         assert(raft.role != .leader || proposals.allSatisfy { $0.term == raft.term })
@@ -210,6 +212,10 @@ extension Replica {
             .propose(proposals.map { Proposal(kind: .command, payload: $0.payload) }), at: now, into: &effects
         )
         proposals.removeAll(keepingCapacity: true)
+        // A sole voter needs no batching beyond the group commit of its disk.
+        if isLeader, configuration.voters.count > 1 {
+            batching.recordBatch(endingAt: raft.lastIndex, at: now)
+        }
     }
 
     /// Proposes the pending membership change separately from client writes, so that its rejection does not
@@ -300,7 +306,7 @@ extension Replica {
         }
     }
 
-    /// Handles Raft's rejection of the last `count` proposals of this loop iteration.
+    /// Handles Raft's rejection of the last `count` queued proposals.
     mutating func rejectProposals(
         _ count: Int, _ reason: ProposalRejection, at now: Instant, into effects: inout [ReplicaEffect]
     ) {

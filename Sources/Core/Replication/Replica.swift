@@ -22,6 +22,8 @@ public struct Replica: Sendable {
         public var entryCacheBytes = 8 << 20
         /// The maximum bytes of commands in one forward message.
         public var forwardBytes = 1 << 20
+        /// The longest time for which a leader collects writes while earlier ones are uncommitted.
+        public var batchDelay = Instant.TimeAmount.milliseconds(5)
         /// The maximum number of entries applied per loop iteration.
         public var appliesPerTurn = 8_192
         /// A command that changes more keys than this is deferred to the start of the next event loop
@@ -104,6 +106,7 @@ public struct Replica: Sendable {
     var writes = PendingWrites()
     var reads = PendingReads()
     var proposals: [QueuedProposal] = []
+    var batching: Batching
     /// The configuration to propose at the end of the loop iteration, after the writes.
     var nextConfiguration: Configuration?
     var raftEffects: [Consensus.Effect] = []
@@ -133,7 +136,7 @@ public struct Replica: Sendable {
     /// cluster has none yet.
     public var entropy: UInt64 = 0
 
-    /// A proposal queued in this loop iteration, and its origin.
+    /// A queued proposal, and its origin.
     struct QueuedProposal: Sendable {
         var requestID: RequestID
         /// The term in which the write must be proposed.
@@ -167,6 +170,7 @@ public struct Replica: Sendable {
         self.raft = raft
         self.keyspace = keyspace
         self.limits = limits
+        self.batching = Batching(delay: limits.batchDelay)
         self.checkpoint = checkpoint
         self.configuration = configuration
         self.appliedTerm = keyspace.appliedTerm
@@ -179,6 +183,8 @@ public struct Replica: Sendable {
     public var deadline: Instant {
         if keyspace.appliedIndex < raft.commit { return .zero }
         var deadline = min(raft.deadline, nextSweep, nextTimer, allowance.freeAt)
+        deadline = min(
+            deadline, proposals.isEmpty ? .never : batching.proposeAt, batching.commitUpdateAt ?? .never)
         if keyspace.history.id == nil { deadline = min(deadline, identityDeadline) }
         if !keyspace.isHistoryComplete { deadline = min(deadline, nextHistory) }
         if canSubmit && !writes.waiting.isEmpty { deadline = min(deadline, writes.retryAt) }
@@ -261,6 +267,10 @@ public struct Replica: Sendable {
     /// Ends a loop iteration: proposes or forwards the queued writes, starts the queued reads, and applies
     /// committed entries.
     public mutating func endTurn(at now: Instant, wall: WallTime, into effects: inout [ReplicaEffect]) {
+        // Whether queued writes still have to wait depends on the new commit index.
+        raft.advanceLeaderCommit(at: now, into: &raftEffects)
+        if !raftEffects.isEmpty { performRaftEffects(at: now, into: &effects) }
+        batching.recordCommit(raft.commit, at: now)
         correctTime(at: now, wall: wall)
         submitWaiting(at: now, into: &effects)
         driveTimers(at: now, wall: wall)
@@ -270,15 +280,18 @@ public struct Replica: Sendable {
         propose(at: now, into: &effects)
         forward(into: &effects)
         startReadRound(at: now, into: &effects)
-        raft.flush(at: now, into: &raftEffects)
-        performRaftEffects(at: now, into: &effects)
+        flushRaft(at: now, into: &effects)
         applyCommitted(at: now, into: &effects)
+        if deferredIndex == keyspace.appliedIndex.next {
+            // The followers should apply the large command at the same time as this node.
+            batching.releaseCommitUpdate()
+            flushRaft(at: now, into: &effects)
+        }
         if lacksIdentity, keyspace.history.id != nil {
             // The history ID (the cluster's random identity) was just applied. Write the commit index to disk
             // now, so that a restart replays that entry.
             raft.persistCommit()
-            raft.flush(at: now, into: &raftEffects)
-            performRaftEffects(at: now, into: &effects)
+            flushRaft(at: now, into: &effects)
         }
         if !keyspace.isHistoryComplete, now >= nextHistory {
             keyspace.continueHistory(limits.changesPerTurn)
@@ -290,6 +303,11 @@ public struct Replica: Sendable {
         cache.trim(to: limits.entryCacheBytes, applied: keyspace.appliedIndex)
         considerCheckpoint(into: &effects)
         nextSweep = min(writes.earliestDeadline, reads.earliestDeadline)
+    }
+
+    private mutating func flushRaft(at now: Instant, into effects: inout [ReplicaEffect]) {
+        raft.flush(at: now, holdsCommitUpdates: batching.commitUpdateAt != nil, into: &raftEffects)
+        performRaftEffects(at: now, into: &effects)
     }
 
     /// Steps Raft and performs its effects.
@@ -309,7 +327,9 @@ public struct Replica: Sendable {
             guard message.from == peer, message.to == raft.id else { return }
             stepRaft(.received(message), at: now, into: &effects)
             recordLeaderCommit(of: message)
+            if case .readIndexRequest = message.body { batching.recordFollowerRequest(at: now) }
         case .forward(let forward):
+            batching.recordFollowerRequest(at: now)
             handle(forward, from: peer, wall: wall, into: &effects)
         case .forwardRejected(let rejection):
             handle(rejection, from: peer, at: now, into: &effects)
