@@ -1,6 +1,6 @@
 """relay.py PORT TARGET FILE [DELAY]: forwards TCP and UDP from one loopback port to another.
 
-It appends the datagrams to FILE, and holds back the first bytes of each TCP connection for DELAY seconds.
+It appends the datagrams to FILE, or drops them if that is -. It holds back the first bytes of each TCP connection for DELAY seconds.
 """
 
 import contextlib
@@ -36,7 +36,8 @@ def forward_datagrams():
             udp.sendto(data, THERE)
 
 
-spawn(forward_datagrams)
+if sys.argv[3] != "-":
+    spawn(forward_datagrams)
 listener = socket.create_server(HERE)
 while True:
     client, _ = listener.accept()

@@ -82,6 +82,9 @@ public struct Node: Sendable {
         persistFor = [UInt64](repeating: 0, count: peers.count)
     }
 
+    /// Sets the time from which revisions and fencing tokens continue after a restore.
+    package mutating func setRestoreClock(_ time: WallTime) { replica.restoreClock = time }
+
     /// When ``NodeEvent/timeout`` is due.
     public var deadline: Instant {
         guard pending.isEmpty && replicaEffects.isEmpty else { return .zero }

@@ -35,7 +35,7 @@ extension Replica {
         historyProposal.retryAt = now + limits.timerRetry
         let id = historyProposal.id ?? HistoryID(max(1, entropy))
         historyProposal.id = id
-        let action = IdentifyHistory { ($0.id, $0.clock) = (id, wall.milliseconds) }
+        let action = IdentifyHistory { ($0.id, $0.clock) = (id, (restoreClock ?? wall).milliseconds) }
         propose(.act(AnyAction(action)), wall: wall, first: true)
     }
 

@@ -135,6 +135,9 @@ public struct Replica: Sendable {
     /// A per-process random number, from which the history ID (the cluster's random identity) is taken if the
     /// cluster has none yet.
     public var entropy: UInt64 = 0
+    /// The node's own clock, while a restore is pending. The time of log entries can't replace it: until
+    /// peers confirm the clock, that stays near the backup's time, so counters based on it would repeat.
+    package var restoreClock: WallTime?
 
     /// A queued proposal, and its origin.
     struct QueuedProposal: Sendable {

@@ -42,6 +42,7 @@ final class ClockService: LoopComponent {
         environment.wall = wallClock.wallTime(at: now, datagrams.probes)
         environment.logTime = wallClock.logTime(
             wall, after: core.node.replica.keyspace.lastTime, at: now, datagrams.probes)
+        if core.node.replica.keyspace.history.isPendingRestore { core.node.setRestoreClock(wall) }
     }
 
     var stamp: Stamp { logical.stamp }
