@@ -91,4 +91,5 @@ PID[5]=$!
 within 60 grep -qs "dig @" "$WORK/n5.log"
 within 30 quietly service register web --address 10.0.0.7 --port 80
 becomes "parley dev serves DNS" "1 1 80 0a000007.addr.parley." records 3 $web SRV
+check "a query without a question gets an OPT record" grep -q 'EDNS: version' <(ask 1 +header-only)
 end TERM 5

@@ -50,12 +50,17 @@ package struct DNSQuery: Sendable {
         isOverTCP ? Int(UInt16.max) : min(max(edns?.payloadSize ?? 0, 512), Self.maxDatagramBytes)
     }
 
-    private mutating func readSections(_ reader: inout ByteReader) throws -> Question {
-        guard try reader.uint16() == 1 else { throw Malformed() }
+    private mutating func readSections(_ reader: inout ByteReader) throws -> Question? {
+        // Without a question, the error must still have an OPT record (RFC 6891, section 6.1.1).
+        let questionCount = try reader.uint16()
+        guard questionCount <= 1 else { throw Malformed() }
         let firstAdditional = try Int(reader.uint16()) + Int(reader.uint16())
         let recordCount = try firstAdditional + Int(reader.uint16())
-        guard let name = try Self.readName(&reader) else { throw Malformed() }
-        let question = try Question(name: name, type: reader.uint16(), recordClass: reader.uint16())
+        var question: Question?
+        if questionCount == 1 {
+            guard let name = try Self.readName(&reader) else { throw Malformed() }
+            question = try Question(name: name, type: reader.uint16(), recordClass: reader.uint16())
+        }
         for index in 0..<recordCount {
             let owner = try Self.readName(&reader)
             let (type, size, ttl) = try (reader.uint16(), reader.uint16(), Array(reader.raw(4)))
