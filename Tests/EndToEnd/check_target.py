@@ -19,7 +19,9 @@ async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
             return
         file = Path(sys.argv[2], name)
         status = file.read_text().strip() if file.is_file() else "200"
-        writer.write(f"HTTP/1.1 {status} Status\r\nLocation: /followed\r\n\r\n".encode())
+        writer.write(f"HTTP/1.1 {status} Status\r\nLocation: /followed\r\n".encode())
+        if name != "cut":
+            writer.write(b"\r\n")
         if name == "unfinished":
             await reader.read()
         while name == "endless":

@@ -41,6 +41,7 @@ http() { register "probed/$1" "{\"http\":\"http://$TARGET/$1\",\"interval_ms\":2
 echo 302 >"$WORK/redirect"
 http plain '"failure_threshold":2,"headers":{"X-Key":"secret"}'
 http redirect
+http cut '"status":"passing","headers":{"X-Empty":""}'
 http endless '"timeout_ms":60000'
 http unfinished '"timeout_ms":500'
 http hang '"timeout_ms":200'
@@ -53,6 +54,8 @@ same "which readers do not see" false "$(call GET /services/probed | jq 'tostrin
 echo 429 >"$WORK/plain"
 check "429 is a warning" within 30 is probed/plain warning
 check "a redirect is not followed" within 30 explains probed/redirect "critical HTTP 302"
+check "a response that ends within its headers fails" within 30 is probed/cut critical
+check "an empty header is sent" grep -q X-Empty: "$WORK/probes"
 check "an endless body is cut off" within 30 is probed/endless passing
 check "the status counts even if the body never ends" within 30 is probed/unfinished passing
 check "a target that hangs times out" within 30 explains probed/hang "critical Timeout"

@@ -47,6 +47,7 @@ package final class ProbeRunner {
         private let allows: AddressFilter
         private var receivedBytes = 0
         private var wasBlocked = false, wasAllowed = false, lackedSocket = false
+        private var hasHeaders = false
 
         init(_ probe: Probe, allows: @escaping AddressFilter) {
             (self.probe, self.allows) = (probe, allows)
@@ -88,10 +89,16 @@ package final class ProbeRunner {
         }
 
         private static var onData: parley_curl_data_function {
-            { _, size, count, context in
+            { data, size, count, context in
                 guard let context else { return 0 }
                 let transfer = Unmanaged<Transfer>.fromOpaque(context).takeUnretainedValue()
                 transfer.receivedBytes += size * count
+                // libcurl passes each header line separately, and the empty line last.
+                if 1...2 ~= size * count, data?.pointee == 13 || data?.pointee == 10,
+                    transfer.easy.status >= 200
+                {
+                    transfer.hasHeaders = true
+                }
                 return transfer.receivedBytes > Transfer.maxBytes ? 0 : size * count
             }
         }
@@ -110,7 +117,8 @@ package final class ProbeRunner {
         func result(_ code: CURLcode) -> Probe.Result {
             if code == CURLE_OK, probe.method == nil { return .connected }
             // The status decides, even if the body is slow, endless or cut short.
-            if code == CURLE_OK || easy.status >= 200 { return .responded(status: easy.status) }
+            if hasHeaders { return .responded(status: easy.status) }
+            if code == CURLE_OK { return .failed("the response is incomplete") }
             if lackedSocket || code == CURLE_OUT_OF_MEMORY { return .aborted }
             return wasBlocked && !wasAllowed ? .blocked : .failed(String(cString: curl_easy_strerror(code)))
         }
