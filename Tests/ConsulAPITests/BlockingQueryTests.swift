@@ -53,6 +53,15 @@ import Testing
         #expect(query.index == 302 && query.text.contains("new"))
     }
 
+    @Test func `a queued evaluation is skipped when its client has left`() {
+        for key in 0..<300 { node.put("kv/\(key)") }
+        node.holdsJobs = true
+        let (jobs, queries) = (node.jobCount, (0..<3).map { _ in node.get("kv/?keys") })
+        queries[1].call?.cancel()
+        node.finishJobs()
+        #expect(queries.map(\.status) == [200, nil, 200] && node.jobCount == jobs + 2)
+    }
+
     @Test func `equal queries on a large service are rendered once`() {
         for id in 0..<70 { node.put("agent/service/register", #"{"Name":"s","ID":"\#(id)"}"#) }
         let queries = (0..<20).map { _ in block("health/service/s?passing") }

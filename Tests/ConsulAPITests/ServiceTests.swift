@@ -76,6 +76,12 @@ import Testing
         #expect(deregister(on: "10.0.0.5") == 200 && node.get("catalog/service/web").text == "[]")
         ["web", "db"].forEach(register)
         #expect(deregister(on: "10.0.0.5") == 409 && node.keyspace.services().count == 2)
+        #expect(deregister(on: "10.0.0.6") == 200 && node.keyspace.services().count == 2)
+    }
+
+    @Test func `a check may disable redirects, which are never followed`() {
+        let check = #"{"HTTP":"http://192.0.2.1/","Interval":"9s","DisableRedirects":true}"#
+        #expect(node.put("agent/service/register", #"{"Name":"a","Check":\#(check)}"#).status == 200)
     }
 
     @Test func `a metadata filter without a value matches an empty value`() {

@@ -78,6 +78,13 @@ import Testing
         #expect(verdicts(at: 50) == ["remove"])
     }
 
+    @Test mutating func `a repeated registration keeps the count of probes`() {
+        track(1, .http, .passing)
+        #expect(verdicts(at: 0, probing: .critical) == [])
+        track(2, .http, .passing, at: 5)
+        #expect(verdicts(at: 10, probing: .critical) == ["critical"])
+    }
+
     @Test mutating func `critical targets that hang leave room for the others`() {
         for version: UInt64 in 1...5 { track(version, .tcp, .critical, of: "\(version)") }
         #expect(scheduler.advance(to: time(0)).count == 2)

@@ -57,7 +57,10 @@ private func registration(
     }
 
     @Test mutating func `a mistyped IPv4 address is not taken for a host name`() {
-        for address in ["10.0.0.256", "10.0.0", "10..0.1", "80"] {
+        for address in [
+            "10.0.0.256", "10.0.0", "10..0.1", "80", "010.0.0.1", "1:2:3", "fd00::1:", "a..b", "1::2::3",
+            "::12345", "::1.2",
+        ] {
             let rejection = run(registration { $0.address = address })
             #expect(rejection != nil && instance == nil)
         }
@@ -94,13 +97,25 @@ private func registration(
     ) throws {
         let probed = registration {
             ($0.checks[0].definition.kind, $0.checks[0].definition.target) = (.tcp, "10.0.0.1:80")
-            $0.checks[0].status = status
+            ($0.checks[0].status, $0.checks[0].definition.deregisterAfter) = (status, 60_000)
         }
         run(probed)
         let first = try #require(instance)
         run(probed)
         #expect((instance?.checks[0].version != first.checks[0].version) == restarts)
         #expect(instance?.modifyIndex == first.modifyIndex)
+    }
+
+    @Test(arguments: ["::", "::1", "FD00::", "1:2:3:4:5:6:7:8", "::ffff:10.0.0.1", "db.example.", "0.0.0.0"])
+    func `well-formed addresses are accepted`(text: String) { #expect(CheckTarget.isHost(text)) }
+
+    @Test mutating func `a listing counts the tags that each check repeats`() {
+        run(
+            registration {
+                $0.tags = [String(repeating: "x", count: 1_000)]
+                $0.checks = (1...16).map { number in HealthCheck { $0.id = "\(number)" } }
+            })
+        #expect(!store.keyspace.instancesFit(in: 16_000) && store.keyspace.instancesFit(in: 32_000))
     }
 
     @Test mutating func `a verdict is void in another term or after a newer registration`() throws {

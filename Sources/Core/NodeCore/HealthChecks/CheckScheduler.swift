@@ -63,6 +63,7 @@ package struct CheckScheduler {
             let previous = old.first { $0.check.id == check.id && $0.check.definition == check.definition }
             let start = now + (isInherited ? Self.delay(ofInherited: check) : .zero)
             var entry = Entry(instance: instance, check: check, due: previous?.due ?? start)
+            if let previous, previous.check.status == check.status { entry.streak = previous.streak }
             if !check.definition.isActive { entry.due = start + entry.interval }
             if check.status == .critical { entry.criticalSince = start }
             insert(entry)

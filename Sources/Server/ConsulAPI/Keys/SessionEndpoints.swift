@@ -75,12 +75,13 @@ struct SessionEndpoints {
         let node = call.route == .nodeSessions ? try call.name(of: "node name") : nil
         let query = ConsulQuery(
             topic: .sessions, isSlow: { _ in id == nil },
-            render: { state, _ in
+            render: { state, maxBytes in
                 let sessions = id.map { state.session($0).map { [$0] } ?? [] } ?? state.sessions
-                return Self.response(
-                    sessions.filter {
-                        (node == nil || $0.node == node) && state.readerDenial(ofLease: $0.id) == nil
-                    })
+                let visible = sessions.filter {
+                    (node == nil || $0.node == node) && state.readerDenial(ofLease: $0.id) == nil
+                }
+                let bytes: Int = visible.reduce(0) { $0 + 256 + $1.name.utf8.count + $1.node.utf8.count }
+                return bytes <= maxBytes ? Self.response(visible) : nil
             })
         try queries.run(query, for: call)
     }

@@ -6,8 +6,6 @@ import Store
 struct CatalogQueries {
     /// More instances are rendered on another thread.
     private static let maxInlineInstances = 64
-    /// The approximate memory that it takes to decode and render an instance.
-    private static let bytesPerInstance = 1_024
 
     let backend: any ConsulBackend
     let datacenter: String
@@ -22,9 +20,7 @@ struct CatalogQueries {
             isSlow: { $0.service(name)?.counts.total ?? 0 > Self.maxInlineInstances },
             cacheKey: filter.members.isEmpty ? filter.cacheKey(path: call.request.path) : nil,
             render: { [filter, datacenter] state, maxBytes in
-                guard state.service(name)?.counts.total ?? 0 <= maxBytes / Self.bytesPerInstance else {
-                    return nil
-                }
+                guard state.instancesFit(of: name, in: maxBytes) else { return nil }
                 let instances = filter.instances(of: name, in: state)
                 guard route != .serviceChecks else {
                     return Self.response(instances.flatMap(CatalogCheck.all))
@@ -105,7 +101,7 @@ struct CatalogQueries {
         )
         return ConsulQuery(
             topic: .registry, isSlow: { $0.registry.counts.total > Self.maxInlineInstances },
-            render: { state, _ in
+            render: { state, maxBytes in
                 let instances = state.instances(onNode: node).filter { $0.origin == .agent }
                 if let id {
                     guard let found = instances.first(where: { $0.id == id }) else {
@@ -113,6 +109,7 @@ struct CatalogQueries {
                     }
                     return .json { $0.object { $0.service(found) } }
                 }
+                guard instances.reduce(0, { $0 + $1.listingOverhead }) <= maxBytes else { return nil }
                 guard route == .agentChecks else { return .json { $0.services(of: instances) } }
                 var ids: Set<String> = []
                 let checks = instances.flatMap(CatalogCheck.all).filter { ids.insert($0.check.id).inserted }
@@ -133,8 +130,7 @@ struct CatalogQueries {
             topic: .registry, isSlow: { _ in true },
             cacheKey: filter.cacheKey(path: call.request.path) + members,
             render: { [filter] state, maxBytes in
-                state.registry.counts.total > maxBytes / Self.bytesPerInstance
-                    ? nil : render(filter.instances(in: state))
+                state.instancesFit(in: maxBytes) ? render(filter.instances(in: state)) : nil
             })
     }
 

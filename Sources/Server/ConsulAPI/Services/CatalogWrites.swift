@@ -64,7 +64,7 @@ struct CatalogWrites {
         let (service, check) = (try fields.string("ServiceID"), try fields.string("CheckID"))
         call.audit([node, service ?? check].compactMap { $0.map { Array($0.utf8) } })
         if let service {
-            executor.catchUp(call) { remove(DeregisterInstance { $0.selector = selector(of: service) }) }
+            executor.catchUp(call) { removeInstance(service) }
         } else if let check {
             remove(
                 RemoveCheck {
@@ -76,16 +76,16 @@ struct CatalogWrites {
     }
 
     /// A native instance has no node, and is listed under its address.
-    private func selector(of id: String) -> InstanceSelector {
+    private func removeInstance(_ id: String) {
         let (state, registered) = (executor.backend.keyspace, InstanceSelector.id(id, node: node))
-        guard (try? state.instance(selectedBy: registered)) == nil else { return registered }
-        do throws(Rejection) {
-            let native = try state.instance(selectedBy: .id(id, node: ""))
-            return native.address == node ? .key(native.key) : registered
-        } catch {
-            // The store names the cause if several services share the ID.
-            return ConsulError(error).status == 404 ? registered : .id(id, node: "")
+        let isRegistered = (try? state.instance(selectedBy: registered)) != nil
+        let native = isRegistered ? [] : state.nativeInstances(id: id, address: node)
+        guard native.count < 2 else {
+            return executor.authorize(call, [RequiredPermission(.write, .services, .some)]) {
+                call.fail(ConsulError(ServiceRejection.ambiguous(id)))
+            }
         }
+        remove(DeregisterInstance { $0.selector = native.first.map { .key($0) } ?? registered })
     }
 
     private func remove(_ action: some Action) {

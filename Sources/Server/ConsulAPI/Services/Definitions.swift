@@ -80,6 +80,7 @@ extension HealthCheck {
             others: [
                 "TTL", "HTTP", "TCP", "Interval", "Timeout", "Method", "Header", "TLSSkipVerify",
                 "DeregisterCriticalServiceAfter", "SuccessBeforePassing", "FailuresBeforeCritical",
+                "DisableRedirects",
             ])
         switch try (
             fields.milliseconds("TTL"), fields.string("HTTP"), fields.string("TCP"),

@@ -138,16 +138,29 @@ package enum CheckTarget {
         return isHost(host) && host.utf8.contains(58) == isBracketed ? host : nil
     }
 
-    /// Returns whether text has the characters of a host name or an IP address.
+    /// Returns whether text is a host name or an IP address.
     static func isHost(_ text: String) -> Bool {
+        guard 1...253 ~= text.utf8.count, text.utf8.allSatisfy({ $0 < 128 }) else { return false }
+        if text.contains(":") { return isIPv6(text) }
         // Only digits and dots make no host name (RFC 1123, section 2.1).
-        if text.utf8.allSatisfy({ $0 == 46 || 48...57 ~= $0 }) {
-            let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-            return parts.count == 4 && parts.allSatisfy { $0.count <= 3 && UInt8($0) != nil }
+        if text.allSatisfy({ $0 == "." || $0.isNumber }) { return isIPv4(text[...]) }
+        return text.first != "." && !text.contains("..")
+            && text.allSatisfy { $0.isLetter || $0.isNumber || "-_.".contains($0) }
+    }
+
+    /// Leading zeros are refused, because some programs read them as octal.
+    private static func isIPv4(_ text: Substring) -> Bool {
+        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
+        return parts.count == 4 && parts.allSatisfy { part in UInt8(part).map { String($0) == part } == true }
+    }
+
+    private static func isIPv6(_ text: String) -> Bool {
+        let halves = text.split(separator: "::", omittingEmptySubsequences: false)
+        var groups: [Substring] = halves.flatMap {
+            $0.split(separator: ":", omittingEmptySubsequences: $0.isEmpty)
         }
-        let colons = text.utf8.count { $0 == 58 }
-        let alphabet = colons > 0 ? "0123456789abcdef:." : "0123456789abcdefghijklmnopqrstuvwxyz-_."
-        return 1...253 ~= text.utf8.count && colons != 1
-            && ServiceName.folded(text).utf8.allSatisfy { alphabet.utf8.contains($0) }
+        if text.last != ":", let last = groups.last, isIPv4(last) { groups = groups.dropLast() + ["0", "0"] }
+        guard groups.allSatisfy({ 1...4 ~= $0.count && $0.allSatisfy(\.isHexDigit) }) else { return false }
+        return halves.count == 1 ? groups.count == 8 : halves.count == 2 && groups.count < 8
     }
 }

@@ -42,6 +42,13 @@ extension Keyspace {
         }
     }
 
+    /// Returns the instances without a node that have this ID and address, whatever the reader may see.
+    package func nativeInstances(id: String, address: String) -> [InstanceKey] {
+        guard Limits.isValidName(id) else { return [] }
+        return coordination.keys(RowKey(.instanceByID, names: [id, ""])).map(\.trailingInstanceKey)
+            .filter { instance($0)?.address == address }
+    }
+
     private func lookUp(
         _ id: String, in index: RowKind, _ node: String
     ) throws(Rejection) -> ServiceInstance? {

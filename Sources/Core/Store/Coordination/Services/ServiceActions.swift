@@ -111,8 +111,10 @@ package struct RegisterInstance: Action {
             if isSameProbe || keepsStatus && check.definition.kind != .manual {
                 (check.status, check.output) = (previous.status, previous.output)
             }
-            // A new version would discard the failed probes that count towards the threshold.
-            if isSameProbe, previous.status != .critical { return check.version = previous.version }
+            // A new version discards a running probe, but is needed to restart the deregistration period.
+            if isSameProbe, previous.status != .critical || check.definition.deregisterAfter == 0 {
+                return check.version = previous.version
+            }
         }
         check.set(check.status, output: check.output, in: &state)
     }

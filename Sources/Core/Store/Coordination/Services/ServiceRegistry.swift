@@ -145,6 +145,18 @@ extension Keyspace {
         return decodeInstances(RowKey(.serviceInstance), after: cursor, limit: limit)
     }
 
+    /// Returns whether `limit` bytes suffice to list the instances of a service, or of all services.
+    package func instancesFit(of service: String? = nil, in limit: Int) -> Bool {
+        var left = limit
+        let names: [String] = service.map { [ServiceName.folded($0)] } ?? []
+        coordination.forEachRecord(RowKey(.serviceInstance, names: names), after: nil) { record in
+            let instance: ServiceInstance = Coordination.decode(Row(record).value)
+            left -= record.valueCount + instance.listingOverhead
+            return left >= 0
+        }
+        return left >= 0
+    }
+
     private func decodeInstances(_ prefix: RowKey, after cursor: RowKey?, limit: Int) -> [ServiceInstance] {
         var instances: [ServiceInstance] = []
         coordination.forEachRecord(prefix, after: cursor) { record in
@@ -247,6 +259,9 @@ extension ServiceInstance {
         for index in checks.indices { copy.checks[index].version = 0 }
         return copy.encoded
     }
+
+    /// An estimate of the bytes that a listing adds to the stored ones. Each check repeats the tags.
+    package var listingOverhead: Int { 768 + checks.count * tags.reduce(256) { $0 + $1.utf8.count + 3 } }
 
     /// An estimate of the memory that the instance's rows use.
     var storedBytes: Int {
