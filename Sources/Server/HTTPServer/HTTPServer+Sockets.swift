@@ -204,7 +204,10 @@ extension HTTPServer {
                 counters.closed += 1
                 continue
             }
-            let connectionInfo = ConnectionInfo(address: SocketAddress(connectedTo: socket)?.host ?? "")
+            var address = SocketAddress(connectedTo: socket)?.host ?? ""
+            // A dual-stack socket reports an IPv4 client as an IPv4-mapped address.
+            if address.hasPrefix("::ffff:"), address.contains(".") { address.removeFirst("::ffff:".count) }
+            let connectionInfo = ConnectionInfo(address: address)
             let http =
                 isReserved
                 ? reservedConnection(for: connectionInfo)
