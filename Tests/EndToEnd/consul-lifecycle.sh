@@ -70,11 +70,13 @@ says "enabling authentication ends an anonymous query" "403$" "$(unblocked)"
 ann=$(parley token create --user ann) bob=$(parley token create --user bob)
 same "only the leader is public" "200 403 403" "$(v1_status 1 status/leader) $(v1_status 1 catalog/services) $(v1_status 11 kv/a)"
 says "a wrong token is refused" "ACL not found" "$(TOKEN=parley-a-b v1 1 kv/app/a)"
+same "the scheme is case-insensitive" two "$(v1 1 'kv/app/a?raw' -H "Authorization: bearer $ann")"
 same "a token can be a parameter or a bearer" "two two" "$(v1 1 "kv/app/a?raw&token=$ann") $(v1 2 'kv/app/a?raw' --oauth2-bearer "$ann")"
 TOKEN=$PARLEY_AUTH_TOKEN v1 1 health/service/db >/dev/null
 TOKEN=$ann
 same "other keys are denied" "403 403 403 403" \
     "$(v1_status 1 kv/secret) $(v1_status 1 kv/secret -X PUT) $(v1_status 1 'kv/?recurse' -X DELETE) $(v1_status 11 kv/a)"
+says "a denial names the namespace" "in the namespace 'team'" "$(v1 11 kv/app/a)"
 read_all='{"KV":{"Verb":"get-tree","Key":""}}'
 says "also in a transaction that reads" "^Permission denied" "$(v1_put 1 txn "[$read_all]")"
 says "or writes" "^Permission denied" "$(v1_put 1 txn '[{"KV":{"Verb":"set","Key":"app/b"}},'"$read_all]")"

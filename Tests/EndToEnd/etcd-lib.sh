@@ -41,10 +41,10 @@ start_secured_etcd() {
     within 10 has_client_urls
     { ctl user add root:root-secret && ctl role add root && ctl user grant-role root root && ctl auth enable; } >/dev/null
     export ETCDCTL_USER=root:root-secret
-    mkdir "$WORK/root"
-    printf 'cacert = "%s"\nuser = "%s"\n' "$PARLEY_CA" "$ETCDCTL_USER" >"$WORK/root/.curlrc"
+    mkdir "$WORK/admin"
+    printf 'cacert = "%s"\nuser = "%s"\n' "$PARLEY_CA" "$ETCDCTL_USER" >"$WORK/admin/.curlrc"
 }
-secured_leader() { CURL_HOME=$WORK/root leader; }
+secured_leader() { CURL_HOME=$WORK/admin leader; }
 restart_secured_etcd() { start_etcd "$1" --tls-cert "$WORK/certs/n$1.crt" --tls-key "$WORK/certs/n$1.key" --tls-ca "$PARLEY_CA"; }
 add_etcd_user() { # add_etcd_user NAME read|readwrite PREFIX: the password is NAME-secret
     ctl role add "$1"

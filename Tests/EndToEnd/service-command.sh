@@ -28,8 +28,9 @@ quietly service heartbeat db a/1 --status warn --note slow
 wait $!
 same "a watch prints each state" '["passing","warning","slow"]' \
     "$(jq -sc '[.[].instances[].status, .[1].instances[].checks[].output]' "$WORK/watch")"
+check "the table shows the output that explains the status" grep -qE 'warning .* slow$' <(parley service show db --table)
 quietly service maintenance db a/1
-check "the table shows maintenance without a reason, and the output" grep -qE 'critical .* yes +slow$' <(parley service show db --table)
+check "and maintenance without a reason" grep -qE 'critical .* yes +-$' <(parley service show db --table)
 quietly service maintenance db a/1 --end
 quietly service maintenance db a/1 --reason upgrade
 same "an instance in maintenance is not healthy" '["critical"] []' "$(statuses db) $(statuses db --healthy)"

@@ -35,6 +35,12 @@ package struct CommandFailure: Error {
     package static func usage(_ message: String) -> CommandFailure { CommandFailure(.usage, message) }
 
     package init(_ error: ClientError) {
+        if case .refused(let problem) = error, problem.status == 404, problem.code.isEmpty,
+            !problem.body.isEmpty
+        {
+            self.init(.failure, "\(error): the endpoint is not Parley's native port (--listen)")
+            return
+        }
         let code: ExitStatus =
             switch error {
             case .refused(let problem) where problem.status == 412: .preconditionFailed

@@ -79,7 +79,9 @@ struct Table {
         let parent = names.dropLast().reduce(Optional(item)) { value, name in value?[name] }
         guard let parent, let name = names.last else { return "-" }
         if let elements = parent.elements {
-            return text(.array(elements.compactMap { $0[name] }.filter { $0 != .string("") }))
+            // Only the elements in the item's own state explain that state.
+            let relevant = elements.filter { $0["status"] == item["status"] }
+            return text(.array(relevant.compactMap { $0[name] }.filter { $0 != .string("") }))
         }
         if flags.contains(path), parent[name] == .string("") { return booleanLabels.yes }
         guard let value = parent[name] else {

@@ -21,7 +21,7 @@ struct ServiceRegister: ParsableCommand, AcceptsRawBytes {
     var address: String
     @Option(help: "The instance's port.") var port: UInt16 = 0
     @Option(help: "The instance's id. (default: ADDRESS:PORT)") var id: String?
-    @Option(help: "A tag; may be repeated.") var tag: [String] = []
+    @Option(help: "One tag, commas included; may be repeated.") var tag: [String] = []
     @Option(help: ArgumentHelp("Metadata; may be repeated.", valueName: "name=value")) var meta: [String] = []
     @Option(help: ArgumentHelp("The relative share of the traffic.", valueName: "number")) var weight = 1
     @Option(

@@ -169,7 +169,7 @@ extension HTTPAPI {
                 .alreadyExists,
                 """
                 the namespace '\(name)' exists with other settings: change its replicas with PATCH or parley \
-                ns set
+                ns set; its shards can't be changed
                 """
             )
         case .notReady(let name):

@@ -130,7 +130,8 @@ extension HTTPAPI {
         case .instanceNotFound(let id):
             Problem(
                 .instanceNotFound,
-                "there is no instance '\(readable(id.utf8))'; give its node only if the service lists one")
+                "there is no instance '\(readable(id.utf8))'; if the service lists it with a node, give that too (--node)"
+            )
         case .checkNotFound(""): Problem(.checkNotFound, "the instance has no TTL check")
         case .checkNotFound(let id): Problem(.checkNotFound, "there is no check '\(readable(id.utf8))'")
         case .ambiguous(let id): Problem(.invalid, "several instances or checks have the id '\(id)'")

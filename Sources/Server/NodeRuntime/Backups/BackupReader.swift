@@ -95,7 +95,7 @@ struct BackupReader: ~Copyable {
 
     private static func describe(_ error: CheckpointError) -> String {
         switch error {
-        case .notACheckpoint: "it has no backup header"
+        case .notACheckpoint: "it has no backup header; if it is compressed, decompress it first"
         case .unknownVersion(let version): "it was written by a later release (format \(version))"
         case .truncated: "it is truncated"
         case .corrupt(let offset, let reason): "the block at byte \(offset) is damaged (\(reason))"

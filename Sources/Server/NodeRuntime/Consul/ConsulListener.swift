@@ -180,7 +180,11 @@ final class ConsulListener: EnvironmentAccess {
 
     fileprivate func finish(_ call: ConsulCall, _ response: Response?, on connection: ConsulConnection) {
         calls[connection.id] = nil
-        if let response {
+        if var response {
+            // The user may well have the missing permission in another namespace.
+            if response.status == 403, let name = socket.settings.namespace {
+                response.body += " (in the namespace '\(name)')".utf8
+            }
             socket.server.respond(to: connection.id, response, at: now, into: &inbound)
             root.services.metrics.recordConsulRequest(to: call.route, status: response.status)
         }
