@@ -270,8 +270,9 @@ public struct Replica: Sendable {
     /// Ends a loop iteration: proposes or forwards the queued writes, starts the queued reads, and applies
     /// committed entries.
     public mutating func endTurn(at now: Instant, wall: WallTime, into effects: inout [ReplicaEffect]) {
-        // Whether queued writes still have to wait depends on the new commit index.
-        raft.advanceLeaderCommit(at: now, into: &raftEffects)
+        // Whether queued writes still have to wait depends on the new commit index. They never wait beside a
+        // membership change, whose quorum then decides what this turn commits.
+        if nextConfiguration == nil { raft.advanceLeaderCommit(at: now, into: &raftEffects) }
         if !raftEffects.isEmpty { performRaftEffects(at: now, into: &effects) }
         batching.recordCommit(raft.commit, at: now)
         correctTime(at: now, wall: wall)
