@@ -46,6 +46,8 @@ public final class Simulation {
 
     /// The machines that have tried to join, in order of arrival.
     var joiningNodes: [JoiningNode] = []
+    /// The operator's latest membership change, and the version of the member list that it was based on.
+    var lastMemberChange: (change: ChangeMembers, version: UInt64)?
 
     // The state of active faults.
     var activeFaults: [ActiveFault?]

@@ -83,7 +83,18 @@ extension Simulation {
     private func isUp(_ id: NodeID) -> Bool { nodes[Int(id.rawValue) - 1].isAlive }
 
     private func change(_ change: ChangeMembers, _ committedMembers: ClusterMembers, at node: Int) {
-        if isSafe(change, after: committedMembers) { submit(change, at: node) }
+        guard isSafe(change, after: committedMembers) else { return }
+        // The previous change may still commit, and together they could give damaged disks half of the votes.
+        if let last = lastMemberChange, last.version == committedMembers.version,
+            !plan.damageableNodes.isEmpty
+        {
+            for (first, second) in [(last.change, change), (change, last.change)] {
+                var list = committedMembers
+                if (try? first.change(&list)) != nil, !isSafe(second, after: list) { return }
+            }
+        }
+        lastMemberChange = (change, committedMembers.version)
+        submit(change, at: node)
     }
 
     /// Returns whether a membership change is safe to request. A majority of the new voters must be up, as
