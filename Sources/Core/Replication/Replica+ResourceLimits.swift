@@ -61,6 +61,9 @@ extension Replica {
         var usage = keyspace.memoryUsage
         usage[.entryCache] = cache.bytes
         usage[.pendingWrites] = writes.bytes
+        for proposal in proposals where proposal.origin != nil {
+            usage[.pendingWrites] += proposal.payload.count
+        }
         return usage
     }
 

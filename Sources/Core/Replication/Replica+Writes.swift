@@ -34,7 +34,7 @@ struct PendingWrites: Sendable {
     private(set) var bytes = 0
     /// The number of pending writes that the node itself issued, rather than a client.
     private var internalCount = 0
-    /// The writes not yet sent, in order of arrival.
+    /// The writes not yet sent, in the order in which they arrived or were requeued.
     var waiting: [RequestID] = []
     /// The writes to forward at the end of this loop iteration, in order of arrival.
     var toForward: [RequestID] = []

@@ -118,6 +118,7 @@ package final class ProbeRunner {
             if code == CURLE_OK, probe.method == nil { return .connected }
             // The status decides, even if the body is slow, endless or cut short.
             if hasHeaders { return .responded(status: easy.status) }
+            if receivedBytes > Self.maxBytes { return .failed("the response's headers are too large") }
             if code == CURLE_OK { return .failed("the response is incomplete") }
             if lackedSocket || code == CURLE_OUT_OF_MEMORY { return .aborted }
             return wasBlocked && !wasAllowed ? .blocked : .failed(String(cString: curl_easy_strerror(code)))
