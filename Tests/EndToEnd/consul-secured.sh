@@ -86,8 +86,8 @@ routed() { status -H "Host: web.test" "http://$proxy/primary"; }
 jq -n --arg address "$(consul_address 1)" --arg token "$(token vault)" --arg tls_ca_file "$PARLEY_CA" --arg api "$vault_api" '{
     storage: {consul: {$address, $token, scheme: "https", $tls_ca_file}}, disable_mlock: true,
     listener: {tcp: {address: $api, tls_disable: true}}, api_addr: "http://\($api)"}' >"$WORK/vault.json"
-run vault "$tools/bin/vault" server -config "$WORK/vault.json"
 vault() { HOME=$WORK VAULT_ADDR=http://$vault_api timeout 60 "$tools/bin/vault" "$@"; }
+run vault "$tools/bin/vault" server -config "$WORK/vault.json"
 vault_health() { status "http://$vault_api/v1/sys/health"; }
 check "Vault starts uninitialized" within 60 prints 501 vault_health
 keys=$(vault operator init -key-shares 1 -key-threshold 1 -format json)

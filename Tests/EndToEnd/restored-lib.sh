@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # A cluster with TLS and authentication that is restored from a backup, and then joined by n2. Sourced after lib.sh.
+# shellcheck disable=SC2034 # used by lib.sh
 NODES=1
 url() { echo "https://127.0.0.1:$((PORT + $1 - 1))"; }
 parley() { "$PARLEY_BIN" "$@"; }

@@ -130,7 +130,7 @@ extension HTTPAPI {
         case .instanceNotFound(let id):
             Problem(
                 .instanceNotFound,
-                "there is no instance '\(readable(id.utf8))'; if the service lists it with a node, give that too (--node)"
+                "there is no instance '\(readable(id.utf8))'; if it is listed with a node, give that too"
             )
         case .checkNotFound(""): Problem(.checkNotFound, "the instance has no TTL check")
         case .checkNotFound(let id): Problem(.checkNotFound, "there is no check '\(readable(id.utf8))'")
