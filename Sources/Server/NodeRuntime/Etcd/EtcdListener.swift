@@ -231,7 +231,12 @@ extension EtcdListener: EtcdTransportDelegate {
         if let outage = replica.components.hostedReplica.staleness.permanentOutage {
             return call.finish(EtcdError(.unavailable, outage.detail))
         }
-        if call.requiresLeader, replica.core.leaderHint == nil { return call.finish(.noLeader) }
+        // A dead leader's clients reconnect during the election, and would give up their watches.
+        if call.requiresLeader, replica.core.leaderHint == nil,
+            replica.components.hostedReplica.staleness.outage(maxLag: .zero) != nil
+        {
+            return call.finish(.noLeader)
+        }
         guard delay(of: call, replica) != nil else { return binding.server.begin(call) }
         guard waiting.count < Self.maxWaiting else { return call.finish(.tooManyRequests) }
         waiting.append((call, now + Self.maxWait))
