@@ -5,7 +5,8 @@
 # shellcheck source=../etcd-lib.sh
 . "$(dirname "$0")/../etcd-lib.sh"
 watch_says() {
-    grep -q "$1" <<<"$(curl -sN -m 2 -H 'Grpc-Metadata-Hasleader: true' "$(etcd_url "$survivor")/v3/watch" -d '{"create_request":{"key":"aw=="}}')"
+    grep -q "$1" <<<"$(curl -sN -m 2 -H 'Grpc-Metadata-Hasleader: true' "$(etcd_url "$survivor")/v3/watch" \
+        -d '{"create_request":{"key":"aw=="}}' || true)"
 }
 is_leaderless() { [ "$(status "$(url "$survivor")/leader")" != 200 ]; }
 
