@@ -153,7 +153,8 @@ fault DELETE ""
 wait_ready
 
 say "nodes that are missing"
-for n in 2 3 1 2 3; do make -X POST "$(url 1)/leader/transfer?to=n$n"; done
+# A transfer can fail while the delayed messages still arrive.
+for n in 2 3 1 2 3; do within 20 make -f -X POST "$(url 1)/leader/transfer?to=n$n"; done
 found "$(url 1)" leader_changes '.evidence.changes >= 4'
 end KILL 3
 end KILL 2
