@@ -109,13 +109,17 @@ private func registration(
     @Test(arguments: ["::", "::1", "FD00::", "1:2:3:4:5:6:7:8", "::ffff:10.0.0.1", "db.example.", "0.0.0.0"])
     func `well-formed addresses are accepted`(text: String) { #expect(CheckTarget.isHost(text)) }
 
+    @Test(arguments: ["-", "a.-b", String(repeating: "a", count: 64)])
+    func `malformed labels are rejected`(text: String) { #expect(!CheckTarget.isHost(text)) }
+
     @Test mutating func `a listing counts the tags that each check repeats`() {
         run(
             registration {
                 $0.tags = [String(repeating: "x", count: 1_000)]
                 $0.checks = (1...16).map { number in HealthCheck { $0.id = "\(number)" } }
             })
-        #expect(!store.keyspace.instancesFit(in: 16_000) && store.keyspace.instancesFit(in: 32_000))
+        #expect(store.keyspace.allInstances(maxBytes: 16_000) == nil)
+        #expect(store.keyspace.allInstances(maxBytes: 32_000)?.count == 1)
     }
 
     @Test mutating func `a verdict is void in another term or after a newer registration`() throws {

@@ -20,8 +20,9 @@ struct CatalogQueries {
             isSlow: { $0.service(name)?.counts.total ?? 0 > Self.maxInlineInstances },
             cacheKey: filter.members.isEmpty ? filter.cacheKey(path: call.request.path) : nil,
             render: { [filter, datacenter] state, maxBytes in
-                guard state.instancesFit(of: name, in: maxBytes) else { return nil }
-                let instances = filter.instances(of: name, in: state)
+                guard let instances = filter.instances(of: name, in: state, maxBytes: maxBytes) else {
+                    return nil
+                }
                 guard route != .serviceChecks else {
                     return Self.response(instances.flatMap(CatalogCheck.all))
                 }
@@ -130,7 +131,7 @@ struct CatalogQueries {
             topic: .registry, isSlow: { _ in true },
             cacheKey: filter.cacheKey(path: call.request.path) + members,
             render: { [filter] state, maxBytes in
-                state.instancesFit(in: maxBytes) ? render(filter.instances(in: state)) : nil
+                filter.instances(in: state, maxBytes: maxBytes).map(render)
             })
     }
 

@@ -29,14 +29,15 @@ struct InstanceFilter {
     }
 
     /// Returns the matching instances that the reader may see. Without a service, node entries are included.
-    func instances(of service: String? = nil, in state: Keyspace) -> [ServiceInstance] {
+    /// Returns nil if an unfiltered listing would exceed `maxBytes`.
+    func instances(of service: String? = nil, in state: Keyspace, maxBytes: Int) -> [ServiceInstance]? {
+        guard let registered = state.allInstances(of: service, maxBytes: maxBytes) else { return nil }
         let own = members.map { member in
             ServiceInstance {
                 ($0.service, $0.id, $0.port) = (Self.ownService, Self.ownService, Int(member.port))
                 ($0.node, $0.nodeAddress) = (member.name, member.host)
             }
         }
-        let registered = service.map(state.instances(of:)) ?? state.allInstances(after: nil, limit: .max)
         return (own + registered).filter { instance in
             (!isPassingOnly || instance.status == .passing) && tags.allSatisfy(instance.hasTag)
                 && nodeMeta.allSatisfy { pair in

@@ -145,6 +145,7 @@ package enum CheckTarget {
         // Only digits and dots make no host name (RFC 1123, section 2.1).
         if text.allSatisfy({ $0 == "." || $0.isNumber }) { return isIPv4(text[...]) }
         return text.first != "." && !text.contains("..")
+            && text.split(separator: ".").allSatisfy { $0.count <= 63 && $0.first != "-" }
             && text.allSatisfy { $0.isLetter || $0.isNumber || "-_.".contains($0) }
     }
 

@@ -145,16 +145,19 @@ extension Keyspace {
         return decodeInstances(RowKey(.serviceInstance), after: cursor, limit: limit)
     }
 
-    /// Returns whether `limit` bytes suffice to list the instances of a service, or of all services.
-    package func instancesFit(of service: String? = nil, in limit: Int) -> Bool {
-        var left = limit
+    /// Returns the instances of a service or of all services, whatever the reader may see; nil if their
+    /// listing would exceed `maxBytes`.
+    package func allInstances(of service: String? = nil, maxBytes: Int) -> [ServiceInstance]? {
+        guard service?.isPrintable != false else { return [] }
+        var (instances, left): ([ServiceInstance], Int) = ([], maxBytes)
         let names: [String] = service.map { [ServiceName.folded($0)] } ?? []
         coordination.forEachRecord(RowKey(.serviceInstance, names: names), after: nil) { record in
             let instance: ServiceInstance = Coordination.decode(Row(record).value)
+            instances.append(instance)
             left -= record.valueCount + instance.listingOverhead
             return left >= 0
         }
-        return left >= 0
+        return left >= 0 ? instances : nil
     }
 
     private func decodeInstances(_ prefix: RowKey, after cursor: RowKey?, limit: Int) -> [ServiceInstance] {
