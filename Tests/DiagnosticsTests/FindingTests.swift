@@ -194,8 +194,8 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         (HealthCheckStats(isBlocked: true, delay: .seconds(5)), [.checksBlocked, .checksLate]),
         (ForeignCallerStats(url: "http://n4:1"), [.foreignHistory]),
         (
-            EtcdPortStats(url: "http://n1:2380", namespace: "k8s", problem: "does not exist"),
-            [.etcdPortUnavailable]
+            NamespacePortStats(api: "etcd", namespace: "k8s", problem: .unplaced),
+            [.portUnavailable]
         ),
         (members { gone(&$0.peers[0], .wrongNode) }, [.wrongNode]),
         (members { gone(&$0.peers[0], .rejected(status: 403)) }, [.wrongNode]),

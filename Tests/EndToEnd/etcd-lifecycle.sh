@@ -26,7 +26,7 @@ lease=$(old lease grant 600 | cut -d ' ' -f 2)
 } >/dev/null 2>&1
 for i in $NODES; do up_with_ports "$i"; done
 wait_ready
-is_reported() { get "$(url 1)/doctor" | jq -e 'any(.findings[]; .code == "etcd_port_unavailable")' >/dev/null; }
+is_reported() { get "$(url 1)/doctor" | jq -e 'any(.findings[]; .code == "port_unavailable")' >/dev/null; }
 check "the doctor reports a port without its namespace" within 20 is_reported
 parley ns create k8s >/dev/null
 PARLEY_AUTH_TOKEN=$(parley auth bootstrap)

@@ -72,6 +72,40 @@ import Testing
         #expect(!catalogue.nodes("ns0").contains(nodes[0]))
     }
 
+    private mutating func report(_ ports: [NamespacePort], zone: String = "", on nodes: UInt64...) {
+        for node in nodes {
+            _ = catalogue.run(
+                ReportNode { ($0.node, $0.report.ports, $0.report.zone) = (NodeID(node), ports, zone) })
+        }
+    }
+
+    @Test mutating func `ports take precedence over zones and balance`() {
+        report((0...10).map { NamespacePort(.etcd, "ns\($0)") }, zone: "a", on: 1, 3, 5)
+        report([], zone: "b", on: 2, 4, 6)
+        let reasons = settle()
+        catalogue.create("ns10")
+        #expect(reasons.contains(.port) && [1, 3, 5].map(load) == [11, 11, 11])
+    }
+
+    @Test mutating func `a repaired replica returns to the node with its port`() {
+        report([NamespacePort(.consul, "ns0")], on: 1)
+        _ = settle()
+        silence[NodeID(1)] = .seconds(300)
+        _ = settle()
+        #expect(load(1) == 0)
+        silence = [:]
+        _ = settle()
+        #expect(catalogue.nodes("ns0").contains("n1"))
+    }
+
+    @Test mutating func `a replica does not leave one API's port for those of others`() {
+        report([NamespacePort(.etcd, "ns0")], on: 1)
+        _ = settle()
+        report([NamespacePort(.consul, "ns0"), NamespacePort(.dns, "ns0")], on: 4, 5, 6)
+        _ = settle()
+        #expect(catalogue.nodes("ns0").filter { $0 < "n4" } == ["n1"])
+    }
+
     @Test mutating func `replicas leave a node that is low on memory, and do not return`() {
         for number in 1...6 as ClosedRange<UInt64> {
             var report = NodeReport { ($0.memoryLimit, $0.memoryUsed) = (number == 1 ? 1_000 : 10_000, 950) }

@@ -35,7 +35,7 @@ package struct Finding: Sendable, Equatable {
         case namespaceUnavailable = "namespace_unavailable"
         case namespaceDegraded = "namespace_degraded"
         case dnsUnpublished = "dns_unpublished"
-        case etcdPortUnavailable = "etcd_port_unavailable"
+        case portUnavailable = "port_unavailable"
         case placementBlocked = "placement_blocked"
         case sharedZone = "shared_zone"
         case linkCut = "link_cut"

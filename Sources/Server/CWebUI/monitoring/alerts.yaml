@@ -45,6 +45,14 @@ groups:
           summary: "A namespace replica on {{ $labels.instance }} has no leader or does not work."
           impact: Requests to that namespace fail if its other replicas have no quorum.
           action: Run parley doctor, which names the namespace and the cause.
+      - alert: ParleyPortUnavailable
+        expr: parley_namespace_ports_unavailable > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "An etcd, Consul or DNS port of {{ $labels.instance }} can't serve its namespace."
+          impact: Requests for that namespace fail on the port.
+          action: Run parley doctor, which names the namespace and the cause.
       - alert: ParleyOutOfService
         expr: parley_out_of_service == 1
         for: 1m

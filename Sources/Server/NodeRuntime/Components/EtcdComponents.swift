@@ -1,4 +1,3 @@
-import Diagnostics
 import HTTPServer
 import Platform
 import Primitives
@@ -15,14 +14,13 @@ final class EtcdComponents {
     ) throws(SystemError) {
         urlCleaner = EtcdURLCleaner(root: components, host: namespaces.host, ports: sockets.map(\.settings))
         guard !sockets.isEmpty else { return }
-        components.operations.collector.portChecks = { [unowned self] in listeners.compactMap(\.check) }
         let worker = try ReadWorker(named: "etcd reads")
         self.worker = worker
         try poller.add(worker.results.wakeup.descriptor, token: NodeLoop.Token.etcdReads, for: .read)
         for socket in sockets {
             try socket.server.register(with: poller)
             let listener = EtcdListener(
-                socket, root: namespaces.root, components: components, host: namespaces.host, worker: worker)
+                socket, components: components, namespaces: namespaces, worker: worker)
             listeners.append(listener)
             let scope = socket.settings.namespace.map { " for the namespace '\($0)'" } ?? ""
             listener.report(.notice("serving the etcd API\(scope) at \(listener.url)"))

@@ -8,6 +8,7 @@ struct NamespaceComponents {
     let host: NamespaceHost
     let router: NamespaceRouter
     let relay: RelayService
+    let ports: PortMonitor
     private let controller: PlacementController
     private let reporter: NodeReporter
     private let monitor: NamespaceMonitor
@@ -19,7 +20,8 @@ struct NamespaceComponents {
         router = NamespaceRouter(root: root, rootRouter: components.requestRouter, host: host, relay: relay)
         controller = PlacementController(root: root, host: host)
         reporter = NodeReporter(root: root, host: host)
-        monitor = NamespaceMonitor(root: root, host: host, relay: relay)
+        ports = PortMonitor(root: root, host: host)
+        monitor = NamespaceMonitor(root: root, host: host, relay: relay, ports: ports)
 
         host.onCatalogueChanged = { [unowned router, unowned controller] in
             router.retrySoon()
@@ -46,6 +48,7 @@ struct NamespaceComponents {
         host.followRoot(on: poller)
         controller.advance()
         reporter.advance()
+        ports.advance()
         router.retryParked()
         host.runReplicas()
         relay.finishTurn(on: poller)

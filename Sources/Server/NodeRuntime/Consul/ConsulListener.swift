@@ -39,6 +39,7 @@ final class ConsulListener: EnvironmentAccess {
     private let socket: APISocket
     private let root: RootReplica
     private let host: NamespaceHost
+    private let monitor: PortMonitor
     private let worker: ReadWorker
     private let api: HTTPAPI
     /// Nil while this node has no replica of the port's namespace.
@@ -53,6 +54,7 @@ final class ConsulListener: EnvironmentAccess {
     init(_ socket: APISocket, components: NodeComponents, namespaces: NamespaceComponents, worker: ReadWorker)
     {
         (root, host, environment) = (namespaces.root, namespaces.host, namespaces.root.environment)
+        monitor = namespaces.ports
         (self.socket, self.worker, api) = (socket, worker, components.services.responder.nativeAPI)
         if socket.settings.namespace == nil { bind(components, namespace: nil) }
     }
@@ -161,9 +163,7 @@ final class ConsulListener: EnvironmentAccess {
         guard !environment.isDraining else { return call.fail(ConsulError(.shuttingDown)) }
         guard let (replica, server) = binding else {
             let name = socket.settings.namespace ?? ""
-            let problem =
-                host.catalogue[name] == nil
-                ? "is missing or has several shards" : "has no replica on this node"
+            let problem = monitor.reason(forMissing: name)
             return call.fail(.unavailable("the namespace '\(name)' of this port \(problem)"))
         }
         if let outage = replica.components.hostedReplica.staleness.permanentOutage {

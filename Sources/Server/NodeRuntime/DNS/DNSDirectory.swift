@@ -17,20 +17,25 @@ final class DNSDirectory: EnvironmentAccess {
     private let port: DNSPort
     private let root: NodeComponents
     private let host: NamespaceHost
+    private let monitor: PortMonitor
     /// Saves decoding all instances of a service for each query.
     private var cache: [CacheKey: (index: UInt64, instances: [ServiceZone.Instance])] = [:]
     /// An estimate of the memory added since the cache was last emptied.
     private var cacheBytes = 0
     private var hasWarned = false
 
-    init(_ port: DNSPort, root: NodeComponents, host: NamespaceHost) {
-        (environment, self.port, self.root, self.host) = (root.services.environment, port, root, host)
+    init(_ port: DNSPort, root: NodeComponents, namespaces: NamespaceComponents) {
+        (environment, self.port, self.root) = (root.services.environment, port, root)
+        (host, monitor) = (namespaces.host, namespaces.ports)
     }
 
     /// Sets `isWaking` if the lookup failed because the namespace is quiescent, and may soon succeed.
     func lookUp(_ service: String, in namespace: String?, isWaking: inout Bool) -> ServiceZone.Lookup {
         let namespace = namespace ?? Namespace.defaultName
         let stale = ServiceZone.Lookup.failure(.serverFailure, reason: "no leader confirms this node's state")
+        guard !root.services.core.node.isRemoved else {
+            return .failure(.serverFailure, reason: "this node was removed from the cluster")
+        }
         // The root replica knows which namespaces exist, and whether authentication is on.
         guard isCurrent(root) else { return stale }
         guard isPublic(service, in: namespace) else {
@@ -41,6 +46,7 @@ final class DNSDirectory: EnvironmentAccess {
         }
         guard let group = host.catalogue[namespace]?.group else { return .instances([]) }
         guard let replica = host.replica(of: group), replica.servesRequests else {
+            monitor.recordFailedQuery(in: namespace)
             return .failure(.serverFailure, reason: "this node has no replica of the namespace")
         }
         replica.recordActivity()

@@ -52,6 +52,11 @@ public struct DNSPort: Sendable {
 
     var namesPublicServices: Bool { !published.isEmpty }
 
+    /// The namespaces with public services, besides the default.
+    var publishedNamespaces: Set<String> {
+        Set(published.map(\.namespace)).subtracting([Namespace.defaultName])
+    }
+
     func publishes(_ service: String, in namespace: String) -> Bool {
         published.contains { $0.namespace == namespace && $0.matches(service) }
     }

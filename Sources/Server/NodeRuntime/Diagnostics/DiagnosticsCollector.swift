@@ -26,7 +26,6 @@ final class DiagnosticsCollector: LoopComponent {
     private let lagTracker: ReplicaLagTracker
     private let sources: Sources
     var namespaceChecks: () -> [any DiagnosticCheck] = { [] }
-    var portChecks: () -> [any DiagnosticCheck] = { [] }
     /// Measurements that other components own.
     struct Sources {
         /// Memory, disk, descriptors, clock, certificates and backups.
@@ -81,7 +80,7 @@ final class DiagnosticsCollector: LoopComponent {
 
         let stats =
             sources.process() + clusterStats() + linkStats() + sources.replica() + namespaceChecks()
-            + portChecks() + dnsChecks
+            + dnsChecks
         let shared = ReplicatedStateChecks(keyspace: core.node.replica.keyspace, time: wall)
         let found = Diagnosis(
             local: stats.flatMap { $0.findings(by: reportingNode) },

@@ -1,6 +1,5 @@
 import API
 import Consensus
-import Diagnostics
 import EtcdAPI
 import HTTP
 import HTTPServer
@@ -25,6 +24,7 @@ final class EtcdListener: EnvironmentAccess {
     let transport: EtcdTransport
     private let root: RootReplica
     private let host: NamespaceHost
+    private let monitor: PortMonitor
     private let worker: ReadWorker
     private let settings: APIPort
     /// Nil while this node has no replica of the port's namespace.
@@ -34,27 +34,17 @@ final class EtcdListener: EnvironmentAccess {
     private var nextTick = Instant.zero
     private var accessVersion: UInt64 = 0
     private var hasBegunShutdown = false
-    /// Why no node can serve the port's namespace; nil if one can.
-    private var namespaceProblem: String?
 
-    init(
-        _ socket: APISocket, root: RootReplica, components: NodeComponents, host: NamespaceHost,
-        worker: ReadWorker
-    ) {
-        (environment, self.root, self.host, self.worker, settings) = (
-            root.environment, root, host, worker, socket.settings
-        )
+    init(_ socket: APISocket, components: NodeComponents, namespaces: NamespaceComponents, worker: ReadWorker)
+    {
+        (root, host, monitor) = (namespaces.root, namespaces.host, namespaces.ports)
+        (environment, self.worker, settings) = (root.environment, worker, socket.settings)
         transport = EtcdTransport(
             environment: environment, socket: socket, api: root.services.responder.nativeAPI)
         if settings.namespace == nil { bind(components, namespace: nil) }
     }
 
     var url: String { transport.socket.url(in: environment) }
-
-    var check: (any DiagnosticCheck)? {
-        guard let namespace = settings.namespace, let namespaceProblem else { return nil }
-        return EtcdPortStats(url: url, namespace: namespace, problem: namespaceProblem)
-    }
 
     private func bind(_ components: NodeComponents, namespace: NamespaceReplica?) {
         let replica = EtcdReplicaAdapter(components, namespace: namespace, worker: worker) {
@@ -125,7 +115,6 @@ final class EtcdListener: EnvironmentAccess {
     private func tick() {
         nextTick = now + Self.tickInterval
         transport.resetStalledStreams()
-        warnAboutNamespace()
         guard let binding else { return }
         let (replica, server) = (binding.replica, binding.server)
         if server.hasLongCalls {
@@ -153,18 +142,6 @@ final class EtcdListener: EnvironmentAccess {
         let submitter = replica.components.services.submitter
         submitter.submitInternal(.act(AnyAction(PublishEtcdURL { ($0.member, $0.url) = (member, url) })))
         if !keyspace.hasCustomHistoryBounds { submitter.submitInternal(.history(.keepingAll)) }
-    }
-
-    private func warnAboutNamespace() {
-        guard let name = settings.namespace, root.core.node.replica.currentAsOf != nil else { return }
-        var reason: String?
-        if host.catalogue[name] == nil {
-            reason = host.catalogue[name + ".0"] == nil ? "does not exist" : "has several shards"
-        }
-        if let reason, reason != namespaceProblem {
-            report(.warning("\(url) serves no etcd clients: the namespace '\(name)' \(reason)"))
-        }
-        namespaceProblem = reason
     }
 
     // MARK: Admission
@@ -223,7 +200,7 @@ extension EtcdListener: EtcdTransportDelegate {
         if let code = rejection(of: call.client) { return call.finish(EtcdError(code)) }
         guard !environment.isDraining else { return call.finish(.stopped) }
         guard let binding else {
-            let problem = namespaceProblem ?? "has no replica on this node"
+            let problem = monitor.reason(forMissing: settings.namespace ?? "")
             return call.finish(EtcdError(.unavailable, "the namespace of this port \(problem)"))
         }
         let replica = binding.replica

@@ -74,7 +74,7 @@ final class NodeLoop: EnvironmentAccess {
         components.cluster.peerAuth.update()
         if let port = configuration.dnsPort {
             do {
-                dns = try DNSListener(port, components: components, host: namespaces.host, on: poller)
+                dns = try DNSListener(port, components: components, namespaces: namespaces, on: poller)
             } catch { throw .failure("can't serve DNS: \(error)") }
         }
         namespaces.host.prepare(on: poller)

@@ -15,11 +15,13 @@ final class NamespaceMonitor: EnvironmentAccess {
     private let root: RootReplica
     private let host: NamespaceHost
     private let relay: RelayService
+    private let ports: PortMonitor
     /// When the doctor first saw each version of a namespace that is being created or moved.
     private var changes: [GroupID: (version: UInt64, since: Instant)] = [:]
 
-    init(root: RootReplica, host: NamespaceHost, relay: RelayService) {
+    init(root: RootReplica, host: NamespaceHost, relay: RelayService, ports: PortMonitor) {
         (environment, self.root, self.host, self.relay) = (root.environment, root, host, relay)
+        self.ports = ports
     }
 
     var memoryBytes: Int { host.replicas.reduce(0) { $0 + $1.memoryBytes } }
@@ -33,7 +35,8 @@ final class NamespaceMonitor: EnvironmentAccess {
             failedBackups: host.replicas.count {
                 $0.components.operations.backups.schedule.map { $0.failure != nil || $0.isOverdue } ?? false
             }, quiescent: host.replicas.count { $0.core.node.replica.raft.isQuiescent },
-            moving: host.catalogue.values.count(where: \.isMoving), relayed: relay.client.callCount)
+            moving: host.catalogue.values.count(where: \.isMoving), relayed: relay.client.callCount,
+            unavailablePorts: ports.checks.count)
     }
 
     func checks() -> [any DiagnosticCheck] {
@@ -47,7 +50,7 @@ final class NamespaceMonitor: EnvironmentAccess {
         return entries.map { stats(of: $0, live: live) }
             + (isLeader && !entries.isEmpty ? [placementStats(live: live)] : [])
             + host.replicas.flatMap(\.components.operations.backups.stats)
-            + entries.compactMap(healthCheckStats)
+            + entries.compactMap(healthCheckStats) + ports.checks
     }
 
     private func healthCheckStats(of namespace: Namespace) -> (any DiagnosticCheck)? {
@@ -129,10 +132,11 @@ final class NamespaceMonitor: EnvironmentAccess {
 struct NamespaceMetrics {
     struct Counts {
         var namespaces = 0, replicas = 0, unhealthy = 0, failedBackups = 0, quiescent = 0, moving = 0,
-            relayed = 0
+            relayed = 0, unavailablePorts = 0
     }
 
     private let namespaces, replicas, unhealthy, failedBackups, quiescent, moving, relayed: Metrics.Gauge
+    private let unavailablePorts: Metrics.Gauge
 
     init(_ metrics: inout Metrics) {
         namespaces = metrics.gauge(
@@ -152,6 +156,9 @@ struct NamespaceMetrics {
             "parley_namespace_moves", help: "Namespaces and shards whose replicas are moving.")
         relayed = metrics.gauge(
             "parley_relayed_requests", help: "Requests that this node is relaying to replicas.")
+        unavailablePorts = metrics.gauge(
+            "parley_namespace_ports_unavailable",
+            help: "The etcd, Consul and DNS ports of this node that can't serve their namespace.")
     }
 
     func set(_ counts: Counts, in metrics: inout Metrics) {
@@ -162,5 +169,6 @@ struct NamespaceMetrics {
         metrics.set(quiescent, to: counts.quiescent)
         metrics.set(moving, to: counts.moving)
         metrics.set(relayed, to: counts.relayed)
+        metrics.set(unavailablePorts, to: counts.unavailablePorts)
     }
 }

@@ -3,8 +3,8 @@ import Primitives
 import Replication
 import Store
 
-/// Reports this node's zone and memory to the root group. A report is a log entry, so only changes that could
-/// matter for placement are reported.
+/// Reports this node's zone, ports and memory to the root group. A report is a log entry, so only changes
+/// that could matter for placement are reported.
 final class NodeReporter: EnvironmentAccess {
     private static let checkInterval = Instant.TimeAmount.milliseconds(500)
     private static let reportInterval = Instant.TimeAmount.seconds(5)
@@ -27,7 +27,7 @@ final class NodeReporter: EnvironmentAccess {
             root.core.node.replica.keyspace.memberList.version > 0
         else { return }
         let stored = root.core.node.replica.keyspace.placement(of: memberList.localID).report
-        var report = NodeReport { $0.zone = configuration.zone }
+        var report = NodeReport { ($0.zone, $0.ports) = (configuration.zone, configuration.namespacePorts) }
         if !host.catalogue.isEmpty {
             (report.memoryUsed, report.memoryLimit) = (root.usedMemory(), environment.memoryBudget.limit)
         }
@@ -35,7 +35,7 @@ final class NodeReporter: EnvironmentAccess {
         guard
             stored.zone != report.zone || stored.memoryLimit != report.memoryLimit
                 || abs(stored.memoryUsed - report.memoryUsed) > report.memoryLimit / 20
-                || stored.replicas.map(\.group) != groups
+                || stored.replicas.map(\.group) != groups || stored.ports != report.ports
         else { return }
         report.replicas = groups.map { group in
             .init { ($0.group, $0.bytes) = (group, host.replica(of: group)?.memoryBytes ?? 0) }

@@ -2,8 +2,8 @@ package import Primitives
 
 /// Decides which replicas to move next. It runs on the root group's leader, and does no I/O.
 ///
-/// The priorities are repair, drain, distinct zones, memory and replica counts. Moves in flight count as
-/// finished, and no rule undoes the move of another, so placement settles.
+/// The priorities are repair, drain, ports, distinct zones, memory and replica counts. Moves in flight count
+/// as finished, and no rule undoes the move of another, so placement settles.
 package struct PlacementPlanner {
     /// The limits on moves in flight. A group has at most one.
     package static let maxMovesPerNode = 2, maxMoves = 8
@@ -60,6 +60,7 @@ package struct PlacementPlanner {
         }
         drain()
         guard !settings.isPaused else { return planned }
+        moveToPorts()
         spreadOverZones()
         relieveMemory()
         balance()
@@ -90,6 +91,22 @@ package struct PlacementPlanner {
         }
     }
 
+    private mutating func moveToPorts() {
+        let served = Set(placer.candidates.flatMap(\.portsByNamespace.keys))
+        for index in groups.indices where served.contains(groups[index].name) && isMovable(groups[index]) {
+            let namespace = groups[index]
+            let sources = hosts(of: namespace).sorted {
+                $0.ports(for: namespace).count < $1.ports(for: namespace).count
+            }
+            for source in sources {
+                let targets = placer.candidates.filter {
+                    $0.ports(for: namespace).count > source.ports(for: namespace).count
+                }
+                if improve(source, in: index, because: .port, among: targets) { break }
+            }
+        }
+    }
+
     private mutating func spreadOverZones() {
         guard placer.candidates.contains(where: { !$0.domains.isEmpty }) else { return }
         let lowest = lowestOverlaps()
@@ -107,7 +124,7 @@ package struct PlacementPlanner {
     /// need no search.
     private func lowestOverlaps() -> [Int] {
         var (hosts, totals): ([Candidate], [Int]) = ([], [0])
-        while hosts.count < 5, let node = placer.best(beside: hosts, size: 0, where: isAvailable) {
+        while hosts.count < 5, let node = placer.best(for: nil, beside: hosts, where: isAvailable) {
             totals.append(totals[hosts.count] + ReplicaPlacer.overlap(of: node, with: hosts))
             hosts.append(node)
         }
@@ -172,16 +189,18 @@ package struct PlacementPlanner {
             isAvailable(node) && namespace.replica(on: node.id) == nil
                 && !node.exceeds(percent: Self.fullMemoryMark, adding: size)
         }
-        // Wait for a busy node, if the others would share more zones.
-        guard let best = placer.best(beside: others, size: size, where: isEligible),
-            let target = placer.best(beside: others, size: size, where: { isEligible($0) && !isBusy($0.id) }),
+        // Wait for a busy node, if the others would have fewer ports or share more zones.
+        guard let best = placer.best(for: namespace, beside: others, where: isEligible),
+            let target = placer.best(
+                for: namespace, beside: others, where: { isEligible($0) && !isBusy($0.id) }),
+            target.ports(for: namespace).count == best.ports(for: namespace).count,
             ReplicaPlacer.overlap(of: target, with: others) == ReplicaPlacer.overlap(of: best, with: others)
         else { return }
         move(source, to: target.id, in: index, because: reason)
     }
 
-    /// Moves a replica that could also stay, if one of `targets` has room and shares no more zones. Returns
-    /// whether it did.
+    /// Moves a replica that could also stay, if one of `targets` has room and all of its ports. Only a move
+    /// to a port may share more zones. Returns whether it moved the replica.
     @discardableResult private mutating func improve(
         _ source: Candidate, in index: Int, because reason: MoveReason, among targets: [Candidate]
     ) -> Bool {
@@ -191,12 +210,14 @@ package struct PlacementPlanner {
             hosts(of: namespace).filter { $0.id != source.id }, placer.size(of: namespace.group)
         )
         var limit = ReplicaPlacer.overlap(of: source, with: others) - (reason == .zone ? 1 : 0)
+        if reason == .port { limit = .max }
         if isPlanted(.balanceIgnoresZones), reason == .balance { limit = .max }
         var best: (rank: (Int, Int), node: NodeID)?
         for node in targets where isAvailable(node) && !node.isFull && !isBusy(node.id) {
             let rank = (ReplicaPlacer.overlap(of: node, with: others), node.load)
             guard rank.0 <= limit, best.map({ rank < $0.rank }) ?? true,
                 namespace.replica(on: node.id) == nil,
+                node.ports(for: namespace).isSuperset(of: source.ports(for: namespace)),
                 !node.exceeds(percent: ReplicaPlacer.lowMemoryMark, adding: size)
             else { continue }
             best = (rank, node.id)
@@ -247,7 +268,7 @@ package struct PlacementPlanner {
         node.isReachable && !node.isDraining && !warmingUp.contains(node.id) && !failing.contains(node.id)
     }
 
-    /// Whether a group may be moved for zones, memory or balance.
+    /// Whether a group may be moved for ports, zones, memory or balance.
     private func isMovable(_ namespace: Namespace) -> Bool {
         namespace.isSettled && !namespace.isPinned && namespace.replicas.allSatisfy(isReachable)
     }

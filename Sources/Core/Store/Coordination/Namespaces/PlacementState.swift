@@ -15,6 +15,8 @@ package enum MoveReason: UInt8, StringEnumValue {
     case memory
     /// The replica's node hosts more replicas than others.
     case balance
+    /// The new node has a port for the namespace that the old one lacks.
+    case port
 }
 
 /// The operator's settings for automatic placement.
@@ -31,6 +33,35 @@ package struct PlacementSettings: ActionResult, FieldCodable {
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&repairAfter)
         try f.hidden(&isPaused)
+    }
+}
+
+/// A port that serves a namespace only if its node has a replica. The native API relays requests instead.
+package struct NamespacePort: FieldCodable, Hashable, Comparable {
+    package enum API: UInt8, StringEnumValue {
+        case etcd = 1
+        case consul, dns
+
+        package var title: String {
+            switch self {
+            case .etcd: "etcd"
+            case .consul: "Consul"
+            case .dns: "DNS"
+            }
+        }
+    }
+
+    package private(set) var api = API.etcd, namespace = ""
+    package init() {}
+    package init(_ api: API, _ namespace: String) { (self.api, self.namespace) = (api, namespace) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&api)
+        try f.hidden(&namespace)
+    }
+
+    package static func < (a: Self, b: Self) -> Bool {
+        (a.namespace, a.api.rawValue) < (b.namespace, b.api.rawValue)
     }
 }
 
@@ -56,6 +87,7 @@ package struct NodeReport: FieldCodable, Equatable {
     package var memoryUsed = 0, memoryLimit = 0
     /// The node's replicas at the time of the report, in group order.
     package var replicas: [ReplicaSize] = []
+    package var ports: [NamespacePort] = []
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -63,6 +95,7 @@ package struct NodeReport: FieldCodable, Equatable {
         try f.hidden(&memoryUsed)
         try f.hidden(&memoryLimit)
         try f.hidden(&replicas)
+        try f.hidden(&ports)
     }
 
     package static func isValidZone(_ zone: String) -> Bool {

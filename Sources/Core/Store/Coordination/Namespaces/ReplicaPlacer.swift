@@ -18,9 +18,14 @@ struct ReplicaPlacer {
         var load = 0, memoryUsed = 0
         /// 0 if the node has not reported its memory.
         var memoryLimit = 0
+        fileprivate(set) var portsByNamespace: [String: Set<NamespacePort.API>] = [:]
 
         var id: NodeID { member.id }
         var isFull: Bool { load >= Limits.replicasPerNode }
+
+        func ports(for namespace: Namespace) -> Set<NamespacePort.API> {
+            portsByNamespace[namespace.name] ?? []
+        }
 
         /// Returns whether `bytes` more would take the memory in use above `percent` of the limit.
         func exceeds(percent: Int, adding bytes: Int = 0) -> Bool {
@@ -55,6 +60,9 @@ struct ReplicaPlacer {
             }
             candidates[index].isDraining = placement.isDraining
             candidates[index].memoryLimit = placement.report.memoryLimit
+            for port in placement.report.ports {
+                candidates[index].portsByNamespace[port.namespace, default: []].insert(port.api)
+            }
             // Count only the memory outside the replicas here. The desired replicas are added below.
             candidates[index].memoryUsed = placement.report.memoryUsed
             for replica in placement.report.replicas {
@@ -97,12 +105,16 @@ struct ReplicaPlacer {
     }
 
     /// Returns the best of the nodes that `isEligible` accepts for a further replica beside `others`.
-    func best(beside others: [Candidate], size: Int, where isEligible: (Candidate) -> Bool) -> Candidate? {
-        var best: (rank: (Int, Int, Int, Int), node: Candidate)?
+    func best(
+        for namespace: Namespace?, beside others: [Candidate], where isEligible: (Candidate) -> Bool
+    ) -> Candidate? {
+        let size: Int = namespace.map { self.size(of: $0.group) } ?? 0
+        var best: (rank: (Int, Int, Int, Int, Int), node: Candidate)?
         for node in candidates where !node.isDraining && !node.isFull && isEligible(node) {
             guard !others.contains(where: { $0.id == node.id }) else { continue }
             let rank = (
-                node.isReachable ? 0 : 1, Self.overlap(of: node, with: others),
+                node.isReachable ? 0 : 1, -(namespace.map(node.ports)?.count ?? 0),
+                Self.overlap(of: node, with: others),
                 node.exceeds(percent: Self.lowMemoryMark, adding: size) ? 1 : 0, node.load
             )
             if best.map({ rank < $0.rank }) ?? true { best = (rank, node) }
@@ -116,16 +128,19 @@ struct ReplicaPlacer {
         var hosts = namespace.desiredReplicas.compactMap { self[$0.node] }
         if replacingDraining { hosts.removeAll(where: \.isDraining) }
         while hosts.count > namespace.replicaCount {
-            func rank(_ node: Candidate) -> (Int, Int, Int, NodeID) {
+            func rank(_ node: Candidate) -> (Int, Int, Int, Int, NodeID) {
                 let isUnwanted = !node.isReachable || node.isDraining
-                return (isUnwanted ? 1 : 0, Self.overlap(of: node, with: hosts), node.load, node.id)
+                return (
+                    isUnwanted ? 1 : 0, -node.ports(for: namespace).count,
+                    Self.overlap(of: node, with: hosts), node.load, node.id
+                )
             }
             guard let worst = hosts.max(by: { rank($0) < rank($1) }) else { break }
             hosts.removeAll { $0.id == worst.id }
             adjustLoad(of: worst.id, by: -1, for: namespace.group)
         }
         while hosts.count < namespace.replicaCount,
-            let node = best(beside: hosts, size: size(of: namespace.group), where: { _ in true })
+            let node = best(for: namespace, beside: hosts, where: { _ in true })
         {
             hosts.append(node)
             adjustLoad(of: node.id, by: 1, for: namespace.group)
