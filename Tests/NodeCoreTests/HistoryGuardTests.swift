@@ -217,6 +217,23 @@ import Wire
         #expect(node.outOfService == .foreignHistory)
     }
 
+    @Test(arguments: [true, false])
+    mutating func `a log with another entry in the place of the leader's ID is not continued`(matches: Bool) {
+        node = Self.node(Self.restored)
+        let entry = Entry(
+            index: LogIndex(3), term: Term(2), kind: .command,
+            payload: Self.command(.coordinate(.agree(.historyIdentity)), 3))
+        let base = LogPosition(index: LogIndex(2), term: Term(1))
+        receive(
+            .append(Append(previous: base, entries: [entry], commit: base.index)), from: 2, term: 2, stamp)
+        // A stale entry of the same history has another term, and Raft replaces it.
+        let previous = LogPosition(index: entry.index, term: Term(matches ? 2 : 3))
+        let rejected = receive(
+            .append(Append(previous: previous, entries: [], commit: entry.index)), from: 3, term: 3,
+            HistoryStamp(origin: stamp.origin, id: HistoryID(99), since: entry.index))
+        #expect(rejected == matches && node.replica.raft.commit == base.index)
+    }
+
     @Test mutating func `an uncommitted history ID is overwritten`() {
         node = Self.node(Self.restored)
         receive(appendIdentity(98, term: 2), from: 2, term: 2, stamp, unapplied: 98)

@@ -21,7 +21,7 @@ struct HistoryGuard: Sendable {
     /// A sole voter has no peers whose majority could reveal that its data is wrong, so one such node is
     /// enough to take it out of service.
     fileprivate(set) var claimant: NodeID?
-    /// A leader's history ID (the cluster's random identity) that conflicts with the unapplied ID in this
+    /// A leader's history ID (the cluster's random identity) that conflicts with an unapplied entry in this
     /// node's log. It is remembered because most of that leader's messages don't reveal the conflict.
     fileprivate var contradicted: HistoryID?
 
@@ -128,15 +128,17 @@ extension Node {
     }
 
     /// Whether Raft would wrongly treat this node's log as matching a leader whose history ID (cluster
-    /// identity) is `id`, although the log holds a different, unapplied ID. This can happen because two
-    /// restores of one backup reuse the same indexes and terms. A stale entry from the leader's own cluster
-    /// never matches.
+    /// identity) is `id`, although the log holds a different, unapplied ID, or another entry in the ID's
+    /// place. This can happen because two bootstraps, or two restores of one backup, reuse the same indexes
+    /// and terms. A stale entry from the leader's own cluster never matches.
     private func contradictsLog(_ envelope: Envelope, of id: HistoryID) -> Bool {
-        guard let logged = replica.firstUnappliedIdentity(), logged.id != id else { return false }
+        guard let logged = replica.firstEntry(contradicting: id, since: envelope.history.since) else {
+            return false
+        }
         if isPlanted(.acceptsForeignHistory) { return false }
         if isPlanted(.ignoresUnappliedIdentity) { return false }
         func matches(_ index: LogIndex, _ term: Term) -> Bool {
-            index >= logged.position.index && replica.raft.term(at: index) == term
+            index >= logged.index && replica.raft.term(at: index) == term
         }
         for case .consensus(let message) in envelope.messages {
             let isMatch: Bool
@@ -145,12 +147,12 @@ extension Node {
                 isMatch =
                     matches(append.previous.index, append.previous.term)
                     || append.entries.contains { matches($0.index, $0.term) }
-            case .heartbeat(let heartbeat): isMatch = heartbeat.commit >= logged.position.index
+            case .heartbeat(let heartbeat): isMatch = heartbeat.commit >= logged.index
             case .installSnapshot(let snapshot):
                 isMatch = matches(snapshot.position.index, snapshot.position.term)
             default: continue
             }
-            if isMatch || message.term == logged.position.term { return true }
+            if isMatch || message.term == logged.term { return true }
         }
         return false
     }

@@ -54,14 +54,29 @@ extension Replica {
         var index = keyspace.appliedIndex.next
         while let entry = cache[index] {
             index = index.next
-            // The command that assigns the ID is small, so skip large entries without decoding them.
-            guard entry.kind == .command, entry.payload.count < 128,
-                let command = try? Command(decoding: entry.payload),
-                case .coordinate(.act(let action)) = command.operation,
-                let identify = action.value as? IdentifyHistory
-            else { continue }
-            return (identify.id, LogPosition(index: entry.index, term: entry.term))
+            if let id = entry.historyID { return (id, LogPosition(index: entry.index, term: entry.term)) }
         }
         return nil
+    }
+
+    /// Returns the first unapplied entry that can't be in the log of a peer with the history ID `id`.
+    /// `since` is the index at which that peer applied the ID; zero if it has not.
+    public func firstEntry(contradicting id: HistoryID, since: LogIndex) -> LogPosition? {
+        let other: LogPosition? = firstUnappliedIdentity().flatMap { $0.id == id ? nil : $0.position }
+        guard since > keyspace.appliedIndex, other.map({ since < $0.index }) ?? true,
+            let entry = cache[since], entry.term == raft.term(at: since), entry.historyID != id
+        else { return other }
+        return LogPosition(index: since, term: entry.term)
+    }
+}
+
+extension Entry {
+    /// The history ID that this entry proposes, if any.
+    fileprivate var historyID: HistoryID? {
+        // The command that assigns the ID is small, so skip large entries without decoding them.
+        guard kind == .command, payload.count < 128, let command = try? Command(decoding: payload),
+            case .coordinate(.act(let action)) = command.operation
+        else { return nil }
+        return (action.value as? IdentifyHistory)?.id
     }
 }
