@@ -197,7 +197,7 @@ private struct TestLoop: ~Copyable {
             if let timeout = Int(query) { server.enableKeepalive(on: id, timeout: .milliseconds(timeout)) }
             waiting.append(id)
         case "/tell":
-            for listener in waiting { _ = server.write(listener, request.query, at: now) }
+            for listener in waiting { _ = server.write(listener, request.query, mayBatch: true, at: now) }
             server.respond(to: id, Response(status: 200), at: now, into: &inbox)
         case "/flood":
             _ = server.beginStream(id, Response(status: 200), at: now)

@@ -34,11 +34,21 @@ extension HTTPServer {
 
     /// Appends a chunk to a stream. Returns false if the connection is closed, or if the client reads so
     /// slowly that the output would exceed ``HTTP/Limits/outputBuffer``.
-    public mutating func write(_ id: ConnectionID, _ bytes: [UInt8], at now: Instant) -> Bool {
+    ///
+    /// With `mayBatch`, the chunk may wait briefly for more while many such streams are busy.
+    public mutating func write(_ id: ConnectionID, _ bytes: [UInt8], mayBatch: Bool = false, at now: Instant)
+        -> Bool
+    {
         guard let index = indexAwaitingResponse(id) else { return false }
         advance(to: now)
         let accepted = table[index].http.writeStream(bytes, at: tickContext)
-        touch(index)
+        if mayBatch, table[index].http.outputCount < FlushBatch.maxStreamBytes {
+            bufferedOutput += table[index].takeOutputGrowth()
+            if !table[index].isBatched { batch.append(id) }
+            table[index].isBatched = true
+        } else {
+            touch(index)
+        }
         return accepted
     }
 

@@ -14,6 +14,11 @@ extension HTTPServer {
     /// remain, ``deadline`` is due immediately, and later calls write them in order.
     public mutating func flush(at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]) {
         decrypt(into: &inbox)
+        for id in batch.take(at: now) {
+            guard let index = table.index(of: id) else { continue }
+            table[index].isBatched = false
+            touch(index)
+        }
         guard !touched.isEmpty || !streams.isEmpty else { return }
         advance(to: now)
         swap(&touched, &settling)

@@ -80,6 +80,7 @@ public struct HTTPServer: ~Copyable {
     var settling: [UInt32] = []
     /// The slot numbers of the connections that have streaming output waiting to be written.
     var streams = FIFO<UInt32>()
+    var batch = FlushBatch()
     var due: [(slot: UInt32, tick: Int64)] = []
     /// The total size of all request bodies that are still arriving.
     var bodyBytes = 0
@@ -135,7 +136,7 @@ public struct HTTPServer: ~Copyable {
 
     /// When ``expire(at:on:into:)`` and ``flush(at:on:into:)`` are due.
     public var deadline: Instant {
-        streams.isEmpty ? min(wheel.deadline, acceptor.resumesAt) : .zero
+        streams.isEmpty ? min(wheel.deadline, acceptor.resumesAt, batch.deadline) : .zero
     }
 
     /// Whether a token that the poller reports is one of this server's.

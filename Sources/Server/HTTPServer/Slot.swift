@@ -13,6 +13,8 @@ struct Slot: ~Copyable {
     var isBlocked = false
     /// Whether the slot is in the server's list of slots to flush.
     var isTouched = false
+    /// Whether the connection is in the server's ``FlushBatch``.
+    var isBatched = false
     /// Whether a request was passed to the application and its response is not complete yet.
     var awaitsResponse = false
     /// Whether the application is notified when the connection closes, even if no request is in flight.

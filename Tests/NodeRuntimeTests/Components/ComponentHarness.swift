@@ -44,6 +44,8 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
         return streaming.insert(handle).inserted
     }
 
+    func writeBatched(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool { write(handle, bytes) }
+
     func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
         if isStreaming(handle) { responses[handle]?.body += bytes }
         return isStreaming(handle)

@@ -12,6 +12,8 @@ protocol ClientTransport: AnyObject {
     func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool
     /// Returns false if the client is gone or too much output is buffered for it.
     func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool
+    /// Like ``write(_:_:)``, but during a large fan-out the bytes may wait briefly for more.
+    func writeBatched(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool
     func endStream(_ handle: RequestHandle, _ last: [UInt8])
     /// Aborts the response. The components' cleanup hooks do not run unless the caller also calls
     /// ``Responder/notifyClosed(_:)``.

@@ -147,6 +147,11 @@ extension HTTPTransport: ClientTransport {
         return server.write(connection, bytes, at: now)
     }
 
+    func writeBatched(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
+        guard let connection = handles.openConnection(of: handle) else { return false }
+        return server.write(connection, bytes, mayBatch: true, at: now)
+    }
+
     func close(_ handle: RequestHandle) {
         guard let connection = handles.openConnection(of: handle) else { return }
         server.close(connection)

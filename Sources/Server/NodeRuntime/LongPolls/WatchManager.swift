@@ -108,7 +108,7 @@ final class WatchManager: LoopComponent {
             switch effect {
             case .send(let token, let piece):
                 let handle = RequestHandle(rawValue: token)
-                if !buffers.mayBuffer(piece.count, on: handle) || !transport.write(handle, piece) {
+                if !buffers.mayBuffer(piece.count, on: handle) || !transport.writeBatched(handle, piece) {
                     abort(handle)
                 }
             case .end(let token):
