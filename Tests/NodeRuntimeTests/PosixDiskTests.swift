@@ -27,19 +27,32 @@ import WAL
         try disk.sync(file)
     }
 
-    @Test func `a removed file is closed in the background`() throws {
-        let file = try disk.lock(path("a"))
-        #expect(link(path("a"), path("b")) == 0)
-        try disk.remove(file.path)
-        #expect((try? disk.lock(path("b"))) == nil)
-        disk.closeRemoved(file)
-        // Closing the descriptor releases its lock.
-        var second: DiskFile?
-        for _ in 0..<3_000 where second == nil {
-            usleep(10_000)
-            second = try? disk.lock(path("b"))
+    @Test func `a large removed file is closed in the background`() throws {
+        try write("a", [UInt8](repeating: 1, count: 9 << 20))
+        try disk.remove(path("a"))
+        #expect(try disk.list(directory.path).isEmpty)
+        func isOpen() throws -> Bool {
+            try disk.list("/proc/self/fd").contains { number in
+                var target = [CChar](repeating: 0, count: 4_096)
+                _ = readlink("/proc/self/fd/\(number)", &target, 4_095)
+                return target.starts(with: path("a").utf8CString.dropLast())
+            }
         }
-        disk.close(try #require(second))
+        for _ in 0..<3_000 where try isOpen() { usleep(10_000) }
+        #expect(try !isOpen())
+    }
+
+    @Test(arguments: ["nothing", "link", "reader"])
+    func `a removed file is truncated only if nothing else refers to it`(other: String) throws {
+        let file = try disk.create(path("a"))
+        defer { disk.close(file) }
+        try disk.write([1], to: file, at: (9 << 20) - 1)
+        let reader = other == "reader" ? open(path("a"), O_RDONLY | O_CLOEXEC) : -1
+        defer { close(reader) }
+        if other == "link" { #expect(link(path("a"), path("b")) == 0) }
+        #expect(unlink(path("a")) == 0)
+        FileReclaimer.shrink(file)
+        #expect(try disk.size(of: file) == (other == "nothing" ? 1 : 9) << 20)
     }
 
     @Test func `data written at any offset is read back`() throws {

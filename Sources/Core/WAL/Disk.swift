@@ -24,8 +24,6 @@ public protocol Disk {
     func open(_ path: String) throws(DiskError) -> DiskFile
     /// Closes a file without syncing it.
     func close(_ file: DiskFile)
-    /// Closes a file that was removed. Its space may be freed later.
-    func closeRemoved(_ file: DiskFile)
     /// The file's length in bytes.
     func size(of file: DiskFile) throws(DiskError) -> Int
     /// Fills `buffer` from `offset` and returns the number of bytes read, which is short only at the end of
@@ -59,9 +57,6 @@ public protocol Disk {
 }
 
 extension Disk {
-    /// The default implementation closes the file at once.
-    public func closeRemoved(_ file: DiskFile) { close(file) }
-
     /// The default implementation syncs the file.
     public func startWriteback(_ file: DiskFile) throws(DiskError) { try sync(file) }
 }

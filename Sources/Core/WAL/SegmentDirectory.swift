@@ -111,8 +111,7 @@ struct SegmentDirectory<D: Disk> {
     /// Keeps an unneeded segment's file for reuse as a spare, or removes it. The caller must then sync the
     /// directory.
     mutating func recycle(_ segment: Segment) throws(DiskError) {
-        var isRemoved = false
-        defer { if isRemoved { disk.closeRemoved(segment.file) } else { disk.close(segment.file) } }
+        disk.close(segment.file)
         if segment.size == limits.segmentBytes && spares.count < limits.spareSegments {
             let spare = path(hexadecimal(nextSpare, digits: 16) + ".spare")
             nextSpare += 1
@@ -125,7 +124,6 @@ struct SegmentDirectory<D: Disk> {
             }
         }
         try disk.remove(segment.file.path)
-        isRemoved = true
     }
 
     /// Writes the next chunk of zeros to preallocate a spare segment file. Returns true when the file is

@@ -17,6 +17,7 @@
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/timex.h>
 #include <time.h>
@@ -213,6 +214,14 @@ int parley_disk_room(const char *path, int64_t *available, int64_t *total) {
 
 int parley_push_file(int file) {
     return sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
+}
+
+int parley_is_last_reference(int file) {
+    struct stat status;
+    if (fstat(file, &status) != 0 || status.st_nlink != 0) return 0;
+    // Only a file's sole opener gets a write lease. A lease break sends SIGURG, because SIGIO would be fatal.
+    if (fcntl(file, F_SETSIG, SIGURG) != 0 || fcntl(file, F_SETLEASE, F_WRLCK) != 0) return 0;
+    return fcntl(file, F_SETLEASE, F_UNLCK) == 0;
 }
 
 void parley_trim_memory(void) { malloc_trim(0); }

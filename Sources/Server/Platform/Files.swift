@@ -12,6 +12,9 @@ public enum Files {
         try systemCall("sync_file_range") { parley_push_file(number) }
     }
 
+    /// Returns whether a file is known to have no name, and to be open nowhere else.
+    public static func isLastReference(_ number: CInt) -> Bool { parley_is_last_reference(number) == 1 }
+
     /// How to open a file.
     public enum Mode: Sendable {
         /// An existing file, for reading.
@@ -79,10 +82,14 @@ public enum Files {
     }
 
     /// Removes a directory and everything in it. Symbolic links are removed, not followed.
-    public static func removeRecursively(_ path: String) throws(SystemError) {
+    /// `willRemove` is called for each path, and may remove it itself.
+    public static func removeRecursively(_ path: String, willRemove: (String) -> Void = { _ in })
+        throws(SystemError)
+    {
+        willRemove(path)
         guard unlink(path) != 0, errno != ENOENT else { return }
         guard errno == EISDIR else { throw SystemError(code: errno, call: "unlink") }
-        for name in try list(path) { try removeRecursively("\(path)/\(name)") }
+        for name in try list(path) { try removeRecursively("\(path)/\(name)", willRemove: willRemove) }
         try systemCall("rmdir") { rmdir(path) }
     }
 

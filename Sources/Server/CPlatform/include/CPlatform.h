@@ -90,6 +90,9 @@ int parley_disk_room(const char *path, int64_t *available, int64_t *total);
 /// errno.
 int parley_push_file(int file);
 
+/// Returns 1 if a file has no name and is open nowhere else; 0 if not, or if that is unknown.
+int parley_is_last_reference(int file);
+
 /// malloc_trim(3): gives what was freed back to the kernel.
 void parley_trim_memory(void);
 

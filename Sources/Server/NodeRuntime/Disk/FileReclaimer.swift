@@ -2,15 +2,18 @@ import Platform
 import Primitives
 import WAL
 
-/// Closes unlinked files on a thread of its own.
+/// Frees the space of removed files in small steps, on a thread of its own.
 ///
-/// The last `close` frees a file's blocks and cached pages, which can be slow for a whole log
-/// segment. A compaction can drop dozens of segments, and writes must not wait for that.
+/// Freeing gigabytes at once can block every sync on the file system for hundreds of milliseconds, above all
+/// if it is mounted with `discard`.
 enum FileReclaimer {
-    /// The pause after each file, in which the disk serves the log.
-    private static let pause = Instant.TimeAmount.milliseconds(20)
+    private static let disk = PosixDisk()
+    private static let minFileBytes = 1 << 20, stepBytes = 4 << 20
+    /// The pause after each step, in which the disk serves the log.
+    private static let pause = Instant.TimeAmount.milliseconds(5)
+    private static let minFreeBytes = 1 << 30
 
-    /// The thread starts at first use, and is shared by all replicas.
+    /// The thread starts at first use, and is shared by all replicas. Each queued file holds a descriptor.
     private static let queue: Mailbox<DiskFile>? = {
         guard let queue = try? Mailbox<DiskFile>(capacity: 1_024) else { return nil }
         do throws(SystemError) {
@@ -19,9 +22,41 @@ enum FileReclaimer {
         } catch { return nil }
     }()
 
-    /// Takes ownership of a file.
-    static func close(_ file: DiskFile) {
-        if queue?.post(file) != true { PosixDisk().close(file) }
+    /// Returns whether a file is large, and the disk can wait for its space.
+    static func accepts(_ path: String, size: Int) -> Bool {
+        size >= minFileBytes && hasSpace(beside: path, size)
+    }
+
+    /// Takes ownership of an unlinked file, even if it throws.
+    static func reclaim(_ file: DiskFile) throws(DiskError) {
+        var isQueued = false
+        defer { if !isQueued { disk.close(file) } }
+        // Otherwise a crash could restore the name of a truncated file.
+        if try disk.size(of: file) > stepBytes { try disk.syncDirectory(directory(of: file.path)) }
+        isQueued = queue?.post(file) == true
+    }
+
+    /// Truncates a file step by step, unless it has another name or a reader.
+    static func shrink(_ file: DiskFile) {
+        guard Files.isLastReference(file.number), let size = try? disk.size(of: file) else { return }
+        for length in stride(from: size - stepBytes, to: 0, by: -stepBytes) {
+            guard hasSpace(beside: file.path, length) else { return }
+            do {
+                try disk.truncate(file, to: length)
+                // Otherwise a journal would merge many steps into one commit.
+                try disk.sync(file)
+            } catch { return }
+            CurrentThread.sleep(for: pause)
+        }
+    }
+
+    private static func hasSpace(beside path: String, _ bytes: Int) -> Bool {
+        // The directory of a deleted replica is gone.
+        FileSystemSpace(of: directory(of: path)).map { $0.free >= minFreeBytes + 2 * bytes } ?? true
+    }
+
+    private static func directory(of path: String) -> String {
+        path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
     }
 
     private static func run(_ queue: Mailbox<DiskFile>) {
@@ -30,7 +65,8 @@ enum FileReclaimer {
         while true {
             queue.wait(until: .never, into: &files)
             while let file = files.popLast() {
-                PosixDisk().close(file)
+                shrink(file)
+                disk.close(file)
                 CurrentThread.sleep(for: pause)
             }
         }

@@ -24,9 +24,6 @@ public struct PosixDisk: Disk, Sendable {
         _ = Glibc.close(file.number)
     }
 
-    /// Closes a removed file in the background.
-    public func closeRemoved(_ file: DiskFile) { FileReclaimer.close(file) }
-
     /// Returns the file's length (`fstat`).
     public func size(of file: DiskFile) throws(DiskError) -> Int {
         var status = stat()
@@ -83,6 +80,8 @@ public struct PosixDisk: Disk, Sendable {
         do throws(SystemError) {
             try Files.startWriteback(file.number)
         } catch { throw DiskError(.sync, file.path, code: error.code) }
+        // Caching all of a very large file would evict more useful pages.
+        _ = posix_fadvise(file.number, 512 << 20, 0, POSIX_FADV_DONTNEED)
     }
 
     /// Syncs, and drops the clean pages (`posix_fadvise`), so that reads come from the device.
@@ -103,9 +102,23 @@ public struct PosixDisk: Disk, Sendable {
         try check(.rename, path) { Glibc.rename(path, newPath) }
     }
 
-    /// Removes a file (`unlink`).
+    /// Removes a file (`unlink`). The space of a large one is freed in the background.
     public func remove(_ path: String) throws(DiskError) {
-        try check(.remove, path) { unlink(path) }
+        var status = stat()
+        let isDeferred = lstat(path, &status) == 0 && FileReclaimer.accepts(path, size: status.st_size)
+        let file: DiskFile? = isDeferred ? try? open(path) : nil
+        do { try check(.remove, path) { unlink(path) } } catch {
+            if let file { close(file) }
+            throw error
+        }
+        guard let file else { return }
+        // A high number means that few descriptors are left.
+        if file.number < getdtablesize() / 2 { try FileReclaimer.reclaim(file) } else { close(file) }
+    }
+
+    /// Shortens a file (`ftruncate`).
+    func truncate(_ file: DiskFile, to length: Int) throws(DiskError) {
+        try check(.write, file.path) { ftruncate(file.number, length) }
     }
 
     /// Lists a directory's entries (`readdir`).

@@ -58,7 +58,9 @@ struct ReplicaDirectory: Hashable {
     }
 
     private static func removeInBackground(_ path: String) throws(SystemError) {
-        _ = try startThread(named: "delete", owning: path) { try? Files.removeRecursively($0) }
+        _ = try startThread(named: "delete", owning: path) { path in
+            try? Files.removeRecursively(path) { try? PosixDisk().remove($0) }
+        }
     }
 }
 
