@@ -152,6 +152,16 @@ struct CheckpointTests {
         #expect(owner.replica.checkpoint == first)
     }
 
+    @Test(arguments: [0, 20]) func `a margin delays the checkpoint of a large state`(percent: Int) {
+        var limits = small
+        limits.checkpointMarginPercent = percent
+        var owner = ReplicaHarness(limits: limits)
+        owner.lead()
+        _ = write(&owner, bytes: 5_000)
+        owner.turn(.checkpointFailed)
+        #expect(write(&owner, bytes: 5_000).checkpoints.isEmpty == (percent > 0))
+    }
+
     @Test func `a larger data set needs more log growth before the next checkpoint`() {
         var owner = ReplicaHarness(limits: small)
         owner.lead()

@@ -99,7 +99,7 @@ extension Replica {
     mutating func considerCheckpoint(into effects: inout [ReplicaEffect]) {
         let isDue =
             logBytesSinceCheckpoint > limits.checkpointLogBytes
-            && logBytesSinceCheckpoint > keyspace.logicalBytes
+            && logBytesSinceCheckpoint * 100 > keyspace.logicalBytes * (100 + limits.checkpointMarginPercent)
             && keyspace.appliedIndex > checkpoint.position.index
         guard !isCheckpointing, isDue || needsCheckpoint else { return }
         isCheckpointing = true

@@ -35,6 +35,8 @@ public struct Replica: Sendable {
         /// A checkpoint is due when the log written since the last one is larger than both this number of
         /// bytes and the stored data.
         public var checkpointLogBytes = 64 << 20
+        /// By how many percent that log must exceed the stored data.
+        public var checkpointMarginPercent = 0
         /// How long a write or read waits for a leader to be found.
         public var leaderWait = Instant.TimeAmount.seconds(2)
         /// The time after which a read index request without a response is retried.

@@ -6,7 +6,8 @@ public import Primitives
 /// two thread wake-ups per request, but libcurl's work takes the caller's time.
 public final class InlinePeerTransport {
     /// libcurl writes 64 KiB at a time. Without repetition, a busy event loop would slow down large requests.
-    private static let maxWritesPerPoll = 64
+    /// With too much, a follower's catch-up would delay the leader's clients.
+    private static let maxWritesPerPoll = 8
 
     private var loop: TransportLoop
 

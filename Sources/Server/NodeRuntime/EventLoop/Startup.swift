@@ -84,6 +84,8 @@ extension RestoreSettings {
         replicaLimits.pendingBytes = memory.share(of: replicaLimits.pendingBytes)
         replicaLimits.entryCacheBytes = memory.share(of: replicaLimits.entryCacheBytes)
         replicaLimits.checkpointLogBytes = configuration.checkpointLogBytes
+        // Otherwise all replicas would write large checkpoints at once, and slow down every quorum.
+        replicaLimits.checkpointMarginPercent = Int(localID.rawValue % 5) * 5
         replicaLimits.leaderWait = configuration.electionTimeout * 4
     }
 }
