@@ -10,7 +10,8 @@ struct PathTable: Sendable {
         case notFound, malformed
     }
 
-    private let patterns: [PathPattern]
+    /// The patterns that can match a path, indexed by the byte after its first slash.
+    private let patterns: [[PathPattern]]
     private let allAllowed: String
 
     init(_ routes: [(method: Method, pattern: String)]) {
@@ -21,10 +22,13 @@ struct PathTable: Sendable {
             patterns[index].add(route.method, at: position)
         }
         // The most specific pattern wins: literals, then single-segment captures, then catch-alls.
-        self.patterns = patterns.enumerated().sorted { a, b in
+        let sorted: [PathPattern] = patterns.enumerated().sorted { a, b in
             (a.element.generality, -a.element.literal.count, a.offset)
                 < (b.element.generality, -b.element.literal.count, b.offset)
         }.map(\.element)
+        self.patterns = (0...UInt8.max).map { byte in
+            sorted.filter { $0.literal.count < 2 || $0.literal[1] == byte }
+        }
         allAllowed = PathTable.allow(routes.map(\.method))
     }
 
@@ -34,7 +38,8 @@ struct PathTable: Sendable {
         }
         let start = PathTable.prefixLength(of: path)
         if start > 0, start == path.count { return match(method, [UInt8(ascii: "/")]) }
-        for pattern in patterns where path.hasBytes(pattern.literal, at: start) {
+        let initial: UInt8 = start + 1 < path.count ? path[start + 1] : 0
+        for pattern in patterns[Int(initial)] where path.hasBytes(pattern.literal, at: start) {
             let values: [[UInt8]]
             switch pattern.match(path, from: start) {
             case .noMatch: continue
@@ -145,6 +150,12 @@ struct PathPattern: Sendable {
 
     /// Extracts the captures from a path that has ``literal`` at `start`.
     func match(_ path: [UInt8], from start: Int) -> MatchResult {
+        // Many patterns differ only in their last segment, so test it before any capture is decoded.
+        if case .literal(let suffix) = segments.last,
+            !path.hasBytes(suffix, at: max(0, path.count - suffix.count))
+        {
+            return .noMatch
+        }
         var offset = start + literal.count
         var values: [[UInt8]] = []
         var isMalformed = false

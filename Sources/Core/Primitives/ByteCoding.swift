@@ -31,8 +31,12 @@ public struct ByteWriter: Sendable {
     public mutating func byte(_ value: UInt8) { bytes.append(value) }
 
     /// Writes a fixed-width little-endian integer.
-    public mutating func fixed<Number: FixedWidthInteger>(_ value: Number) {
-        unsafe withUnsafeBytes(of: value.littleEndian) { unsafe bytes.append(contentsOf: $0) }
+    @inlinable public mutating func fixed<Number: FixedWidthInteger>(_ value: Number) {
+        unsafe withUnsafeBytes(of: value.littleEndian) { unsafe append($0) }
+    }
+
+    @usableFromInline mutating func append(_ source: UnsafeRawBufferPointer) {
+        unsafe bytes.append(contentsOf: source)
     }
 
     /// Writes an unsigned LEB128 varint: seven bits per byte, least significant first, with the top bit set

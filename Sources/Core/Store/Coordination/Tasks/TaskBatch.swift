@@ -35,7 +35,7 @@ public struct TaskBatch: Sendable, Equatable {
 
     /// Creates a batch, or throws if it has a dependency cycle. All indices in the items must be valid.
     public init(_ items: [Item]) throws(DependencyCycle) {
-        var blockers = items.map(\.after.count)
+        var blockers = items.map { $0.after.count }
         var dependents = [[Int]](repeating: [], count: items.count)
         for (index, item) in items.enumerated() {
             for other in item.after { dependents[other].append(index) }

@@ -15,8 +15,10 @@ public struct TaskID: Hashable, Comparable, Sendable, CustomStringConvertible {
     public init(_ number: UInt64) { self.number = number }
 
     /// Parses the format of ``description``. Returns nil for any other text.
-    public init?(_ text: some StringProtocol) {
-        guard text.hasPrefix("t-"), let number = UInt64(text.dropFirst(2)) else { return nil }
+    public init?(_ text: String) {
+        guard text.utf8.starts(with: "t-".utf8), let number = UInt64(Substring(text.utf8.dropFirst(2))) else {
+            return nil
+        }
         self.init(number)
         guard text == description else { return nil }
     }
