@@ -77,6 +77,7 @@ TOKEN=$ann
 same "other keys are denied" "403 403 403 403" \
     "$(v1_status 1 kv/secret) $(v1_status 1 kv/secret -X PUT) $(v1_status 1 'kv/?recurse' -X DELETE) $(v1_status 11 kv/a)"
 says "a denial names the namespace" "in the namespace 'team'" "$(v1 11 kv/app/a)"
+same "but not to an anonymous client" "Permission denied: the request has no token" "$(TOKEN='' v1 11 kv/app/a)"
 read_all='{"KV":{"Verb":"get-tree","Key":""}}'
 says "also in a transaction that reads" "^Permission denied" "$(v1_put 1 txn "[$read_all]")"
 says "or writes" "^Permission denied" "$(v1_put 1 txn '[{"KV":{"Verb":"set","Key":"app/b"}},'"$read_all]")"

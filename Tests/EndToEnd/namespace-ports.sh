@@ -15,6 +15,10 @@ findings() { # findings TEXT
 }
 metric() { get "$(url 3)/metrics" | sed -n 's/^parley_namespace_ports_unavailable //p'; }
 
+serve() { timeout 10 "$PARLEY_BIN" serve --data-dir "$WORK/unused" --listen "$etcd" "$@"; }
+check "two options with one address are named" fails_with "in use by --listen" serve --listen-consul "team=$etcd"
+check "DNS takes its namespaces from another option" fails_with --dns-publish serve --listen-dns "team=$consul"
+
 start 1
 start_dns 2
 start_with_ports
@@ -37,6 +41,21 @@ becomes "and the metric is reset" 0 metric
 
 becomes "DNS fails on a node that does not name the namespace" SERVFAIL rcode 2 web.service.team.ns.parley
 becomes "which the doctor reports" 1 findings "not in --dns-publish"
+
+quietly ns set team --nodes n1
+becomes "a pin to other nodes is named as the cause" 3 findings "is pinned"
+end TERM 2
+start 2 --listen-consul "team=127.0.0.1:$((PORT + 12))"
+wait_ready
+quietly ns set team --nodes n2
+becomes "another node's port suffices" 0 findings "Consul port"
+end KILL 2
+becomes "but not while that node is down" 3 metric
+start 2
+wait_ready
+quietly ns set team --replicas 1
+becomes "the doctor's command moves the namespace back" "200 200 NOERROR" responses
+same "PARLEY_NS may come from a Windows file" v "$(PARLEY_NS=$'team\r' parley get k)"
 
 quietly backup "$WORK/all.parley"
 end_all

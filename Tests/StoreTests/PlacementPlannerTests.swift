@@ -106,6 +106,33 @@ import Testing
         #expect(catalogue.nodes("ns0").filter { $0 < "n4" } == ["n1"])
     }
 
+    @Test(arguments: 0..<20 as Range<UInt64>)
+    mutating func `any distribution of ports settles, with a replica for every API`(seed: UInt64) {
+        var generator = SeededRandom(seed: seed)
+        let all = (0..<10).flatMap { index in
+            NamespacePort.API.allCases.map { NamespacePort($0, "ns\(index)") }
+        }
+        var (offered, served): (Set<NamespacePort>, Set<NamespacePort>) = ([], [])
+        let ports = (1...6).map { _ in all.filter { _ in generator.next(below: 3) == 0 } }
+        for (index, each) in ports.enumerated() { report(each, zone: "z\(index % 3)", on: UInt64(index + 1)) }
+        _ = settle()
+        for (index, each) in ports.enumerated() {
+            offered.formUnion(each)
+            served.formUnion(each.filter { catalogue.nodes($0.namespace).contains("n\(index + 1)") })
+        }
+        #expect(served == offered)
+    }
+
+    @Test mutating func `a port does not attract a replica to a node without memory`() {
+        let report = NodeReport {
+            ($0.memoryUsed, $0.memoryLimit, $0.ports) = (900, 1_000, [NamespacePort(.etcd, "new")])
+        }
+        _ = catalogue.run(ReportNode { ($0.node, $0.report) = (NodeID(1), report) })
+        catalogue.create("new")
+        _ = settle()
+        #expect(!catalogue.nodes("new").contains("n1"))
+    }
+
     @Test mutating func `replicas leave a node that is low on memory, and do not return`() {
         for number in 1...6 as ClosedRange<UInt64> {
             var report = NodeReport { ($0.memoryLimit, $0.memoryUsed) = (number == 1 ? 1_000 : 10_000, 950) }

@@ -37,7 +37,8 @@ package struct PlacementStats: DiagnosticCheck {
                 Finding(
                     .sharedZone, .warning, "Most replicas of \(formatList(names)) are in one zone.", [],
                     effect:
-                        "The loss of that zone would stop them. Three zones are needed to survive any one.",
+                        "The loss of that zone would stop them. Three zones are needed to survive any one, "
+                        + "also among the nodes that have a namespace's ports or that it is pinned to.",
                     next: show))
         }
         return findings

@@ -172,6 +172,7 @@ extension Serve {
         guard configuration.etcdPorts.isEmpty || configuration.maxFormatLevel >= .etcdAPI else {
             throw .usage("--listen-etcd needs format level \(FormatLevel.etcdAPI): raise or omit --max-level")
         }
+        try withStartErrors { () throws(StartError) in try configuration.validateListeners() }
         configuration.allowHosts = environment.list(http.allowHost, "PARLEY_ALLOW_HOST")
         configuration.corsOrigins = environment.list(http.corsOrigin, "PARLEY_CORS_ORIGIN")
         configuration.checkNetworks = try withStartErrors { () throws(StartError) in

@@ -162,9 +162,8 @@ final class ConsulListener: EnvironmentAccess {
     private func admit(_ call: ConsulCall, until deadline: Instant) {
         guard !environment.isDraining else { return call.fail(ConsulError(.shuttingDown)) }
         guard let (replica, server) = binding else {
-            let name = socket.settings.namespace ?? ""
-            let problem = monitor.reason(forMissing: name)
-            return call.fail(.unavailable("the namespace '\(name)' of this port \(problem)"))
+            let problem = monitor.reason(forMissing: socket.settings.namespace ?? "")
+            return call.fail(.unavailable("the namespace of this port \(problem)"))
         }
         if let outage = replica.components.hostedReplica.staleness.permanentOutage {
             return call.fail(.unavailable(outage.detail))
@@ -182,7 +181,7 @@ final class ConsulListener: EnvironmentAccess {
         calls[connection.id] = nil
         if var response {
             // The user may well have the missing permission in another namespace.
-            if response.status == 403, let name = socket.settings.namespace {
+            if response.status == 403, call.caller != nil, let name = socket.settings.namespace {
                 response.body += " (in the namespace '\(name)')".utf8
             }
             socket.server.respond(to: connection.id, response, at: now, into: &inbound)

@@ -35,6 +35,9 @@ public struct DNSPort: Sendable {
     public init(listen: String, domains: [String], published: [String], maxLag: Instant.TimeAmount)
         throws(StartError)
     {
+        guard !listen.contains("=") else {
+            throw .usage("--listen-dns takes no namespace: name its services in --dns-publish")
+        }
         guard let address = SocketAddress.split(listen), address.port != 0 else {
             throw .usage("--listen-dns \"\(listen)\" is not of the form host:port, with a port above 0")
         }

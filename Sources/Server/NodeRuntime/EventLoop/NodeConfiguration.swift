@@ -87,6 +87,18 @@ public struct NodeConfiguration: Sendable {
         self.members = members
     }
 
+    /// Throws if two of the node's listeners have the same address.
+    public func validateListeners() throws(StartError) {
+        var options: [String: String] = [listen: "--listen"]
+        var others: [(String, String)] = etcdPorts.map { ($0.listen, "--listen-etcd") }
+        others += consulPorts.map { ($0.listen, "--listen-consul") }
+        if let dnsPort { others.append((dnsPort.listen, "--listen-dns")) }
+        for (address, option) in others where !address.hasSuffix(":0") {
+            guard let first = options.updateValue(option, forKey: address) else { continue }
+            throw .usage("\(option): the address \(address) is already in use by \(first)")
+        }
+    }
+
     /// Sets the zone, or throws if it is invalid.
     public mutating func setZone(_ zone: String) throws(StartError) {
         guard NodeReport.isValidZone(zone) else { throw .usage("--zone \(NodeReport.zoneRule)") }

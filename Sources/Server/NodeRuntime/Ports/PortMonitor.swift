@@ -57,10 +57,14 @@ final class PortMonitor: EnvironmentAccess {
         for port in configuration.namespacePorts {
             unplacedSince[port] = isUnplaced(port) ? unplacedSince[port] ?? now : nil
             let isOverdue = now - (unplacedSince[port] ?? now) >= Self.gracePeriod
-            current[port] = isOverdue ? .unplaced : catalogueProblem(of: port.namespace)
+            let cause: Problem = host.catalogue[port.namespace]?.isPinned == true ? .pinned : .unplaced
+            current[port] = isOverdue ? cause : catalogueProblem(of: port.namespace)
         }
         for (port, problem) in current where problems[port] != problem {
             report(.warning("\(port.api.title) port: the namespace '\(port.namespace)' \(problem.rawValue)"))
+        }
+        for port in problems.keys where current[port] == nil {
+            report(.notice("\(port.api.title) port: the warning about '\(port.namespace)' no longer applies"))
         }
         problems = current
     }
@@ -75,6 +79,7 @@ final class PortMonitor: EnvironmentAccess {
         return !namespace.voters.contains {
             $0.node == memberList.localID
                 || root.core.node.replica.keyspace.placement(of: $0.node).report.ports.contains(port)
+                    && root.liveNodes.contains($0.node)
         }
     }
 }

@@ -9,8 +9,6 @@ package struct PlacementPlanner {
     package static let maxMovesPerNode = 2, maxMoves = 8
     /// How long a move waits for an unreachable target before another node is chosen.
     package static let targetTimeout = Instant.TimeAmount.seconds(30)
-    /// Above this share of its memory limit, a node takes no replica even for a repair or a drain.
-    private static let fullMemoryMark = 80
 
     private typealias Candidate = ReplicaPlacer.Candidate
 
@@ -94,15 +92,12 @@ package struct PlacementPlanner {
     private mutating func moveToPorts() {
         let served = Set(placer.candidates.flatMap(\.portsByNamespace.keys))
         for index in groups.indices where served.contains(groups[index].name) && isMovable(groups[index]) {
-            let namespace = groups[index]
-            let sources = hosts(of: namespace).sorted {
-                $0.ports(for: namespace).count < $1.ports(for: namespace).count
+            let (namespace, hosts) = (groups[index], hosts(of: groups[index]))
+            let sources = hosts.sorted {
+                $0.portScore(for: namespace, beside: hosts) < $1.portScore(for: namespace, beside: hosts)
             }
             for source in sources {
-                let targets = placer.candidates.filter {
-                    $0.ports(for: namespace).count > source.ports(for: namespace).count
-                }
-                if improve(source, in: index, because: .port, among: targets) { break }
+                if improve(source, in: index, because: .port, among: placer.candidates) { break }
             }
         }
     }
@@ -187,19 +182,20 @@ package struct PlacementPlanner {
         )
         func isEligible(_ node: Candidate) -> Bool {
             isAvailable(node) && namespace.replica(on: node.id) == nil
-                && !node.exceeds(percent: Self.fullMemoryMark, adding: size)
+                && !node.exceeds(percent: ReplicaPlacer.fullMemoryMark, adding: size)
         }
         // Wait for a busy node, if the others would have fewer ports or share more zones.
         guard let best = placer.best(for: namespace, beside: others, where: isEligible),
             let target = placer.best(
                 for: namespace, beside: others, where: { isEligible($0) && !isBusy($0.id) }),
-            target.ports(for: namespace).count == best.ports(for: namespace).count,
+            target.portScore(for: namespace, beside: others)
+                == best.portScore(for: namespace, beside: others),
             ReplicaPlacer.overlap(of: target, with: others) == ReplicaPlacer.overlap(of: best, with: others)
         else { return }
         move(source, to: target.id, in: index, because: reason)
     }
 
-    /// Moves a replica that could also stay, if one of `targets` has room and all of its ports. Only a move
+    /// Moves a replica that could also stay, if one of `targets` has room and no worse ports. Only a move
     /// to a port may share more zones. Returns whether it moved the replica.
     @discardableResult private mutating func improve(
         _ source: Candidate, in index: Int, because reason: MoveReason, among targets: [Candidate]
@@ -212,12 +208,15 @@ package struct PlacementPlanner {
         var limit = ReplicaPlacer.overlap(of: source, with: others) - (reason == .zone ? 1 : 0)
         if reason == .port { limit = .max }
         if isPlanted(.balanceIgnoresZones), reason == .balance { limit = .max }
+        let minScore = source.portScore(for: namespace, beside: others) + (reason == .port ? 1 : 0)
+        let neededPorts = source.uniquePorts(for: namespace, beside: others)
         var best: (rank: (Int, Int), node: NodeID)?
         for node in targets where isAvailable(node) && !node.isFull && !isBusy(node.id) {
             let rank = (ReplicaPlacer.overlap(of: node, with: others), node.load)
             guard rank.0 <= limit, best.map({ rank < $0.rank }) ?? true,
                 namespace.replica(on: node.id) == nil,
-                node.ports(for: namespace).isSuperset(of: source.ports(for: namespace)),
+                node.portScore(for: namespace, beside: others) >= minScore,
+                node.uniquePorts(for: namespace, beside: others).isSuperset(of: neededPorts),
                 !node.exceeds(percent: ReplicaPlacer.lowMemoryMark, adding: size)
             else { continue }
             best = (rank, node.id)

@@ -23,8 +23,19 @@ struct ReplicaPlacer {
         var id: NodeID { member.id }
         var isFull: Bool { load >= Limits.replicasPerNode }
 
-        func ports(for namespace: Namespace) -> Set<NamespacePort.API> {
+        private func ports(for namespace: Namespace) -> Set<NamespacePort.API> {
             portsByNamespace[namespace.name] ?? []
+        }
+
+        /// Returns the node's ports for a namespace that none of the others has.
+        func uniquePorts(for namespace: Namespace, beside others: [Candidate]) -> Set<NamespacePort.API> {
+            guard let ports = portsByNamespace[namespace.name] else { return [] }
+            return others.reduce(ports) { $1.id == id ? $0 : $0.subtracting($1.ports(for: namespace)) }
+        }
+
+        /// Rates the node's ports for a namespace. An API that the others lack outweighs all shared ones.
+        func portScore(for namespace: Namespace, beside others: [Candidate]) -> Int {
+            4 * uniquePorts(for: namespace, beside: others).count + ports(for: namespace).count
         }
 
         /// Returns whether `bytes` more would take the memory in use above `percent` of the limit.
@@ -36,6 +47,8 @@ struct ReplicaPlacer {
     /// Replicas move off a node above the high mark, but only to nodes that stay below the low mark. The gap
     /// keeps them from moving back.
     static let lowMemoryMark = 60, highMemoryMark = 70
+    /// Above this mark, a node takes no replica even for a repair, a drain or its ports.
+    static let fullMemoryMark = 80
 
     private(set) var candidates: [Candidate]
     private var indices: [NodeID: Int] = [:]
@@ -112,8 +125,10 @@ struct ReplicaPlacer {
         var best: (rank: (Int, Int, Int, Int, Int), node: Candidate)?
         for node in candidates where !node.isDraining && !node.isFull && isEligible(node) {
             guard !others.contains(where: { $0.id == node.id }) else { continue }
+            let ports: Int = namespace.map { node.portScore(for: $0, beside: others) } ?? 0
             let rank = (
-                node.isReachable ? 0 : 1, -(namespace.map(node.ports)?.count ?? 0),
+                node.isReachable ? 0 : 1,
+                node.exceeds(percent: Self.fullMemoryMark, adding: size) ? 0 : -ports,
                 Self.overlap(of: node, with: others),
                 node.exceeds(percent: Self.lowMemoryMark, adding: size) ? 1 : 0, node.load
             )
@@ -131,7 +146,7 @@ struct ReplicaPlacer {
             func rank(_ node: Candidate) -> (Int, Int, Int, Int, NodeID) {
                 let isUnwanted = !node.isReachable || node.isDraining
                 return (
-                    isUnwanted ? 1 : 0, -node.ports(for: namespace).count,
+                    isUnwanted ? 1 : 0, -node.portScore(for: namespace, beside: hosts),
                     Self.overlap(of: node, with: hosts), node.load, node.id
                 )
             }
