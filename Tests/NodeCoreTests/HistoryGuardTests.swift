@@ -234,6 +234,17 @@ import Wire
         #expect(rejected == matches && node.replica.raft.commit == base.index)
     }
 
+    @Test mutating func `a deposed leader's queued messages are not sent with its newer stamp`() {
+        receive(Self.heartbeat, from: 3, term: 5, stamp)
+        func message(_ body: Message.Body, term: UInt64) -> PeerMessage {
+            .consensus(Message(from: NodeID(1), to: NodeID(2), term: Term(term), body: body))
+        }
+        let stale = [message(Self.heartbeat, term: 4), message(appendIdentity(98, term: 4), term: 4)]
+        let current = [message(Self.heartbeat, term: 5)]
+        let sent = node.envelope(stale + current, 1, to: NodeID(2))
+        #expect(sent.messages == current)
+    }
+
     @Test mutating func `an uncommitted history ID is overwritten`() {
         node = Self.node(Self.restored)
         receive(appendIdentity(98, term: 2), from: 2, term: 2, stamp, unapplied: 98)

@@ -25,6 +25,13 @@ extension Node {
     public mutating func envelope(
         _ messages: [PeerMessage], _ batch: UInt64, to peer: NodeID
     ) -> Envelope {
+        // A peer compares its log with the messages and the current history stamp. Those that waited since an
+        // earlier term may describe overwritten entries, and would look like another cluster's.
+        var messages: [PeerMessage] = messages
+        let term: Term = replica.raft.term
+        if messages.contains(where: { $0.describesLog(before: term) }) {
+            messages.removeAll { $0.describesLog(before: term) }
+        }
         var envelope = Envelope(
             cluster: cluster, from: localID, to: peer, incarnation: incarnation, batch: batch,
             messages: messages)
@@ -72,6 +79,16 @@ extension Node {
             } else {
                 step(.received(message, from: envelope.from), now, wall)
             }
+        }
+    }
+}
+
+extension PeerMessage {
+    fileprivate func describesLog(before term: Term) -> Bool {
+        guard case .consensus(let message) = self, message.term < term else { return false }
+        switch message.body {
+        case .append, .heartbeat, .installSnapshot: return true
+        default: return false
         }
     }
 }
