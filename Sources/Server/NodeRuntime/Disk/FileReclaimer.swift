@@ -40,7 +40,8 @@ enum FileReclaimer {
     static func shrink(_ file: DiskFile) {
         guard Files.isLastReference(file.number), let size = try? disk.size(of: file) else { return }
         for length in stride(from: size - stepBytes, to: 0, by: -stepBytes) {
-            guard hasSpace(beside: file.path, length) else { return }
+            // The directory of a deleted replica is gone, so use the descriptor.
+            guard hasSpace(beside: "/proc/self/fd/\(file.number)", length) else { return }
             do {
                 try disk.truncate(file, to: length)
                 // Otherwise a journal would merge many steps into one commit.
@@ -51,8 +52,7 @@ enum FileReclaimer {
     }
 
     private static func hasSpace(beside path: String, _ bytes: Int) -> Bool {
-        // The directory of a deleted replica is gone.
-        FileSystemSpace(of: directory(of: path)).map { $0.free >= minFreeBytes + 2 * bytes } ?? true
+        FileSystemSpace(of: path).map { $0.free >= minFreeBytes + 2 * bytes } ?? false
     }
 
     private static func directory(of path: String) -> String {

@@ -104,13 +104,16 @@ final class WatchManager: LoopComponent {
     }
 
     private func performEffects() {
+        // Near the memory limit, batched output would make a fast client look like a slow one.
+        let mayBatch = !effects.isEmpty && buffers.hasSpareMemory
         for effect in effects {
             switch effect {
             case .send(let token, let piece):
                 let handle = RequestHandle(rawValue: token)
-                if !buffers.mayBuffer(piece.count, on: handle) || !transport.writeBatched(handle, piece) {
-                    abort(handle)
-                }
+                let isAccepted =
+                    buffers.mayBuffer(piece.count, on: handle)
+                    && (mayBatch ? transport.writeBatched(handle, piece) : transport.write(handle, piece))
+                if !isAccepted { abort(handle) }
             case .end(let token):
                 transport.endStream(RequestHandle(rawValue: token))
             case .compacted(let token, let format, let compact, let current):

@@ -59,6 +59,8 @@ struct ReplicaDirectory: Hashable {
 
     private static func removeInBackground(_ path: String) throws(SystemError) {
         _ = try startThread(named: "delete", owning: path) { path in
+            // Otherwise a crash could undo the rename, and leave half of a replica.
+            guard (try? Files.syncDirectory(path + "/..")) != nil else { return }
             try? Files.removeRecursively(path) { try? PosixDisk().remove($0) }
         }
     }
