@@ -50,7 +50,7 @@ block 1 'kv/many/?keys'
 v1 2 'kv/many/?recurse' -X DELETE >/dev/null
 same "and its deletion wakes a query" " 404" "$(unblocked)"
 
-says "a port names its missing namespace" "'team'" "$(v1 11 kv/a)"
+same "a port says that its namespace is missing" "the namespace of this port does not exist" "$(v1 11 kv/a)"
 parley ns create team >/dev/null
 check "and serves it once it exists" within 30 prints true v1_put 11 kv/a inside
 same "apart from the default one" "inside 404" "$(parley get --ns team a) $(v1_status 1 kv/a)"

@@ -15,7 +15,7 @@ findings() { # findings TEXT
 }
 metric() { get "$(url 3)/metrics" | sed -n 's/^parley_namespace_ports_unavailable //p'; }
 
-serve() { timeout 10 "$PARLEY_BIN" serve --data-dir "$WORK/unused" --listen "$etcd" "$@"; }
+serve() { timeout 10 "$PARLEY_BIN" serve --name n1 --data-dir "$WORK/unused" --listen "$etcd" "$@"; }
 check "two options with one address are named" fails_with "in use by --listen" serve --listen-consul "team=$etcd"
 check "DNS takes its namespaces from another option" fails_with --dns-publish serve --listen-dns "team=$consul"
 
