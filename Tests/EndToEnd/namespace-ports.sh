@@ -56,6 +56,7 @@ wait_ready
 quietly ns set team --replicas 1
 becomes "the doctor's command moves the namespace back" "200 200 NOERROR" responses
 same "PARLEY_NS may come from a Windows file" v "$(PARLEY_NS=$'team\r' parley get k)"
+check "but a blank name is rejected" fails_with "is blank" parley get k --ns " "
 
 quietly backup "$WORK/all.parley"
 end_all

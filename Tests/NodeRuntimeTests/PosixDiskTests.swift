@@ -27,7 +27,7 @@ import WAL
         try disk.sync(file)
     }
 
-    @Test func `a large removed file is closed in the background`() throws {
+    @Test func `a large removed file leaks no descriptor`() throws {
         try write("a", [UInt8](repeating: 1, count: 9 << 20))
         try disk.remove(path("a"))
         #expect(try disk.list(directory.path).isEmpty)

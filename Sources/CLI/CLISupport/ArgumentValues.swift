@@ -141,7 +141,9 @@ package struct Environment: Sendable {
         // A namespace in the URLs of a flag takes precedence over the variable.
         let isNamedByURL = flag != nil && nodes[0].namespace != nil
         guard let name = try isNamedByURL ? namespace : value(namespace, "PARLEY_NS") else { return nodes }
-        return nodes.map { $0.with(namespace: name.trimmingWhitespace()) }
+        let trimmed: String = name.trimmingWhitespace()
+        guard !trimmed.isEmpty else { throw .usage("the namespace is blank: name one, or default") }
+        return nodes.map { $0.with(namespace: trimmed) }
     }
 
     /// Returns the comma-separated values of `flags` or, if there are no flags, of the environment variable
