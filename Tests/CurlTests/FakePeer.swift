@@ -101,6 +101,13 @@ private struct EchoLoop: ~Copyable {
             response = Response(status: 307)
             response.setField("Location", "/describe")
         case "/never": return
+        case "/streamed":
+            // Only libcurl's transfers have this header.
+            let kind = request.field("accept") == nil ? "stream" : "transfer"
+            if request.body == Array("ignore".utf8) { return }
+            if request.body == Array("break".utf8), kind == "stream" { return server.close(id) }
+            let fields = [kind, request.fieldText("host") ?? "-", request.fieldText("x-test") ?? "-", ""]
+            response.body = Array(fields.joined(separator: " ").utf8) + request.body
         case "/stream":
             _ = server.beginStream(id, Response(status: 200), at: now)
             for piece in 0..<5 { _ = server.write(id, Array("piece \(piece)\n".utf8), at: now) }

@@ -53,6 +53,12 @@ static inline void *parley_curl_tls_connection(CURL *handle) {
     return info->backend == CURLSSLBACKEND_OPENSSL ? info->internals : NULL;
 }
 
+/// The socket of the handle's connection; -1 if it has none.
+static inline int parley_curl_active_socket(CURL *handle) {
+    curl_socket_t socket = CURL_SOCKET_BAD;
+    return curl_easy_getinfo(handle, CURLINFO_ACTIVESOCKET, &socket) == CURLE_OK ? socket : -1;
+}
+
 /// Whether libcurl uses OpenSSL 3, whose objects its callbacks then pass.
 static inline int parley_curl_has_openssl(void) {
     const char *version = curl_version_info(CURLVERSION_NOW)->ssl_version;

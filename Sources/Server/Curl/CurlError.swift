@@ -55,6 +55,10 @@ public struct CurlError: Error, Sendable, Hashable, CustomStringConvertible {
         }
     }
 
+    package static func timeout(reached: Bool) -> CurlError {
+        CurlError(CURLE_OPERATION_TIMEDOUT, reached: reached)
+    }
+
     /// The error message.
     public var description: String { reason }
 

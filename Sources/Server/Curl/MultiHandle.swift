@@ -177,7 +177,7 @@ public struct MultiHandle: ~Copyable {
 
     /// Fails a transfer with a timeout error.
     public mutating func failWithTimeout(_ slot: Int) -> Finished {
-        let error = CurlError(CURLE_OPERATION_TIMEDOUT, reached: cancel(slot))
+        let error = CurlError.timeout(reached: cancel(slot))
         return Finished(slot: slot, outcome: .failure(error), body: [], contentRange: nil)
     }
 

@@ -15,6 +15,11 @@ public final class PeerTransport: Sendable {
         /// The maximum number of batches (POST requests that carry protocol frames) in flight to one peer.
         /// Each uses its own connection.
         public var inFlightPerPeer = 4
+        /// The maximum number of long-lived streams to a busy peer, beside its other connections.
+        public var streamsPerPeer: Int = 0
+        /// When a stream is replaced, so that it presents a renewed certificate. It is below the servers'
+        /// idle timeout.
+        public var streamLifetime = Instant.TimeAmount.seconds(60)
         /// The maximum number of idle connections to all peers. A follower takes a closed connection for its
         /// leader's death, so this should cover ``inFlightPerPeer`` connections to each peer.
         public var idleConnections = 64

@@ -8,7 +8,8 @@ import Primitives
 struct TransportLoop: ~Copyable {
     private enum Work {
         case none
-        case send(NodeID, batch: UInt64)
+        /// A retry follows an attempt on a stream, which may have reached the peer.
+        case send(NodeID, batch: UInt64, isRetry: Bool)
         case fetch(Fetch)
     }
 
@@ -21,6 +22,7 @@ struct TransportLoop: ~Copyable {
     private var ready: [Poller.Ready] = []
     private var poller: Poller
     private var multi: MultiHandle
+    private var streams: PeerStreamPool?
     private var peers: [NodeID: Peer] = [:]
     /// The send or fetch that each libcurl transfer is performing, indexed by the transfer's slot in the
     /// multi handle.
@@ -46,6 +48,9 @@ struct TransportLoop: ~Copyable {
         settings.idleConnections = limits.idleConnections
         settings.files = files
         multi = MultiHandle(settings)
+        if limits.streamsPerPeer > 0 {
+            streams = PeerStreamPool(limits: limits, headers: settings.postHeaders, files: files)
+        }
     }
 
     /// Makes `event` end a ``wait(until:)``.
@@ -58,7 +63,9 @@ struct TransportLoop: ~Copyable {
         try outer.add(poller, token: token)
     }
 
-    var deadline: Instant { reports.isEmpty ? min(multi.deadline, nextStallCheck) : .zero }
+    var deadline: Instant {
+        reports.isEmpty ? min(multi.deadline, nextStallCheck, streams?.deadline ?? .never) : .zero
+    }
 
     /// Waits for events, and lets libcurl handle its ready sockets.
     mutating func wait(until deadline: Instant) -> (isWoken: Bool, hasWritten: Bool) {
@@ -68,6 +75,8 @@ struct TransportLoop: ~Copyable {
         for event in ready {
             if event.token == Self.wakeupToken {
                 result.isWoken = true
+            } else if PeerStreamPool.owns(event.token) {
+                streams?.handle(event, on: poller, at: now)
             } else {
                 multi.act(on: event, at: now)
                 if event.isWritable { result.hasWritten = true }
@@ -85,8 +94,11 @@ struct TransportLoop: ~Copyable {
         // event loop iteration.
         if multi.deadline <= now { multi.timeout(at: now) }
         while let finished = multi.takeFinished() { complete(finished) }
-        if multi.count == 0 { nextStallCheck = .never }
+        while let finished = streams?.takeFinished() { complete(finished) }
+        if multi.count == 0, streams?.isBusy != true { nextStallCheck = .never }
         sockets.update(poller, from: &multi)
+        // Only now, or the removal of a closed socket could unregister a stream that reuses its descriptor.
+        streams?.advanceConnections(on: poller, at: now)
     }
 
     mutating func takeReports(into taken: inout [PeerReport]) {
@@ -117,7 +129,9 @@ struct TransportLoop: ~Copyable {
             cancelFetch(id)
         case .forget(let peer):
             forget(peer)
-        case .setHeaders(let headers): multi.setHeaders(post: Self.contentType + headers, get: headers)
+        case .setHeaders(let headers):
+            multi.setHeaders(post: Self.contentType + headers, get: headers)
+            streams?.setHeaders(Self.contentType + headers)
         case .stop: break
         }
     }
@@ -126,7 +140,8 @@ struct TransportLoop: ~Copyable {
         let ended = work[finished.slot]
         work[finished.slot] = .none
         switch ended {
-        case .send(let peer, let batch): complete(finished, peer, batch)
+        case .send(let peer, let batch, let isRetry):
+            complete(batch, to: peer, finished.outcome, body: finished.body, isRetry: isRetry)
         case .fetch(let fetch): complete(finished, fetch)
         case .none: preconditionFailure("libcurl reported a finished transfer in an unused slot")
         }
@@ -147,7 +162,8 @@ struct TransportLoop: ~Copyable {
 
     /// Fails the sends that have stopped making progress. A slow send continues as long as it makes progress.
     private mutating func failStalledBatches() {
-        nextStallCheck = .never
+        streams?.failStalled(on: poller, at: now)
+        nextStallCheck = streams?.isBusy == true ? now + stallCheckInterval : .never
         for slot in work.indices {
             guard case .send = work[slot] else { continue }
             nextStallCheck = now + stallCheckInterval
@@ -203,27 +219,49 @@ extension TransportLoop {
     }
 
     private mutating func begin(_ batch: Peer.Batch, _ peer: NodeID, _ state: inout Peer) {
-        let slot = multi.post(
-            batch.url, via: state.route.address, body: batch.body, timeout: limits.sendLimit,
-            responseLimit: limits.maxResponseBytes, at: now)
-        assign(.send(peer, batch: batch.number), at: slot)
-        nextStallCheck = min(nextStallCheck, now + stallCheckInterval)
         state.inFlight += 1
+        nextStallCheck = min(nextStallCheck, now + stallCheckInterval)
+        if streams?.send(batch, to: peer, via: state.route.address, on: poller, at: now) == true { return }
+        post(batch, to: peer, via: state.route.address, isRetry: false)
     }
 
-    private mutating func complete(_ finished: MultiHandle.Finished, _ peer: NodeID, _ batch: UInt64) {
+    private mutating func post(_ batch: Peer.Batch, to peer: NodeID, via address: String?, isRetry: Bool) {
+        let slot = multi.post(
+            batch.url, via: address, body: batch.body, timeout: limits.sendLimit,
+            responseLimit: limits.maxResponseBytes, at: now)
+        assign(.send(peer, batch: batch.number, isRetry: isRetry), at: slot)
+        nextStallCheck = min(nextStallCheck, now + stallCheckInterval)
+    }
+
+    private mutating func complete(_ finished: PeerStreamPool.Finished) {
+        let (peer, batch): (NodeID, Peer.Batch) = (finished.peer, finished.batch)
+        switch finished.outcome {
+        case .responded(let status, let body, _):
+            complete(batch.number, to: peer, .success(status), body: body)
+        case .broken, .unsupported:
+            // The peer drops the batch if it has already received it.
+            guard let route = peers[peer]?.route, route.isKnown else { fallthrough }
+            post(batch, to: peer, via: route.address, isRetry: true)
+        case .stalled: complete(batch.number, to: peer, .failure(.timeout(reached: true)), body: [])
+        }
+    }
+
+    private mutating func complete(
+        _ batch: UInt64, to peer: NodeID, _ outcome: Result<Int, CurlError>, body: [UInt8],
+        isRetry: Bool = false
+    ) {
         // Take the peer's state out of the dictionary while changing it, to avoid a copy-on-write copy of its
         // queue.
         var state = peers.removeValue(forKey: peer) ?? Peer()
         defer { peers[peer] = state }
         state.inFlight -= 1
-        switch finished.outcome {
+        switch outcome {
         case .success(let status):
             state.markReachable()
             if status == 421 { state.markMisdirected() }
-            report(.responded(peer: peer, batch: batch, status: status, body: finished.body))
+            report(.responded(peer: peer, batch: batch, status: status, body: body))
         case .failure(let error):
-            report(.failed(peer: peer, batch: batch, reason: error.reason, reached: error.reached))
+            report(.failed(peer: peer, batch: batch, reason: error.reason, reached: error.reached || isRetry))
             if error.reached && error.kind != .cannotConnect { break }
             state.markUnreachable(at: now, limits)
             while let waiting = state.dequeue() { fail(waiting, peer, error.reason) }
@@ -240,10 +278,13 @@ extension TransportLoop {
     private mutating func forget(_ peer: NodeID) {
         guard var state = peers.removeValue(forKey: peer) else { return }
         for slot in work.indices {
-            guard case .send(peer, let batch) = work[slot] else { continue }
+            guard case .send(peer, let batch, let isRetry) = work[slot] else { continue }
             work[slot] = .none
-            let hasSent = multi.cancel(slot)
+            let hasSent = multi.cancel(slot) || isRetry
             report(.failed(peer: peer, batch: batch, reason: "the peer was removed", reached: hasSent))
+        }
+        for batch in streams?.forget(peer, on: poller) ?? [] {
+            report(.failed(peer: peer, batch: batch.number, reason: "the peer was removed", reached: true))
         }
         while let waiting = state.dequeue() { fail(waiting, peer, "the peer was removed") }
     }

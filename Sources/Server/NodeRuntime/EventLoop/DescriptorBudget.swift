@@ -16,7 +16,8 @@ struct DescriptorBudget: Equatable {
     static let internalUse = 96
     /// The files, pollers and outbound connections of a namespace's replica.
     static let replicaUse = 20
-    /// The most connections that one peer opens to another.
+    /// The most connections that one peer opens to another, without the streams of a small cluster. Those
+    /// are at most 18, and fit in the fixed reserves.
     static let connectionsPerPeer = PeerTransport.Limits().inFlightPerPeer
     /// Further peer connections, in both directions, for the largest cluster of 1,000 members. They are used
     /// only as far as the descriptor limit leaves room for them.

@@ -263,7 +263,7 @@ private func run(
     let auditFile = try openAuditFile(configuration, reports: mailbox)
     let environment = NodeEnvironment(configuration: configuration, memberList: memberList, report: report)
     let (processID, salt) = (UInt64(clamping: Clock.wallMicroseconds()), directory.identity?.salt ?? 0)
-    let inline = try InlinePeerTransport(limits: PeerTransport.Limits(), headers: headers, files: files)
+    let inline = try InlinePeerTransport(limits: .inline, headers: headers, files: files)
     try inline.register(with: resources.poller, token: NodeLoop.Token.peers)
     let channel = PeerTransportSelector(
         environment: environment, inline: inline, threaded: peers,

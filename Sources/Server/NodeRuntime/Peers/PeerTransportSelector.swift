@@ -1,5 +1,14 @@
 import PeerTransport
 
+extension PeerTransport.Limits {
+    /// Only the event loop's transport has streams. It serves few peers, so they need few descriptors.
+    static var inline: Self {
+        var limits = Self()
+        limits.streamsPerPeer = 3
+        return limits
+    }
+}
+
 /// Sends the root replica's messages from the event loop where that is cheap, and everything else through
 /// the transport thread.
 final class PeerTransportSelector: PeerChannel, EnvironmentAccess {
