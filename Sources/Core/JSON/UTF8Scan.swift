@@ -40,7 +40,9 @@ func isPlainText(_ bytes: Span<UInt8>) -> Bool {
             found .|= special(at: offset)
             offset &+= Block.scalarCount
         }
-        return !any(found)
+        // `any` would test the lanes one by one. Safe: both types have sixteen bytes.
+        let halves = unsafe unsafeBitCast(found, to: SIMD2<UInt64>.self)
+        return halves.x | halves.y == 0
     }
 }
 

@@ -16,7 +16,7 @@ import Primitives
     /// The key's previous version or tombstone, or nil if none is known. The log owns this reference.
     let superseded: Unmanaged<Record>?
     /// How many log positions back the key's previous event is, or 0 if that event was already compacted. 32
-    /// bits are enough, because a log with more events would need 200 GB of memory.
+    /// bits are enough, because a log with more events would need over 200 GB of memory.
     let previous: UInt32
     /// A skip link: how many log positions back a much older event of the same key is, or 0 if there is none.
     /// See `EventLog.link`.
@@ -25,54 +25,6 @@ import Primitives
     let jumpOrder: UInt8
     /// Whether the key was deleted.
     let isDelete: Bool
-}
-
-/// A copy-on-write chunk of a few hundred consecutive events. A log mutates a chunk only if it holds the only
-/// reference.
-///
-/// Chunking keeps copies of the keyspace cheap: the next write copies only one chunk and the list of chunks.
-private final class EventChunk: ManagedBuffer<EventChunk.Header, Event> {
-    struct Header {
-        var count = 0
-        /// The number of leading events whose superseded records have been released.
-        var released = 0
-    }
-
-    static let capacity = 256
-
-    static func make() -> EventChunk {
-        let buffer = EventChunk.create(minimumCapacity: capacity) { _ in Header() }
-        return unsafe unsafeDowncast(buffer, to: EventChunk.self)
-    }
-
-    deinit { unsafe releaseSuperseded(upTo: counts.pointee.count) }
-
-    func copy() -> EventChunk {
-        let copy = EventChunk.make()
-        let (released, count) = unsafe (counts.pointee.released, counts.pointee.count)
-        unsafe copy.events.initialize(from: events, count: count)
-        unsafe copy.counts.pointee = unsafe counts.pointee
-        for index in released..<count {
-            if let superseded = unsafe events[index].superseded {
-                unsafe Prefetch.request(superseded.toOpaque())
-            }
-        }
-        for index in released..<count { _ = unsafe events[index].superseded?.retain() }
-        return copy
-    }
-
-    /// Releases the old key versions that are held by the events before index `end`.
-    func releaseSuperseded(upTo end: Int) {
-        for index in unsafe counts.pointee.released..<end { unsafe events[index].superseded?.release() }
-        unsafe counts.pointee.released = end
-    }
-
-    /// A pointer to `header`, which avoids the exclusivity checks of a class property.
-    var counts: UnsafeMutablePointer<Header> { unsafe withUnsafeMutablePointerToHeader { unsafe $0 } }
-
-    var events: UnsafeMutablePointer<Event> {
-        unsafe withUnsafeMutablePointerToElements { unsafe $0 }
-    }
 }
 
 /// The revision history: the key changes that have not been compacted, oldest first.
@@ -87,7 +39,14 @@ struct EventLog: Sendable {
     private var chunkRevisions: [Revision] = []
     /// The number of events removed from the first chunk.
     private var removedCount = 0
+    private var packedChunks: Int = 0
     private(set) var count = 0
+
+    /// The approximate memory of the events, without their records.
+    var byteCount: Int {
+        let packed: Int = min(count, packedChunks * EventChunk.capacity)
+        return packed * EventChunk.packedEventBytes + (count - packed) * MemoryLayout<Event>.stride
+    }
 
     /// The oldest event.
     var first: Event? { count > 0 ? self[0] : nil }
@@ -98,7 +57,7 @@ struct EventLog: Sendable {
     /// The event at an index, counted from the oldest. It must not outlive the log.
     subscript(index: Int) -> Event {
         let index = index &+ removedCount
-        return unsafe chunks[index / EventChunk.capacity].events[index % EventChunk.capacity]
+        return unsafe chunks[index / EventChunk.capacity][index % EventChunk.capacity]
     }
 
     /// Appends an event and takes ownership of the reference to `superseded`, the key's previous version.
@@ -120,8 +79,11 @@ struct EventLog: Sendable {
         let event = unsafe Event(
             revision: revision, time: time, record: record, superseded: superseded, previous: previous,
             jump: jump, jumpOrder: order, isDelete: isDelete)
-        unsafe (chunks[last].events + used).initialize(to: event)
-        unsafe chunks[last].counts.pointee.count = used + 1
+        unsafe chunks[last].append(event)
+        if used + 1 == EventChunk.capacity, let packed = unsafe chunks[last].packed() {
+            unsafe chunks[last] = packed
+            packedChunks += 1
+        }
         count += 1
     }
 
@@ -159,17 +121,11 @@ struct EventLog: Sendable {
         count -= 1
         removedCount += 1
         if removedCount == EventChunk.capacity || count == 0 {
-            unsafe chunks.removeFirst()
+            if unsafe chunks.removeFirst().isPacked { packedChunks -= 1 }
             chunkRevisions.removeFirst()
             removedCount = 0
         } else if unsafe isKnownUniquelyReferenced(&chunks[0]) {
             unsafe chunks[0].releaseSuperseded(upTo: removedCount)
-            // Prefetch a record that will be freed soon, because it is probably not in the CPU cache. Fetch
-            // all of it: its memory is reused for the next new record, and that write would otherwise stall.
-            let ahead = unsafe min(removedCount + Prefetch.distance, chunks[0].counts.pointee.count - 1)
-            if let superseded = unsafe chunks[0].events[ahead].superseded {
-                unsafe Prefetch.request(superseded.toOpaque(), lines: Prefetch.maxLines)
-            }
         }
     }
 
@@ -181,11 +137,15 @@ struct EventLog: Sendable {
         for index in start..<count {
             let index = index + removedCount
             let chunk = index / EventChunk.capacity
-            if unsafe !isKnownUniquelyReferenced(&chunks[chunk]) {
+            if unsafe chunks[chunk].isPacked {
+                unsafe chunks[chunk] = unsafe chunks[chunk].copy()
+                packedChunks -= 1
+            } else if unsafe !isKnownUniquelyReferenced(&chunks[chunk]) {
                 unsafe chunks[chunk] = unsafe chunks[chunk].copy()
             }
-            let event = unsafe chunks[chunk].events + index % EventChunk.capacity
-            unsafe event.pointee.time = unsafe max(minimum, event.pointee.time.rewound(to: time, by: error))
+            let slot = index % EventChunk.capacity
+            let corrected = unsafe chunks[chunk][slot].time.rewound(to: time, by: error)
+            unsafe chunks[chunk].setTime(max(minimum, corrected), at: slot)
         }
     }
 

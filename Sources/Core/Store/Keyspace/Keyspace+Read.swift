@@ -38,15 +38,17 @@ extension Keyspace {
     /// Returns a page of a range, in ascending key order unless `descending`.
     ///
     /// `cursor` is the last key of the previous page. Pages are consistent if all are read at the first one's
-    /// revision.
+    /// revision. Pass false for `prefetchesValues` if the values are not read, or are prefetched later.
     public func range(
         _ range: KeyRange, at revision: Revision? = nil, limit: Int = .max, after cursor: [UInt8]? = nil,
-        descending: Bool = false
+        descending: Bool = false, prefetchesValues: Bool = true
     ) -> Result<Page, ReadError> {
         var rows: [Row] = []
         rows.reserveCapacity(min(limit, count, 1000))
         var more = false
-        let result = forEach(in: range, at: revision, after: cursor, descending: descending) { row in
+        let result = forEach(
+            in: range, at: revision, after: cursor, descending: descending, withValues: prefetchesValues
+        ) { row in
             guard rows.count < limit else {
                 more = true
                 return false

@@ -84,12 +84,13 @@ extension Keyspace {
     /// The approximate size of a checkpoint.
     package var checkpointBytes: Int { stateBytes + 24 * count }
 
-    /// The memory that the replicated state uses. Takes constant time.
+    /// The memory that the replicated state uses. Takes constant time. The history's share can differ between
+    /// replicas.
     package var memoryUsage: MemoryUsage {
         let rows = coordination.footprint
         var usage = MemoryUsage()
         usage[.keys] = logicalBytes + count * Record.overhead
-        usage[.history] = historyBytes + changeCount * MemoryLayout<Event>.stride
+        usage[.history] = historyBytes + events.byteCount + backlog.count * MemoryLayout<Event>.stride
         usage[.finishedTasks] = min(coordination.finishedTaskBytes, rows[.tasks])
         usage[.tasks] = rows[.tasks] - usage[.finishedTasks]
         usage[.finishedJobs] = min(coordination.jobCounts.finishedMemory, rows[.jobs])

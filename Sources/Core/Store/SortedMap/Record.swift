@@ -1,7 +1,7 @@
 public import Primitives
 
-// Records make up most of a node's memory, so each is a single allocation: a 32-byte header, the key, then
-// the value.
+// Records make up most of a node's memory, so each is a single allocation: a 16-byte header, a `Lineage`
+// unless it is the key's first version, the key, then the value.
 
 /// An immutable version of a key, or the tombstone of a deletion.
 ///
@@ -9,24 +9,32 @@ public import Primitives
 /// is safe because a record is never written after it is created.
 final class Record: ManagedBuffer<Record.Header, UInt8> {
     struct Header {
-        let createRevision, modRevision: UInt64
-        /// Zero for a tombstone.
-        let version: UInt64
+        let modRevision: UInt64
         /// The value's length in the lower 25 bits, and the lease id's length in the rest.
         let counts: UInt32
         let keyCount: UInt16
-        /// The length of the value's content type.
-        let typeCount: UInt8
+        /// The length of the value's content type in the lower 7 bits, and whether a ``Lineage`` follows.
+        let typeAndFlag: UInt8
         let eventSlot: UInt8
 
         var valueCount: Int { Int(counts & 0x1ff_ffff) }
         var leaseCount: Int { Int(counts >> 25) }
+        var typeCount: Int { Int(typeAndFlag & 0x7f) }
+        var keyOffset: Int { Int(typeAndFlag >> 7) &* MemoryLayout<Lineage>.size }
     }
 
-    /// The number of bytes in a record's allocation before the key: the Swift object header and `Header`.
+    /// The fields that a key's first version implies.
+    private struct Lineage: BitwiseCopyable {
+        let createRevision: UInt64
+        /// Zero for a tombstone.
+        let version: UInt64
+    }
+
+    /// The most bytes in a record's allocation before the key: the object header, `Header` and `Lineage`.
     static let headerSize = 48
 
-    /// The overhead of a record besides its data: object header, record header, allocator and map slot.
+    /// The overhead of a record besides its data: object header, record header, allocator and map slot. It
+    /// is an estimate on which compaction depends, so it must not change with the layout.
     static let overhead = 72
 
     /// Copies the key, value, lease id and content type into a new record. All must be within the format's
@@ -42,14 +50,18 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
             key.count <= Limits.keyBytes && value.count <= Limits.valueBytes
                 && leaseCount <= Limits.leaseIDBytes && typeCount <= Limits.contentTypeBytes)
         let count = key.count + value.count + leaseCount + typeCount
-        let buffer = Record.create(minimumCapacity: count) { _ in
-            Header(
-                createRevision: createRevision.rawValue, modRevision: modRevision.rawValue, version: version,
-                counts: UInt32(leaseCount) << 25 | UInt32(value.count), keyCount: UInt16(key.count),
-                typeCount: UInt8(typeCount), eventSlot: eventSlot)
-        }
-        unsafe buffer.withUnsafeMutablePointerToElements { bytes in
-            let bytes = UnsafeMutableRawPointer(bytes)
+        let isFirst = version == 1 && createRevision == modRevision
+        let header = Header(
+            modRevision: modRevision.rawValue, counts: UInt32(leaseCount) << 25 | UInt32(value.count),
+            keyCount: UInt16(key.count), typeAndFlag: UInt8(Int8(typeCount)) | (isFirst ? 0 : 0x80),
+            eventSlot: eventSlot)
+        let buffer = Record.create(minimumCapacity: header.keyOffset + count) { _ in header }
+        unsafe buffer.withUnsafeMutablePointerToElements { elements in
+            if !isFirst {
+                unsafe UnsafeMutableRawPointer(elements).storeBytes(
+                    of: Lineage(createRevision: createRevision.rawValue, version: version), as: Lineage.self)
+            }
+            let bytes = unsafe UnsafeMutableRawPointer(elements + header.keyOffset)
             if let start = key.baseAddress { unsafe bytes.copyMemory(from: start, byteCount: key.count) }
             if let start = value.baseAddress {
                 unsafe (bytes + key.count).copyMemory(from: start, byteCount: value.count)
@@ -79,13 +91,28 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
         unsafe withUnsafeMutablePointerToHeader { unsafe $0.pointee }
     }
 
-    var createRevision: Revision { Revision(uncheckedHeader.createRevision) }
+    @inline(__always) private var lineage: Lineage {
+        let header: Header = uncheckedHeader
+        guard header.keyOffset > 0 else { return Lineage(createRevision: header.modRevision, version: 1) }
+        return unsafe withUnsafeMutablePointerToElements {
+            unsafe UnsafeRawPointer($0).loadUnaligned(as: Lineage.self)
+        }
+    }
+
+    /// Returns the bytes at an offset from the start of the key.
+    @inline(__always) private func bytes(at offset: Int, count: Int) -> UnsafeRawBufferPointer {
+        unsafe withUnsafeMutablePointers { header, elements in
+            unsafe UnsafeRawBufferPointer(start: elements + header.pointee.keyOffset + offset, count: count)
+        }
+    }
+
+    var createRevision: Revision { Revision(lineage.createRevision) }
     var modRevision: Revision { Revision(uncheckedHeader.modRevision) }
-    var version: UInt64 { uncheckedHeader.version }
+    var version: UInt64 { lineage.version }
     var keyCount: Int { Int(uncheckedHeader.keyCount) }
     var valueCount: Int { uncheckedHeader.valueCount }
     var leaseCount: Int { uncheckedHeader.leaseCount }
-    var typeCount: Int { Int(uncheckedHeader.typeCount) }
+    var typeCount: Int { uncheckedHeader.typeCount }
     /// Where the record's event probably is within its chunk of the ``EventLog``. Only a hint.
     var eventSlot: UInt8 { uncheckedHeader.eventSlot }
     var isTombstone: Bool { version == 0 }
@@ -93,37 +120,18 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
     var cost: Int { keyCount + valueCount + leaseCount + typeCount + Record.overhead }
 
     /// The key's bytes, valid while the record is alive.
-    var key: UnsafeRawBufferPointer {
-        unsafe withUnsafeMutablePointers { header, bytes in
-            unsafe UnsafeRawBufferPointer(start: bytes, count: Int(header.pointee.keyCount))
-        }
-    }
+    var key: UnsafeRawBufferPointer { unsafe bytes(at: 0, count: keyCount) }
 
     /// The value's bytes, valid while the record is alive.
-    var value: UnsafeRawBufferPointer {
-        unsafe withUnsafeMutablePointers { header, bytes in
-            unsafe UnsafeRawBufferPointer(
-                start: bytes + Int(header.pointee.keyCount), count: header.pointee.valueCount)
-        }
-    }
+    var value: UnsafeRawBufferPointer { unsafe bytes(at: keyCount, count: valueCount) }
 
     /// The id of the key's lease or, for a tombstone, of the lease that deleted the key. Empty if there is
     /// none. Valid while the record is alive.
-    var lease: UnsafeRawBufferPointer {
-        unsafe withUnsafeMutablePointers { header, bytes in
-            unsafe UnsafeRawBufferPointer(
-                start: bytes + Int(header.pointee.keyCount) + header.pointee.valueCount,
-                count: header.pointee.leaseCount)
-        }
-    }
+    var lease: UnsafeRawBufferPointer { unsafe bytes(at: keyCount + valueCount, count: leaseCount) }
 
     /// The value's content type or ``KeyAttributes``, or empty. Valid while the record is alive.
     var type: UnsafeRawBufferPointer {
-        unsafe withUnsafeMutablePointers { header, bytes in
-            let counts = unsafe header.pointee
-            let start = Int(counts.keyCount) + counts.valueCount + counts.leaseCount
-            return unsafe UnsafeRawBufferPointer(start: bytes + start, count: Int(counts.typeCount))
-        }
+        unsafe bytes(at: keyCount + valueCount + leaseCount, count: typeCount)
     }
 }
 
@@ -172,6 +180,32 @@ public struct Row: Sendable {
             guard let first = unsafe record.type.first, first != KeyAttributes.marker else { return nil }
             return unsafe String(decoding: record.type, as: UTF8.self)
         }
+    }
+
+    /// A row's fields, without copies. The pointers are valid while the row is alive.
+    @unsafe package struct Fields {
+        package let key, value: UnsafeBufferPointer<UInt8>
+        package let createRevision, modRevision: Revision
+        package let version: UInt64
+        package let hasLeaseOrType: Bool
+    }
+
+    /// All fields in one call, for code that renders many rows.
+    package var fields: Fields {
+        unsafe Unmanaged.passUnretained(record)._withUnsafeGuaranteedRef {
+            unsafe Fields(
+                key: $0.key.assumingMemoryBound(to: UInt8.self),
+                value: $0.value.assumingMemoryBound(to: UInt8.self), createRevision: $0.createRevision,
+                modRevision: $0.modRevision, version: $0.version,
+                hasLeaseOrType: $0.leaseCount > 0 || $0.typeCount > 0 && $0.type[0] != KeyAttributes.marker)
+        }
+    }
+
+    /// Starts loading the row into the CPU cache.
+    package func prefetch() {
+        unsafe Prefetch.request(
+            Unmanaged.passUnretained(record).toOpaque(),
+            lines: Prefetch.lines(Record.headerSize + keyCount + valueCount))
     }
 
     /// This key version as an ``Item``.

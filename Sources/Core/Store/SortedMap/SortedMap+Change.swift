@@ -133,9 +133,28 @@ extension SortedMap {
             return unsafe insert(element, into: node, at: lowerBound(node, target).slot, isLast: isLast)
         }
         let index = unsafe childIndex(node, target)
+        if index > 0, unsafe node.child(index).isLeaf { unsafe shiftLeft(node, index, before: target) }
         let isLastChild = unsafe isLast && index == node.count - 1
         let split = unsafe insert(element, at: target, into: node.child(index), isLast: isLastChild)
         return split.flatMap { unsafe insert($0, into: node, after: index, isLast: isLast) }
+    }
+
+    /// Makes room for `target` in the full leaf `index` by moving elements to its left sibling, if that has
+    /// enough space. Otherwise ascending insertions within the map would leave every leaf half empty.
+    private static func shiftLeft(_ node: NodeView, _ index: Int, before target: SearchKey) {
+        let leaf = unsafe node.child(index)
+        let space = unsafe leaf.capacity - node.child(index - 1).count
+        // The element before `target` stays, so that `target` still belongs in this leaf.
+        let count = unsafe min(space, leaf.capacity / 2, lowerBound(leaf, target).slot - 1)
+        guard unsafe count > leaf.capacity / 16 else { return }
+        let left = unsafe uniqueChild(node, index - 1)
+        for slot in 0...count { unsafe Prefetch.request(leaf.reference(slot), lines: Prefetch.minLines) }
+        for slot in 0..<count {
+            unsafe insertElement(element(leaf.reference(slot)), into: left, at: left.count)
+        }
+        unsafe leaf.close(0..<count)
+        let separator = unsafe Separator.between(searchKey(in: left, left.count - 1), searchKey(in: leaf, 0))
+        unsafe replaceSeparator(node, index, by: separator, hadOne: true)
     }
 
     /// Inserts a new element into a leaf, splitting the leaf if it is full.

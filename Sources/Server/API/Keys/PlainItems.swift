@@ -31,30 +31,25 @@ extension JSONWriter {
 
     /// Writes an item of a listing, or returns false if the fast path does not apply.
     mutating func writePlain(_ row: Row, withValue: Bool) -> Bool {
-        guard !isPretty, row.type == nil, row.lease == nil else { return false }
-        // Safe: the spans do not escape the closures.
-        return unsafe row.withKey { key in
-            unsafe row.withValue { value in
-                let (key, value) = unsafe (
-                    key.assumingMemoryBound(to: UInt8.self), value.assumingMemoryBound(to: UInt8.self)
-                )
-                let size = key.count + (withValue ? value.count : 0) + itemOverhead
-                // A larger item would not be assembled on the stack.
-                guard size <= 1024, unsafe Self.isPlain(key.span),
-                    unsafe !withValue || Self.isPlain(value.span)
-                else { return false }
-                raw(atMost: size) {
-                    $0.text("{\"key\":\"")
-                    unsafe $0.bytes(key.span)
-                    if withValue {
-                        $0.text("\",\"value\":\"")
-                        unsafe $0.bytes(value.span)
-                    }
-                    $0.endItem(row.modRevision, created: row.createRevision, version: row.version)
-                }
-                return true
+        // Safe: the row outlives its fields.
+        defer { withExtendedLifetime(row) {} }
+        let fields: Row.Fields = unsafe row.fields
+        let (key, value) = unsafe (fields.key, fields.value)
+        let size = key.count + (withValue ? value.count : 0) + itemOverhead
+        // A larger item would not be assembled on the stack.
+        guard !isPretty, unsafe !fields.hasLeaseOrType, size <= 1024, unsafe Self.isPlain(key.span),
+            unsafe !withValue || Self.isPlain(value.span)
+        else { return false }
+        raw(atMost: size) {
+            $0.text("{\"key\":\"")
+            unsafe $0.bytes(key.span)
+            if withValue {
+                $0.text("\",\"value\":\"")
+                unsafe $0.bytes(value.span)
             }
+            unsafe $0.endItem(fields.modRevision, created: fields.createRevision, version: fields.version)
         }
+        return true
     }
 }
 

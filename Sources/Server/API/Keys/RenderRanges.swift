@@ -100,7 +100,12 @@ extension HTTPAPI {
         json.field("count", listing.rows.count + listing.commonPrefixes.count)
         json.name("items")
         json.beginArray()
-        for row in listing.rows { write(row, withValue: query.content == .items, times, to: &json) }
+        let rows: Span<Row> = listing.rows.span
+        for index in rows.indices {
+            // Loading a later value overlaps with rendering this one.
+            if query.content == .items, index + 3 < rows.count { rows[index + 3].prefetch() }
+            write(rows[index], withValue: query.content == .items, times, to: &json)
+        }
         json.endArray()
         if query.delimiter != nil {
             json.name("common_prefixes")

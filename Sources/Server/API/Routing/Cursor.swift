@@ -94,15 +94,12 @@ enum PageToken {
     static func encode(_ bytes: [UInt8]) -> String {
         var text: [UInt8] = []
         Base64.encode(bytes, into: &text)
-        return String(
-            decoding: text.compactMap { byte -> UInt8? in
-                switch byte {
-                case UInt8(ascii: "+"): UInt8(ascii: "-")
-                case UInt8(ascii: "/"): UInt8(ascii: "_")
-                case UInt8(ascii: "="): nil
-                default: byte
-                }
-            }, as: UTF8.self)
+        while text.last == UInt8(ascii: "=") { text.removeLast() }
+        for index in text.indices {
+            if text[index] == UInt8(ascii: "+") { text[index] = UInt8(ascii: "-") }
+            if text[index] == UInt8(ascii: "/") { text[index] = UInt8(ascii: "_") }
+        }
+        return String(decoding: text, as: UTF8.self)
     }
 }
 
@@ -129,7 +126,7 @@ struct PageLink: Sendable {
     private let query: [UInt8]
 
     /// The query parameters that are left out of the next page's link, because the new cursor replaces them.
-    private static let replaced = ["cursor=", "rev=", "at=", "from=", "to="]
+    private static let replaced: [[UInt8]] = ["cursor=", "rev=", "at=", "from=", "to="].map { Array($0.utf8) }
 
     init(_ request: HTTP.Request) {
         path = request.path
@@ -139,20 +136,22 @@ struct PageLink: Sendable {
     /// Returns the `Link` header value (RFC 8288) for the page at `cursor`.
     func next(_ cursor: String) -> String {
         let retained = query.split(separator: UInt8(ascii: "&")).filter { part in
-            !Self.replaced.contains { part.starts(with: $0.utf8) }
+            !Self.replaced.contains { part.starts(with: $0) }
         }
         var link = Array("<".utf8)
         link.reserveCapacity(path.count + query.count + cursor.utf8.count + 32)
         func append(_ part: ArraySlice<UInt8>, then separator: Unicode.Scalar) {
-            for byte in part {
-                // Percent-encode angle brackets, because they delimit the URL in a `Link` header.
-                switch byte {
-                case UInt8(ascii: "<"): link += "%3C".utf8
-                case UInt8(ascii: ">"): link += "%3E".utf8
-                default: link.append(byte)
+            link.append(atMost: 3 * part.count + 1) {
+                for byte in part {
+                    // Percent-encode angle brackets, because they delimit the URL in a `Link` header.
+                    switch byte {
+                    case UInt8(ascii: "<"): $0.text("%3C")
+                    case UInt8(ascii: ">"): $0.text("%3E")
+                    default: $0.byte(byte)
+                    }
                 }
+                $0.byte(UInt8(ascii: separator))
             }
-            link.append(UInt8(ascii: separator))
         }
         append(path[...], then: "?")
         for part in retained { append(part, then: "&") }

@@ -55,7 +55,7 @@ struct Listing {
         guard let since = query.since else {
             let page = try keyspace.range(
                 query.range, at: query.revision, limit: limit, after: query.position?.key,
-                descending: query.descending
+                descending: query.descending, prefetchesValues: false
             ).orProblem()
             rows = page.rows
             if page.more, let last = rows.last { next = .key(last.key) }

@@ -180,6 +180,7 @@ extension HTTPAPI {
         _ name: Parameter, _ parameters: Parameters, maximum: Int
     ) throws(Problem) -> [String] {
         guard let text = try parameters.text(name), !text.isEmpty else { return [] }
+        if !text.utf8.contains(UInt8(ascii: ",")), Store.Limits.isValidName(text) { return [text] }
         let names = Set(text.split(separator: ",", omittingEmptySubsequences: false).map(String.init))
         guard names.count <= maximum, names.allSatisfy(Store.Limits.isValidName) else {
             throw parameters.invalid(
