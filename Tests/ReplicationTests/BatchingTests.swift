@@ -1,5 +1,6 @@
 import Consensus
 import Primitives
+import Store
 import Testing
 
 @testable import Replication
@@ -34,6 +35,30 @@ struct BatchingTests {
         #expect(owner.turn(forward(3)).appended.isEmpty)
         let effects = owner.commit()
         #expect(effects.answered == [1] && effects.appended == [owner.command(2), owner.command(3)])
+    }
+
+    @Test mutating func `the next batch leaves before a large one is applied`() {
+        owner.turn((2...5).map { owner.put($0) })
+        owner.commit()
+        owner.turn(owner.put(6))
+        let effects = owner.commit()
+        #expect(effects.appended == [owner.command(6)] && effects.answered.isEmpty)
+        #expect(owner.replica.hasDeferredApply && owner.replica.deadline <= owner.now)
+        // Another append does not defer them again.
+        owner.now = owner.now + .milliseconds(5)
+        let next = owner.turn(owner.put(7))
+        #expect(next.appended == [owner.command(7)] && next.answered == [2, 3, 4, 5])
+    }
+
+    @Test mutating func `applied entries stay cached only while a follower lacks them`() {
+        let large = owner.command(2, "key", [UInt8](repeating: 1, count: 200_000))
+        owner.commit()
+        owner.turn(
+            .received(.forward(Forward(term: owner.replica.raft.term, commands: [large])), from: NodeID(2)))
+        owner.commit()
+        #expect(owner.replica.keyspace.appliedIndex == LogIndex(3) && owner.replica.cache.bytes > 200_000)
+        owner.turn(owner.acknowledgement(of: LogIndex(3), from: NodeID(3)))
+        #expect(owner.replica.cache.bytes == 0)
     }
 
     @Test mutating func `writes wait no longer than the delay`() {

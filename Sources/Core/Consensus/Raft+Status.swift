@@ -75,6 +75,8 @@ extension Raft {
     public var leadingSince: Instant? { leadership?.since }
     /// Whether this node is the leader and has committed an entry of its term, so that it can serve reads.
     public var isReady: Bool { leadership.map { commit >= $0.termStart } ?? false }
+    /// The highest index up to which this node has no entries to send to any peer.
+    package var replicatedIndex: LogIndex { leadership?.peers.reduce(commit) { min($0, $1.match) } ?? commit }
     /// The target of the leadership transfer in progress.
     public var transferTarget: NodeID? { leadership?.transfer?.target }
     /// Whether this node leads despite degraded storage, because no other node took over.

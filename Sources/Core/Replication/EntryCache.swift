@@ -16,6 +16,10 @@ struct EntryCache: Sendable {
     /// The index of the last entry held, or nil.
     var lastIndex: LogIndex? { entries.last?.index }
 
+    /// The bytes kept while no follower needs them, for use after a change of leader. Freeing the rest early
+    /// lets new entries reuse memory that is still in the CPU cache.
+    static let spareBytes: Int = 128 << 10
+
     /// Bytes that an entry costs beyond its payload.
     private static let overhead = 72
 

@@ -3,6 +3,20 @@ import Primitives
 import Store
 
 extension Replica {
+    /// Fewer entries are applied faster than a turn is ended again.
+    private static let minDeferredEntries: UInt64 = 4
+
+    /// Decides whether new entries leave for the disk and the peers before the committed ones are applied,
+    /// so that the two overlap. A term's first entry never waits, because its commit makes a leader ready.
+    mutating func defersApply() -> Bool {
+        hasDeferredApply =
+            !hasDeferredApply && raft.lastIndex > max(previousLastIndex, raft.commit)
+            && appliedTerm == raft.term
+            && raft.commit >= keyspace.appliedIndex + Self.minDeferredEntries
+        previousLastIndex = raft.lastIndex
+        return hasDeferredApply
+    }
+
     /// Applies committed entries, up to the limit per loop iteration, and responds to the waiting clients.
     mutating func applyCommitted(at now: Instant, into effects: inout [ReplicaEffect]) {
         var budget = limits.appliesPerTurn
@@ -71,7 +85,7 @@ extension Replica {
     }
 
     /// Records the leader's commit index. Messages can be reordered, so the maximum is kept.
-    mutating func recordLeaderCommit(of message: Message) {
+    mutating func recordLeaderCommit(of message: Message, at now: Instant) {
         guard message.from == raft.leader, message.term == raft.term else { return }
         switch message.body {
         case .append(let append): leaderCommit = max(leaderCommit, append.commit)
@@ -79,7 +93,7 @@ extension Replica {
         case .installSnapshot(let reference): leaderCommit = max(leaderCommit, reference.position.index)
         default: return
         }
-        hadLeaderContact = true
+        leaderContactAt = now
     }
 
     /// Records when this node was last up to date with its leader. Nothing is recorded until the leader has
@@ -88,9 +102,9 @@ extension Replica {
         let isCurrent =
             raft.role == .leader
             ? raft.isReady && keyspace.appliedIndex >= raft.commit
-            : hadLeaderContact && keyspace.appliedIndex >= leaderCommit && keyspace.appliedTerm == raft.term
-        if isCurrent { currentAsOf = now }
-        hadLeaderContact = false
+            : keyspace.appliedIndex >= leaderCommit && keyspace.appliedTerm == raft.term
+        if isCurrent, let time = raft.role == .leader ? now : leaderContactAt { currentAsOf = time }
+        leaderContactAt = nil
     }
 
     /// Requests a checkpoint when the log written since the last one is larger than the data, which keeps

@@ -18,7 +18,7 @@ public struct Replica: Sendable {
         public var pendingBytes = 64 << 20
         /// The maximum number of pending reads. More are rejected as overloaded.
         public var pendingReads = 65_536
-        /// Bytes of applied entries kept in memory for followers that lag.
+        /// The most bytes of applied entries kept in memory for followers that lag.
         public var entryCacheBytes = 8 << 20
         /// The maximum bytes of commands in one forward message.
         public var forwardBytes = 1 << 20
@@ -111,6 +111,11 @@ public struct Replica: Sendable {
     var batching: Batching
     /// The configuration to propose at the end of the loop iteration, after the writes.
     var nextConfiguration: Configuration?
+    /// Whether the last ``endTurn(at:wall:into:)`` left committed entries unapplied, so that its new entries
+    /// can leave first. The caller should perform the effects and end the turn again.
+    package internal(set) var hasDeferredApply: Bool = false
+    /// The end of the log at that call.
+    var previousLastIndex = LogIndex.zero
     var raftEffects: [Consensus.Effect] = []
     var appliedTerm: Term
     /// The index of a large entry whose application is deferred to the next event loop iteration.
@@ -124,8 +129,8 @@ public struct Replica: Sendable {
     var logBytesSinceCheckpoint = 0
     /// The highest commit index reported by any leader.
     var leaderCommit = LogIndex.zero
-    /// Whether a message from the leader arrived in this loop iteration.
-    var hadLeaderContact = false
+    /// When a message from the leader arrived, if one has since entries were last applied.
+    var leaderContactAt: Instant?
     var nextSweep = Instant.never
     /// When to add the next chunk of a large command's changes to the revision history.
     var nextHistory = Instant.zero
@@ -270,7 +275,7 @@ public struct Replica: Sendable {
     }
 
     /// Ends a loop iteration: proposes or forwards the queued writes, starts the queued reads, and applies
-    /// committed entries.
+    /// committed entries, unless it sets ``hasDeferredApply``.
     public mutating func endTurn(at now: Instant, wall: WallTime, into effects: inout [ReplicaEffect]) {
         // Whether queued writes still have to wait depends on the new commit index. They never wait beside a
         // membership change, whose quorum then decides what this turn commits.
@@ -287,6 +292,7 @@ public struct Replica: Sendable {
         forward(into: &effects)
         startReadRound(at: now, into: &effects)
         flushRaft(at: now, into: &effects)
+        if defersApply() { return }
         applyCommitted(at: now, into: &effects)
         if deferredIndex == keyspace.appliedIndex.next {
             // The followers should apply the large command at the same time as this node.
@@ -307,6 +313,9 @@ public struct Replica: Sendable {
         scheduleFreeing(at: now, wall: wall)
         recordFreshness(at: now)
         cache.trim(to: limits.entryCacheBytes, applied: keyspace.appliedIndex)
+        if cache.bytes > EntryCache.spareBytes {
+            cache.trim(to: EntryCache.spareBytes, applied: min(keyspace.appliedIndex, raft.replicatedIndex))
+        }
         considerCheckpoint(into: &effects)
         nextSweep = min(writes.earliestDeadline, reads.earliestDeadline)
     }
@@ -332,7 +341,7 @@ public struct Replica: Sendable {
         case .consensus(let message):
             guard message.from == peer, message.to == raft.id else { return }
             stepRaft(.received(message), at: now, into: &effects)
-            recordLeaderCommit(of: message)
+            recordLeaderCommit(of: message, at: now)
             if case .readIndexRequest = message.body { batching.recordFollowerRequest(at: now) }
         case .forward(let forward):
             batching.recordFollowerRequest(at: now)

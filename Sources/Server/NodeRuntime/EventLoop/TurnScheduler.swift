@@ -34,28 +34,44 @@ protocol LoopComponent: EnvironmentAccess {
 ///
 /// The hooks retain their components, so a component must not retain the scheduler.
 final class TurnScheduler {
-    private var phaseHooks = [[() -> Void]](repeating: [], count: TurnPhase.allCases.count)
-    private var deadlines: [() -> Instant] = []
+    // An array of bare closures would call each one through a thunk.
+    private struct Hook { let run: () -> Void }
+    private struct Deadline { let next: () -> Instant }
+
+    private var phaseHooks = [[Hook]](repeating: [], count: TurnPhase.allCases.count)
+    private var deadlines: [Deadline] = []
     private var closeHooks: [(RequestHandle) -> Void] = []
+    /// Whether the phases from `replicate` to `effects` run a second time, before any further request.
+    var repeatsReplication: () -> Bool = { false }
 
     /// Calls `hook` in every event loop iteration. The hook must return quickly when nothing is due.
-    func on(_ phase: TurnPhase, _ hook: @escaping () -> Void) { phaseHooks[phase.rawValue].append(hook) }
+    func on(_ phase: TurnPhase, _ hook: @escaping () -> Void) {
+        phaseHooks[phase.rawValue].append(Hook(run: hook))
+    }
 
     /// Wakes the event loop no later than the time that `deadline` returns. The closure is evaluated before
     /// each wait.
-    func addDeadline(_ deadline: @escaping () -> Instant) { deadlines.append(deadline) }
+    func addDeadline(_ deadline: @escaping () -> Instant) { deadlines.append(Deadline(next: deadline)) }
 
     /// Calls `hook` when a request is aborted or its client is gone, but not after a normal response.
     func onRequestClosed(_ hook: @escaping (RequestHandle) -> Void) { closeHooks.append(hook) }
 
     var nextDeadline: Instant {
         var earliest = Instant.never
-        for deadline in deadlines { earliest = min(earliest, deadline()) }
+        for deadline in deadlines { earliest = min(earliest, deadline.next()) }
         return earliest
     }
 
     func run(_ phase: TurnPhase) {
-        for hook in phaseHooks[phase.rawValue] { hook() }
+        runHooks(phase)
+        guard phase == .effects, repeatsReplication() else { return }
+        runHooks(.replicate)
+        runHooks(.beforeEffects)
+        runHooks(.effects)
+    }
+
+    private func runHooks(_ phase: TurnPhase) {
+        for hook in phaseHooks[phase.rawValue] { hook.run() }
     }
 
     func requestClosed(_ handle: RequestHandle) {

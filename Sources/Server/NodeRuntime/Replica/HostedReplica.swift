@@ -32,6 +32,7 @@ final class HostedReplica: LoopComponent {
     private let metrics: NodeMetrics
     private let explainer: WriteExplainer
     private var effects: [NodeEffect] = []
+    private var readableTokens: [UInt64] = []
 
     let voteCheck: VoteEligibilityCheck
     let staleness: StalenessPolicy
@@ -126,6 +127,7 @@ final class HostedReplica: LoopComponent {
 
     func register(with scheduler: TurnScheduler) {
         scheduler.addDeadline { [self] in core.deadline }
+        scheduler.repeatsReplication = { [self] in core.node.replica.hasDeferredApply }
         scheduler.on(.replicate) { [self] in
             if core.deadline <= now { core.step(.timeout) }
             explainer.recordTurnEnd()
@@ -135,10 +137,14 @@ final class HostedReplica: LoopComponent {
 
     // MARK: Effects
 
-    /// Performs the effects of this event loop iteration, in order.
+    /// Performs the effects of this event loop iteration, in order. Reads are rendered last, so that they
+    /// delay no request to a peer.
     func performEffects(delegate: some HostedReplicaDelegate) {
         for index in effects.indices { perform(effects[index], delegate) }
         effects.removeAll(keepingCapacity: true)
+        guard !readableTokens.isEmpty else { return }
+        for token in readableTokens { finishRead(token, delegate) }
+        readableTokens.removeAll(keepingCapacity: true)
     }
 
     private func perform(_ effect: NodeEffect, _ delegate: some HostedReplicaDelegate) {
@@ -152,7 +158,7 @@ final class HostedReplica: LoopComponent {
             metrics.recordCoordination(step)
             transitions.record(step)
         case .replaced: stateReplaced(delegate)
-        case .readable(let token): finishRead(token, delegate)
+        case .readable(let token): readableTokens.append(token)
         case .readRejected(let token, let rejection): failRead(token, rejection, delegate)
         case .transferEnded(let target, let outcome): leadership.endTransfer(to: target, outcome)
         case .transition(let transition):
