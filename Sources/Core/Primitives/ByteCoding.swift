@@ -31,12 +31,15 @@ public struct ByteWriter: Sendable {
     public mutating func byte(_ value: UInt8) { bytes.append(value) }
 
     /// Writes a fixed-width little-endian integer.
-    @inlinable public mutating func fixed<Number: FixedWidthInteger>(_ value: Number) {
-        unsafe withUnsafeBytes(of: value.littleEndian) { unsafe append($0) }
+    @inlinable @inline(__always) public mutating func fixed<Number: FixedWidthInteger>(_ value: Number) {
+        littleEndian(UInt64(truncatingIfNeeded: value), size: MemoryLayout<Number>.size)
     }
 
-    @usableFromInline mutating func append(_ source: UnsafeRawBufferPointer) {
-        unsafe bytes.append(contentsOf: source)
+    @usableFromInline mutating func littleEndian(_ value: UInt64, size: Int) {
+        precondition(size <= MemoryLayout<UInt64>.size)
+        unsafe withUnsafeBytes(of: value.littleEndian) {
+            unsafe bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0[..<size]))
+        }
     }
 
     /// Writes an unsigned LEB128 varint: seven bits per byte, least significant first, with the top bit set
@@ -91,22 +94,25 @@ public enum ByteReaderError: Error, Equatable, Sendable {
 
 /// Reads the output of a ``ByteWriter`` and rejects anything else. It never traps on untrusted input.
 public struct ByteReader: Sendable {
+    private let bytes: ArraySlice<UInt8>
+    private var position: Int
+
     /// The unread bytes.
-    public private(set) var rest: ArraySlice<UInt8>
+    public var rest: ArraySlice<UInt8> { bytes[position...] }
 
     /// Reads from the beginning of `bytes`.
-    public init(_ bytes: [UInt8]) { rest = bytes[...] }
+    public init(_ bytes: [UInt8]) { self.init(bytes[...]) }
     /// Reads from the beginning of `bytes`.
-    public init(_ bytes: ArraySlice<UInt8>) { rest = bytes }
+    public init(_ bytes: ArraySlice<UInt8>) { (self.bytes, position) = (bytes, bytes.startIndex) }
 
     /// Whether everything was read.
-    public var isAtEnd: Bool { rest.isEmpty }
+    public var isAtEnd: Bool { position == bytes.endIndex }
 
     /// Reads one byte.
     public mutating func byte() throws(ByteReaderError) -> UInt8 {
-        guard let first = rest.first else { throw .truncated }
-        rest = rest[(rest.startIndex + 1)...]
-        return first
+        guard !isAtEnd else { throw .truncated }
+        position += 1
+        return bytes[position - 1]
     }
 
     /// Reads a fixed-width integer of up to 64 bits.
@@ -119,12 +125,12 @@ public struct ByteReader: Sendable {
     /// Reads a little-endian integer of `size` bytes, at most eight. It is not generic for speed: the
     /// compiler specializes only short generic functions across modules.
     public mutating func littleEndian(_ size: Int) throws(ByteReaderError) -> UInt64 {
-        guard rest.count >= size else { throw .truncated }
+        guard bytes.endIndex - position >= size else { throw .truncated }
         var value: UInt64 = 0
         for index in 0..<size {
-            value |= UInt64(rest[rest.startIndex + index]) << UInt64(8 * index)
+            value |= UInt64(bytes[position + index]) << UInt64(8 * index)
         }
-        rest = rest[(rest.startIndex + size)...]
+        position += size
         return value
     }
 
@@ -132,15 +138,15 @@ public struct ByteReader: Sendable {
     public mutating func varint() throws(ByteReaderError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
-        var index = rest.startIndex
-        while index < rest.endIndex {
-            let byte = rest[index]
+        var index = position
+        while index < bytes.endIndex {
+            let byte = bytes[index]
             index += 1
             if shift == 63 && byte > 1 { throw .malformed }
             value |= UInt64(byte & 127) << shift
             if byte < 128 {
                 if byte == 0 && shift > 0 { throw .malformed }
-                rest = rest[index...]
+                position = index
                 return value
             }
             shift += 7
@@ -178,10 +184,9 @@ public struct ByteReader: Sendable {
 
     /// Reads `count` bytes without copying.
     public mutating func raw(_ count: Int) throws(ByteReaderError) -> ArraySlice<UInt8> {
-        guard count >= 0, rest.count >= count else { throw .truncated }
-        let middle = rest.startIndex + count
-        defer { rest = rest[middle...] }
-        return rest[..<middle]
+        guard count >= 0, bytes.endIndex - position >= count else { throw .truncated }
+        position += count
+        return bytes[position - count..<position]
     }
 
     /// Reads length-prefixed bytes without copying.
@@ -197,6 +202,6 @@ public struct ByteReader: Sendable {
 
     /// Throws if any bytes remain.
     public func expectEnd() throws(ByteReaderError) {
-        guard rest.isEmpty else { throw .malformed }
+        guard isAtEnd else { throw .malformed }
     }
 }

@@ -28,10 +28,10 @@ final class ClockMonitor {
     var correction: Int64 { clockGuard.correction }
 
     /// Returns the wall-clock time, corrected if necessary.
-    func wallTime(at now: Instant, _ probes: ClockProbes) -> WallTime {
+    func wallTime(at now: Instant, _ probes: @autoclosure () -> ClockProbes) -> WallTime {
         let clock = Clock.wallMicroseconds()
         if clockGuard.isDue(at: now, clock: clock) {
-            let agreement = probes.agreement(at: now, clock: clock)
+            let agreement = probes().agreement(at: now, clock: clock)
             let cause = clockGuard.check(agreement, at: now, clock: clock)
             if let cause { causes.append((cause, clockGuard.correction)) }
             switch cause {
@@ -54,12 +54,14 @@ final class ClockMonitor {
     /// Until a majority of the clocks agree, any of them may be hours ahead, so this uses the earliest clock
     /// that is not behind `last`. Just after startup, with no peer clock known, it uses at most the log's
     /// timestamp at startup plus the uptime.
-    func logTime(_ wall: WallTime, after last: WallTime, at now: Instant, _ probes: ClockProbes) -> WallTime {
+    func logTime(
+        _ wall: WallTime, after last: WallTime, at now: Instant, _ probes: @autoclosure () -> ClockProbes
+    ) -> WallTime {
         let start = start ?? (now, last)
         self.start = start
         if isPlanted(.followsUnconfirmedClock) { return wall }
         guard !clockGuard.isConfirmed else { return wall }
-        let others = probes.row(at: now, clock: Clock.wallMicroseconds())
+        let others = probes().row(at: now, clock: Clock.wallMicroseconds())
             .map { WallTime(milliseconds: wall.milliseconds + $0.estimate / 1_000) }
         if !others.isEmpty { return (others + [wall]).filter { $0 >= last }.min() ?? last }
         guard now - start.at < Self.startupGrace, start.time.milliseconds > 0 else { return max(wall, last) }

@@ -13,6 +13,8 @@ final class GossipDriver: LoopComponent {
     private let clocks: ClockService
     private let peerSender: PeerSender
     private let transitions: TransitionRecorder
+    /// Whether a timer or a datagram was handled in this iteration.
+    private var mayHaveProbes: Bool = false
 
     init(
         environment: NodeEnvironment, datagrams: DatagramTransport, faultControl: FaultControl?,
@@ -29,17 +31,25 @@ final class GossipDriver: LoopComponent {
 
     func register(with scheduler: TurnScheduler) {
         scheduler.addDeadline { [self] in datagrams.latestDeadline }
-        scheduler.on(.wake) { [self] in if datagrams.deadline <= now { datagrams.wake(at: now) } }
+        scheduler.on(.wake) { [self] in
+            guard datagrams.deadline <= now else { return }
+            datagrams.wake(at: now)
+            mayHaveProbes = true
+        }
         scheduler.on(.observe) { [self] in
             // Flush now, because clock probes and their replies must not wait for the end of the event loop
             // iteration.
-            flush()
+            if mayHaveProbes { flush() }
+            mayHaveProbes = false
             publishChanges()
         }
         scheduler.on(.flush) { [self] in flush() }
     }
 
-    func receive() { datagrams.receive(at: now, faultControl) }
+    func receive() {
+        datagrams.receive(at: now, faultControl)
+        mayHaveProbes = true
+    }
 
     /// Announces that this node is stopping.
     func leave() {

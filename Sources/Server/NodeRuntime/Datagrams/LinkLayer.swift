@@ -98,7 +98,13 @@ final class LinkLayer {
 
     /// When ``wake(at:)`` must be called next.
     var deadline: Instant {
-        // The link is passed `inout`, because iterating over the dictionary would copy each link.
+        Self.deadline(&links, &broadcast, &snapshots)
+    }
+
+    /// The states are passed `inout`, because reading the properties or iterating would copy them.
+    private static func deadline(
+        _ links: inout [NodeID: Link], _ broadcast: inout Broadcast, _ snapshots: inout GlobalSnapshots
+    ) -> Instant {
         func deadline(of link: inout Link) -> Instant { link.deadline }
         var earliest = min(broadcast.deadline, snapshots.deadline)
         var index = links.startIndex

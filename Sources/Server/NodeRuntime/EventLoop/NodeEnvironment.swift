@@ -18,12 +18,13 @@ final class NodeEnvironment {
     /// every access.
     let memoryBudget: MemoryBudget
     let startedAt: Instant
-    /// The start time of the current event loop iteration.
-    var now: Instant
+    /// The start time of the current event loop iteration. The times are plain numbers that are only read
+    /// or assigned whole, so their frequent accesses need no exclusivity checks.
+    @exclusivity(unchecked) var now: Instant
     /// The wall-clock time, corrected if the machine's clock is wrong.
-    var wall: WallTime
+    @exclusivity(unchecked) var wall: WallTime
     /// The wall-clock time to use for log entries.
-    var logTime: WallTime
+    @exclusivity(unchecked) var logTime: WallTime
     var memberList: MemberList
     /// Whether this is the environment of the root replica, whose components also run the process.
     let isRoot: Bool

@@ -28,6 +28,7 @@ final class InboxNotifier: EnvironmentAccess {
 
     /// Wakes the streams and long polls of the inboxes that have changed.
     func wakeInboxReaders() {
+        guard inboxes.hasChanges else { return }
         for name in inboxes.takeChanged() {
             streams.wake(.inbox(name))
             waiters.wake(.inbox(name))

@@ -204,9 +204,11 @@ final class Inboxes {
     func markChanged(_ name: String) { changed.insert(name) }
 
     func takeChanged() -> Set<String> {
-        defer { if !changed.isEmpty { changed.removeAll(keepingCapacity: true) } }
+        defer { changed = [] }
         return changed
     }
+
+    var hasChanges: Bool { !changed.isEmpty }
 
     /// Counts a delivery attempt for each message and returns each one's total. A message's counter is
     /// dropped when this delivery consumes it. All counters are dropped if there are too many.

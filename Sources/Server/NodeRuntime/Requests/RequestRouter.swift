@@ -140,7 +140,8 @@ final class RequestRouter: EnvironmentAccess {
             responder.api.complete(&response, context: core.responseContext())
             responder.send(handle, response)
         case .write(let plan):
-            writes.write(plan.message == nil ? plan : messageSender.stamped(plan), on: handle)
+            guard plan.message != nil else { return writes.write(plan, on: handle) }
+            writes.write(messageSender.stamped(plan), on: handle)
         case .importLines(let plan): imports.begin(plan, on: handle)
         case .read(let plan): reads.read(plan, on: handle)
         case .local(let plan): queries.serve(plan, on: handle)
