@@ -21,6 +21,7 @@ ca() { (cd "$certs" && openssl ca -config ca.conf -cert ca.crt -keyfile ca.key "
 
 PARLEY_BIN=$(realpath "$PARLEY_BIN")
 cd "$WORK" || exit
+# shellcheck disable=SC2119 # no flags
 start_secured
 enable_authentication
 act_as root
