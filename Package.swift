@@ -4,13 +4,19 @@ import PackageDescription
 // Imports point only to lower layers, which .github/CONTRIBUTING.md explains. Checked by
 // `--explicit-target-dependency-import-check error`.
 
-/// Settings shared by all targets.
-let common: [SwiftSetting] = [
-    .enableUpcomingFeature("ExistentialAny"),
-    .enableUpcomingFeature("InternalImportsByDefault"),
-    .enableUpcomingFeature("MemberImportVisibility"),
-    .treatAllWarnings(as: .error),
+/// Compiles a target as a whole, which shortens a clean debug build and lengthens an incremental one.
+let wholeModule: [SwiftSetting] = [
+    .unsafeFlags(["-wmo", "-num-threads", "2", "-disable-batch-mode"], .when(configuration: .debug))
 ]
+
+/// Settings shared by all targets.
+let common: [SwiftSetting] =
+    (Context.environment["WHOLE_MODULE_BUILD"] == nil ? [] : wholeModule) + [
+        .enableUpcomingFeature("ExistentialAny"),
+        .enableUpcomingFeature("InternalImportsByDefault"),
+        .enableUpcomingFeature("MemberImportVisibility"),
+        .treatAllWarnings(as: .error),
+    ]
 
 /// Settings for targets that do no I/O: unsafe code must be marked.
 let pure: [SwiftSetting] = common + [.strictMemorySafety()]
@@ -19,9 +25,8 @@ let pure: [SwiftSetting] = common + [.strictMemorySafety()]
 /// long to build.
 let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 
-/// Settings for test targets. Nothing depends on them, so compiling each as a whole shortens a clean build.
-let testSettings: [SwiftSetting] =
-    common + unoptimized + [.unsafeFlags(["-wmo", "-num-threads", "2", "-disable-batch-mode"])]
+/// Settings for test targets. Nothing depends on them, so they are always compiled as a whole.
+let testSettings: [SwiftSetting] = common + unoptimized + wholeModule
 
 /// Settings for the simulator, which would spend about 7% of its time on exclusivity checks. It is
 /// single-threaded, and debug builds keep the checks.
