@@ -68,6 +68,8 @@ final class EtcdListener: EnvironmentAccess {
     }
 
     func close() {
+        // A pending transfer's completion holds the replica, which holds the transfer.
+        binding?.replica.finishTransfers(at: .never)
         transport.closeAll()
         (binding, waiting) = (nil, [])
     }
