@@ -64,7 +64,7 @@ extension Operation {
 extension CoordinationCommand {
     /// The command's encoded size, plus the overhead of the few rows that a command creates.
     var estimatedRowBytes: Int {
-        var writer = ByteWriter()
+        var writer = ByteWriter(capacity: 120)
         encode(into: &writer)
         return writer.count + 4 * RowFootprint.rowOverhead
     }

@@ -20,13 +20,13 @@ public struct Coordination: Sendable {
         /// A timer was stopped.
         case disarmed(UInt64)
         /// A waiting request has completed with its final outcome.
-        case settled(RequestID, CoordinationOutcome)
+        indirect case settled(RequestID, CoordinationOutcome)
         /// The resource in this row changed, so requests that wait on it should check again.
         case changed(RowKey)
         /// A lease, or a holder or waiter of a lock, changed state.
         case transitioned(CoordinationTransition)
         /// The request broadcast a message to all nodes.
-        case announced(RequestID, Announcement)
+        indirect case announced(RequestID, Announcement)
         /// The replicated inbox message with this number was removed, because it was consumed or expired.
         case messageEnded(UInt64, wasTaken: Bool)
     }
@@ -77,65 +77,6 @@ public struct Coordination: Sendable {
     }
 }
 
-/// The key of a row: the kind, followed by zero-terminated names and big-endian numbers.
-public struct RowKey: Hashable, Sendable {
-    /// The bytes by which rows are ordered.
-    public private(set) var bytes: [UInt8]
-
-    /// Creates the prefix that all rows of a kind share.
-    public init(_ kind: RowKind) { self.init(kind, capacity: 24) }
-
-    /// Creates the key prefix of a row kind, with space reserved for `capacity` more bytes.
-    private init(_ kind: RowKind, capacity: Int) {
-        bytes = []
-        bytes.reserveCapacity(1 + capacity)
-        bytes.append(kind.rawValue)
-    }
-
-    /// Creates a key from its raw bytes.
-    init(bytes: [UInt8]) { self.bytes = bytes }
-
-    /// Creates a key from a name, which must not contain zero bytes.
-    public init(_ kind: RowKind, _ name: String) {
-        self.init(kind, capacity: name.utf8.count + 9)
-        bytes.append(contentsOf: name.utf8)
-        bytes.append(0)
-    }
-
-    /// Creates a key from a number.
-    public init(_ kind: RowKind, _ number: UInt64) {
-        self.init(kind)
-        append(number)
-    }
-
-    /// Creates a key from a name and a number.
-    public init(_ kind: RowKind, _ name: String, _ number: UInt64) {
-        self.init(kind, name)
-        append(number)
-    }
-
-    /// Creates a key from a name and trailing bytes.
-    public init(_ kind: RowKind, _ name: String, _ rest: some Sequence<UInt8>) {
-        self.init(kind, name)
-        bytes.append(contentsOf: rest)
-    }
-
-    /// Appends a number in big-endian order, so that rows sort by it.
-    public mutating func append(_ number: UInt64) {
-        unsafe withUnsafeBytes(of: number.bigEndian) { unsafe bytes.append(contentsOf: $0) }
-    }
-
-    var kind: RowKind {
-        guard let kind = bytes.first.flatMap(RowKind.init) else {
-            preconditionFailure("the row key does not start with a known row kind: \(self)")
-        }
-        return kind
-    }
-
-    /// The number in the last eight bytes.
-    var lastNumber: UInt64 { bytes.suffix(8).reduce(0) { $0 << 8 | UInt64($1) } }
-}
-
 extension Coordination {
     /// Returns the resources of one kind in name order, starting after `cursor`.
     func resources<Resource: BinaryCodable>(_ kind: RowKind, after cursor: String?, limit: Int) -> [Resource]
@@ -147,15 +88,6 @@ extension Coordination {
             return true
         }
         return resources
-    }
-}
-
-extension RowKey {
-    /// Creates the key of the row for a request that waits or holds something.
-    init(_ request: RequestID) {
-        self.init(.request)
-        append(request.high)
-        append(request.low)
     }
 }
 
@@ -190,26 +122,26 @@ extension Coordination {
 
     /// Returns a row's raw value, or nil if the row does not exist.
     func bytes(_ key: RowKey) -> [UInt8]? {
-        unsafe key.bytes.withUnsafeBytes { bytes in
+        unsafe key.withUnsafeBytes { bytes in
             unsafe rows.find(SearchKey(bytes)).map { unsafe Row($0).value }
         }
     }
 
     /// Returns whether the row exists.
     func contains(_ key: RowKey) -> Bool {
-        unsafe key.bytes.withUnsafeBytes { unsafe rows.find(SearchKey($0)) != nil }
+        unsafe key.withUnsafeBytes { unsafe rows.find(SearchKey($0)) != nil }
     }
 
     /// Inserts or replaces a row.
     mutating func set(_ key: RowKey, _ value: some BinaryCodable) {
-        var writer = ByteWriter(capacity: 64)
+        var writer = ByteWriter(capacity: 120)
         value.encode(into: &writer)
         set(key, bytes: writer.take())
     }
 
     /// Inserts or replaces a row with a raw value.
     mutating func set(_ key: RowKey, bytes value: [UInt8] = []) {
-        unsafe key.bytes.withUnsafeBytes { key in
+        unsafe key.withUnsafeBytes { key in
             unsafe value.withUnsafeBytes { value in
                 let slot = unsafe rows.position(at: SearchKey(key))
                 if let old = unsafe rows.element(at: slot) {
@@ -227,8 +159,8 @@ extension Coordination {
 
     /// Removes a row. Returns false if it did not exist.
     @discardableResult mutating func remove(_ key: RowKey) -> Bool {
-        unsafe key.bytes.withUnsafeBytes { bytes in
-            guard let old = unsafe rows.remove(at: SearchKey(bytes)) else { return false }
+        unsafe key.withUnsafeBytes { bytes in
+            guard let old = unsafe rows.take(at: SearchKey(bytes))?.takeRetainedValue() else { return false }
             byteCount -= old.keyCount + old.valueCount
             footprint.remove(old)
             return true
@@ -250,16 +182,13 @@ extension Coordination {
     func forEach(
         _ prefix: RowKey, after last: RowKey? = nil, _ body: (RowKey, [UInt8]) -> Bool
     ) {
-        forEachRecord(prefix, after: last) { record in
-            let row = Row(record)
-            return body(RowKey(bytes: row.key), row.value)
-        }
+        forEachRecord(prefix, after: last) { body(RowKey(of: $0), Row($0).value) }
     }
 
     func forEachRecord(_ prefix: RowKey, after last: RowKey? = nil, _ body: (Record) -> Bool) {
-        let start = last.map { $0.bytes + [0] } ?? prefix.bytes
+        let start = last.map { RowKey(bytes: $0.bytes + [0]) } ?? prefix
         unsafe start.withUnsafeBytes { start in
-            unsafe prefix.bytes.withUnsafeBytes { prefix in
+            unsafe prefix.withUnsafeBytes { prefix in
                 unsafe rows.scan(from: SearchKey(start), to: nil) { record in
                     guard
                         unsafe SearchKey.commonPrefixLength(prefix, record.key, limit: prefix.count)
@@ -285,8 +214,8 @@ extension Coordination {
     func keys(_ prefix: RowKey, limit: Int = .max) -> [RowKey] {
         var keys: [RowKey] = []
         guard limit > 0 else { return keys }
-        forEach(prefix) { key, _ in
-            keys.append(key)
+        forEachRecord(prefix) {
+            keys.append(RowKey(of: $0))
             return keys.count < limit
         }
         return keys
@@ -300,8 +229,8 @@ extension Coordination {
 
     /// Returns the number of rows from `start` up to but excluding `end`.
     func countRows(from start: RowKey, to end: RowKey) -> Int {
-        unsafe start.bytes.withUnsafeBytes { start in
-            unsafe end.bytes.withUnsafeBytes { unsafe rows.count(from: SearchKey(start), to: SearchKey($0)) }
+        unsafe start.withUnsafeBytes { start in
+            unsafe end.withUnsafeBytes { unsafe rows.count(from: SearchKey(start), to: SearchKey($0)) }
         }
     }
 

@@ -330,9 +330,9 @@ extension Keyspace {
         let record = unsafe Record.make(
             key: key, value: value, createRevision: createRevision, modRevision: revision,
             version: version, lease: lease, type: type, eventSlot: events.nextSlot)
-        unsafe current.put(record, at: slot)
+        let replaced: Unmanaged<Record>? = unsafe current.exchange(record, at: slot)
         if unsafe oldLease != nil || lease != nil { unsafe moveKey(key, from: oldLease, to: lease) }
-        unsafe recordChange(written: record, over: old)
+        unsafe recordChange(written: record, over: replaced)
         return unsafe Written(createRevision: createRevision, version: version, old: old)
     }
 

@@ -18,7 +18,7 @@ enum EvictedKeys {
 
     fileprivate static func locate(_ row: RowKey) -> (bucket: RowKey, hash: UInt64) {
         var hash = WordHash()
-        unsafe row.bytes.withUnsafeBytes { unsafe hash.add($0) }
+        unsafe row.withUnsafeBytes { unsafe hash.add($0) }
         // Run one more hash round, so that the last input bytes affect all bits of the hash.
         hash.add(0)
         let count = UInt64(row.kind == .cancelled ? bucketCount / 16 : bucketCount)
@@ -56,8 +56,10 @@ extension Coordination {
     mutating func recordEviction(of row: RowKey, number: UInt64) {
         guard bucketBytes > 0 else { return }
         let (bucket, hash) = EvictedKeys.locate(row)
-        let entries = RowKey(bytes: bytes(bucket) ?? []).followed(by: hash).followed(by: number).bytes
-        set(bucket, bytes: Array(entries.suffix(bucketBytes)))
+        var entries = ByteWriter(continuing: bytes(bucket) ?? [])
+        // Entries are big-endian.
+        for word in [hash, number] { entries.fixed(word.byteSwapped) }
+        set(bucket, bytes: Array(entries.bytes.suffix(bucketBytes)))
     }
 
     /// Truncates the buckets of evicted-key hashes to fit a reduced memory budget.

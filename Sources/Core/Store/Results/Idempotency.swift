@@ -317,7 +317,7 @@ extension Coordination {
         outcomes.bytes = 0
         for kind in [RowKind.outcome, .cancelled] {
             forEach(RowKey(kind)) { key, value in
-                outcomes.bytes += key.bytes.count + value.count
+                outcomes.bytes += key.count + value.count
                 return true
             }
         }

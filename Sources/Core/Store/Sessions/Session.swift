@@ -115,7 +115,7 @@ extension Keyspace {
             for row in coordination.keys(prefix)
             where coordination.value(row, as: InstanceKey.self) == old.key {
                 coordination.remove(row)
-                let id = String(decoding: row.bytes.dropFirst(prefix.bytes.count).dropLast(), as: UTF8.self)
+                let id = String(decoding: row.bytes.dropFirst(prefix.count).dropLast(), as: UTF8.self)
                 _ = coordination.arm(.lease(id), milliseconds: 1)
             }
         }

@@ -28,11 +28,17 @@ extension SortedMap {
         unsafe position.isOccupied ? Self.element(position.leaf.reference(position.slot)) : nil
     }
 
-    /// Stores an element, whose key must match the position, and takes ownership of its reference. The caller
-    /// takes ownership of any element that it replaces.
+    /// Stores an element, whose key must match the position, and takes ownership of its reference. Releases
+    /// any element that it replaces.
     mutating func put(_ element: Unmanaged<Element>, at position: Position) {
-        if unsafe position.isOccupied {
-            return unsafe position.leaf.setReference(position.slot, element.toOpaque())
+        unsafe exchange(element, at: position)?.release()
+    }
+
+    /// Like ``put(_:at:)``, but returns the replaced element. The caller takes ownership of its reference.
+    mutating func exchange(_ element: Unmanaged<Element>, at position: Position) -> Unmanaged<Element>? {
+        if let old = unsafe self.element(at: position) {
+            unsafe position.leaf.setReference(position.slot, element.toOpaque())
+            return unsafe old
         }
         if unsafe position.leaf.count < position.leaf.capacity {
             unsafe Self.insertElement(element, into: position.leaf, at: position.slot)
@@ -40,15 +46,14 @@ extension SortedMap {
             unsafe insertSplitting(element, at: Self.searchKey(element.toOpaque()))
         }
         changeCount(by: 1)
+        return nil
     }
 
     /// Inserts an element and returns the one that it replaced, if any.
     @discardableResult mutating func insert(_ element: Element) -> Element? {
         let element = unsafe Unmanaged.passRetained(element)
         let position = unsafe position(at: Self.searchKey(element.toOpaque()))
-        let old = unsafe self.element(at: position)
-        unsafe put(element, at: position)
-        return unsafe old?.takeRetainedValue()
+        return unsafe exchange(element, at: position)?.takeRetainedValue()
     }
 
     /// Inserts sorted elements and takes ownership of their references. None of the keys may exist yet.
@@ -238,9 +243,16 @@ extension SortedMap {
 
     /// Removes the element with this key, which must exist. The caller takes ownership of its reference.
     mutating func removeExisting(at target: SearchKey) -> Unmanaged<Element> {
+        guard let removed = unsafe take(at: target) else { preconditionFailure("the key is not in the map") }
+        return unsafe removed
+    }
+
+    /// Removes an element that probably exists, with one search: shared nodes on the path are copied even if
+    /// it is missing. The caller takes ownership of its reference.
+    mutating func take(at target: SearchKey) -> Unmanaged<Element>? {
         let leaf = unsafe uniqueLeaf(at: target)
         let (slot, found) = unsafe Self.lowerBound(leaf, target)
-        precondition(found)
+        guard found else { return nil }
         let removed = unsafe Self.element(leaf.reference(slot))
         unsafe leaf.close(slot)
         changeCount(by: -1)

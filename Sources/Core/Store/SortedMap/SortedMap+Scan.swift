@@ -141,25 +141,39 @@ extension SortedMap {
         _ body: (Element) -> Bool
     ) {
         unsafe withExtendedLifetime(root) {
-            var cursor = unsafe Cursor(self)
-            if descending {
-                unsafe cursor.seek(before: end)
-                while unsafe cursor.slot >= 0 {
-                    let first = unsafe Self.lowerBound(cursor.leaf, start).slot
-                    let slots = unsafe first..<max(first, cursor.slot + 1)
-                    guard unsafe Self.walk(cursor.leaf, slots, step: -1, lines: lines, body) else { return }
-                    if unsafe first > 0 || !cursor.previousLeaf() { return }
-                }
+            guard descending else {
+                _ = unsafe Self.ascend(NodeView(root), from: start, to: end, lines: lines, body)
                 return
             }
-            unsafe cursor.seek(atOrAfter: start)
-            while unsafe cursor.slot < cursor.leaf.count {
-                let last = unsafe Self.limit(of: cursor.leaf, end)
-                let slots = unsafe cursor.slot..<max(cursor.slot, last)
-                guard unsafe Self.walk(cursor.leaf, slots, step: 1, lines: lines, body) else { return }
-                if unsafe last < cursor.leaf.count || !cursor.nextLeaf() { return }
+            var cursor = unsafe Cursor(self)
+            unsafe cursor.seek(before: end)
+            while unsafe cursor.slot >= 0 {
+                let first = unsafe Self.lowerBound(cursor.leaf, start).slot
+                let slots = unsafe first..<max(first, cursor.slot + 1)
+                guard unsafe Self.walk(cursor.leaf, slots, step: -1, lines: lines, body) else { return }
+                if unsafe first > 0 || !cursor.previousLeaf() { return }
             }
         }
+    }
+
+    /// Scans a subtree, and returns whether the scan continues. Unlike a cursor, recursion allocates nothing.
+    private static func ascend(
+        _ node: NodeView, from start: SearchKey?, to end: SearchKey?, lines: Int, _ body: (Element) -> Bool
+    ) -> Bool {
+        if unsafe node.isLeaf {
+            let first: Int = unsafe start.map { unsafe lowerBound(node, $0).slot } ?? 0
+            let last: Int = unsafe limit(of: node, end)
+            return unsafe walk(node, first..<max(first, last), step: 1, lines: lines, body)
+                && last == node.count
+        }
+        let first: Int = unsafe start.map { unsafe childIndex(node, $0) } ?? 0
+        for slot in unsafe first..<node.count {
+            let bound: SearchKey? = unsafe slot == first ? start : nil
+            guard unsafe ascend(node.child(slot), from: bound, to: end, lines: lines, body) else {
+                return false
+            }
+        }
+        return true
     }
 
     /// Calls `body` with a leaf's elements, forwards or backwards. Returns false if `body` stops the scan.

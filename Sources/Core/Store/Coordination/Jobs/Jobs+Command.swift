@@ -9,7 +9,7 @@ extension Keyspace {
 extension Coordination {
     /// Undoes a claim on a job part because the response never reached the client.
     mutating func abandonPart(_ row: RowKey, of request: RequestID) -> Bool {
-        let id = JobID(RowKey(bytes: Array(row.bytes.dropLast(8))).lastNumber)
+        let id = JobID(row.number(endingAt: row.count - 8))
         let number = UInt32(row.lastNumber)
         guard var job = job(id), var part = part(number, of: id),
             let claimIndex = part.claims.firstIndex(where: { $0.request == request })

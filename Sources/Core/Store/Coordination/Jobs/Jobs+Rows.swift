@@ -58,7 +58,7 @@ extension RowKey {
     }
 
     /// The fencing token in a key of the `soleClaims` index.
-    fileprivate var soleToken: UInt64 { bytes.dropLast(8).suffix(8).reduce(0) { $0 << 8 | UInt64($1) } }
+    fileprivate var soleToken: UInt64 { number(endingAt: count - 8) }
 
 }
 

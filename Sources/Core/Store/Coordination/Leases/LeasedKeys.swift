@@ -86,7 +86,7 @@ extension Keyspace {
             return rows.count < Limits.sweepCount
         }
         for row in rows {
-            unsafe row.bytes.withUnsafeBytes { row in
+            unsafe row.withUnsafeBytes { row in
                 let (id, key) = unsafe Self.parts(ofRow: row)
                 if unsafe !Self.isLeased(current.find(SearchKey(key)), by: id) {
                     unsafe detach(key, fromLease: id)
@@ -157,7 +157,8 @@ extension Keyspace {
             let record = unsafe Record.make(
                 key: old.key, value: old.value, createRevision: old.createRevision, modRevision: revision,
                 version: old.version + 1, type: old.type)
-            unsafe current.put(record, at: current.position(at: SearchKey(old.key)))
+            // `records` has taken over the reference to the replaced version.
+            _ = unsafe current.exchange(record, at: current.position(at: SearchKey(old.key)))
             unsafe successors.append(Row(record))
             countAsHistory(old)
         }

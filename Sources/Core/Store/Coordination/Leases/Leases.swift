@@ -107,7 +107,7 @@ extension Keyspace {
     func holds(ofLease id: String, limit: Int = .max) -> [RowKey] {
         let prefix = RowKey(.leasedHold, id)
         return coordination.keys(prefix, limit: limit).map {
-            RowKey(bytes: [UInt8]($0.bytes.dropFirst(prefix.bytes.count)))
+            RowKey(bytes: [UInt8]($0.bytes.dropFirst(prefix.count)))
         }
     }
 

@@ -30,7 +30,7 @@ extension Keyspace {
     /// Returns the fencing tokens of up to `limit` locks that are held under a lease and that the caller may
     /// see: locks, then elections, then semaphores, each in name order.
     public func fences(ofLease id: String, limit: Int) -> [Fence] {
-        let start = RowKey(.leasedHold, id).bytes.count
+        let start = RowKey(.leasedHold, id).count
         let rows = coordination.keys(RowKey(.leasedHold, id, [RowKind.lockHolder.rawValue]), limit: limit)
         return rows.map { row in
             let hold = RowKey(bytes: [UInt8](row.bytes.dropFirst(start)))

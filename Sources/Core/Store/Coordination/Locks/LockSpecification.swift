@@ -130,7 +130,7 @@ public enum CoordinationTransition: Sendable, Equatable {
     case part(
         JobID, part: UInt32, worker: String, token: UInt64, from: PartState, to: PartState, PartCause)
     /// A group member joined, left, or began or finished releasing its revoked partitions.
-    case member(
+    indirect case member(
         of: String, GroupMember, from: GroupMemberState, to: GroupMemberState, GroupMemberCause)
 }
 

@@ -78,7 +78,7 @@ extension Keyspace {
         guard limit > 0 else { return found }
         coordination.forEach(lock.queue) { key, value in
             let waiter: LockWaiterRow = Coordination.decode(value)
-            let priority = RowKey(bytes: [UInt8](key.bytes.dropLast(8))).lastNumber
+            let priority = key.number(endingAt: key.count - 8)
             found.append(
                 LockQueueEntry(
                     owner: waiter.owner, mode: waiter.mode, permits: waiter.permits, value: waiter.value,

@@ -148,7 +148,7 @@ package struct NamespaceChange: ActionResult, FieldCodable {
 
 extension RowKey {
     /// Whether the row is a namespace in the catalogue.
-    package var isNamespace: Bool { bytes.first == RowKind.namespace.rawValue }
+    package var isNamespace: Bool { kind == .namespace }
 }
 
 extension Keyspace {

@@ -231,7 +231,7 @@ extension Coordination {
         var count = 0
         for key in keys(inFlightMessages) {
             let number = key.lastNumber
-            let batch = RowKey(bytes: Array(key.bytes.dropLast(8))).lastNumber
+            let batch = key.number(endingAt: key.count - 8)
             guard var queue = queue(ofBatch: batch), var message = message(number, in: queue) else {
                 continue
             }

@@ -66,7 +66,7 @@ extension RowKey {
 
     /// The instance that this row holds; nil for a row of another kind.
     package var instanceKey: InstanceKey? {
-        guard bytes.first == RowKind.serviceInstance.rawValue else { return nil }
+        guard kind == .serviceInstance else { return nil }
         return trailingInstanceKey
     }
 

@@ -239,19 +239,28 @@ extension ClaimedTaskAction {
         try f("token", &token)
     }
 
-    /// Returns the task if `token` is that of its current claim.
-    fileprivate func claimedTask(in state: Keyspace) throws(Rejection) -> TaskRecord {
+    fileprivate func task(in state: Keyspace) throws(Rejection) -> TaskRecord {
         guard let task = state.coordination.task(id) else { throw .task(.notFound(id)) }
+        return task
+    }
+
+    /// Throws unless `token` is that of the task's current claim.
+    fileprivate func checkClaim(of task: TaskRecord) throws(Rejection) {
         guard case .claimed(let claim) = task.status else { throw .task(.notHolder(id, token: token)) }
-        if isPlanted(.oldClaimCounts), claim.token > token { return task }
+        if isPlanted(.oldClaimCounts), claim.token > token { return }
         guard claim.token == token else { throw .task(.notHolder(id, token: token)) }
+    }
+
+    fileprivate func claimedTask(in state: Keyspace) throws(Rejection) -> TaskRecord {
+        let task: TaskRecord = try task(in: state)
+        try checkClaim(of: task)
         return task
     }
 
     /// Returns whether this claim has already finished the task with status `end`. That happens when a client
     /// retries after a lost response.
-    fileprivate func hasEndedTask(as end: TaskRecord.Status, in state: Keyspace) -> Bool {
-        state.coordination.task(id).map { $0.status == end && $0.lastToken == token } ?? false
+    fileprivate func hasEnded(_ task: TaskRecord, as end: TaskRecord.Status) -> Bool {
+        task.status == end && task.lastToken == token
     }
 }
 
@@ -316,8 +325,9 @@ package struct CompleteTask: ClaimedTaskAction {
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
-        if hasEndedTask(as: .completed, in: state) { return .completed(id) }
-        var task = try claimedTask(in: state)
+        var task: TaskRecord = try task(in: state)
+        if hasEnded(task, as: .completed) { return .completed(id) }
+        try checkClaim(of: task)
         let time = state.lastTime
         state.coordination.set(.result, of: &task, result)
         state.coordination.set(.reason, of: &task, [])
@@ -347,8 +357,9 @@ package struct FailTask: ClaimedTaskAction {
     package func usesReserve(in _: Keyspace) -> Bool { !reason.isEmpty }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
-        if hasEndedTask(as: .failed(.reported), in: state) { return .failed(id, retryAfter: nil) }
-        var task = try claimedTask(in: state)
+        var task: TaskRecord = try task(in: state)
+        if hasEnded(task, as: .failed(.reported)) { return .failed(id, retryAfter: nil) }
+        try checkClaim(of: task)
         let time = state.lastTime
         state.coordination.set(.reason, of: &task, reason)
         return .failed(id, retryAfter: state.coordination.fail(&task, isFinal: isFinal, at: time))

@@ -14,25 +14,32 @@ struct TaskKindIndex: Sendable {
     private var kinds = SortedMap<ByKey>(leafCapacity: 64, innerCapacity: 64)
 
     /// Records that `number` tasks have changed their state. A kind without tasks is removed.
-    mutating func move(_ number: Int = 1, of kind: [UInt8], from: TaskState, to: TaskState) {
-        unsafe kind.withUnsafeBytes { key in
-            let stored = unsafe kinds.find(SearchKey(key)).map { unsafe Row($0).value }
-            var counts: TaskCounts = stored.map { Coordination.decode($0) } ?? TaskCounts()
+    mutating func move(_ number: Int = 1, of kind: String, from: TaskState, to: TaskState) {
+        var kind: String = kind
+        kind.withUTF8 { utf8 in
+            let key = UnsafeRawBufferPointer(utf8)
+            let slot = unsafe kinds.position(at: SearchKey(key))
+            let old: Unmanaged<Record>? = unsafe kinds.element(at: slot)
+            var counts: TaskCounts = unsafe old?._withUnsafeGuaranteedRef(Self.counts(in:)) ?? TaskCounts()
             if from != .absent { counts[from] -= number }
             if to != .absent { counts[to] += number }
             guard counts.unfinished + counts.finished > 0 else {
                 _ = unsafe kinds.remove(at: SearchKey(key))
                 return
             }
-            var writer = ByteWriter(capacity: 32)
-            counts.encode(into: &writer)
-            unsafe writer.bytes.withUnsafeBytes { value in
-                let slot = unsafe kinds.position(at: SearchKey(key))
+            unsafe withUnsafeBytes(of: counts.counts) { value in
                 let record = unsafe Record.make(
                     key: key, value: value, createRevision: .zero, modRevision: .zero, version: 1)
                 unsafe kinds.put(record, at: slot)
             }
         }
+    }
+
+    /// Safe: `move` stores the bytes of this type in every record.
+    private static func counts(in record: Record) -> TaskCounts {
+        var counts = TaskCounts()
+        counts.counts = unsafe record.value.loadUnaligned(as: SIMD8<UInt64>.self)
+        return counts
     }
 
     fileprivate func page(after cursor: String?, limit: Int, where isIncluded: (String) -> Bool)
@@ -45,7 +52,7 @@ struct TaskKindIndex: Sendable {
                 let row = Row(record)
                 let kind = String(decoding: row.key, as: UTF8.self)
                 if isIncluded(kind) {
-                    page.append(TaskKindCounts(kind: kind, counts: Coordination.decode(row.value)))
+                    page.append(TaskKindCounts(kind: kind, counts: Self.counts(in: record)))
                 }
                 return page.count < limit
             }
@@ -67,7 +74,7 @@ extension TaskKindIndex {
         }
         for (kind, counts) in found {
             for state in TaskState.stored where counts[state] > 0 {
-                move(counts[state], of: kind, from: .absent, to: state)
+                move(counts[state], of: String(decoding: kind, as: UTF8.self), from: .absent, to: state)
             }
         }
     }

@@ -48,6 +48,7 @@ extension FieldVisitor {
     /// Visits a field that holds at most `maxCount` names, in strictly ascending order.
     mutating func sortedNames(_ field: String, _ names: inout [String], maxCount: Int) throws(Failure) {
         try hidden(&names)
+        if names.isEmpty { return }
         let isAscending = zip(names, names.dropFirst()).allSatisfy { $0 < $1 }
         let isValid = names.count <= maxCount && isAscending && names.allSatisfy(Limits.isValidName)
         try check(isValid, field, "has too many names, or names that are invalid or out of order")
@@ -215,7 +216,7 @@ struct FinishedTask: BinaryCodable, Equatable, Sendable {
 
 extension TaskCounts: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        for index in counts.indices { counts[index] = try reader.varint() }
+        for index in 0..<TaskState.allCases.count { counts[index] = try reader.varint() }
         finishedBytes = try reader.varint()
         tick = try reader.varint()
         tickTimer = try reader.varint()
@@ -223,7 +224,7 @@ extension TaskCounts: BinaryCodable {
     }
 
     package func encode(into writer: inout ByteWriter) {
-        for number in counts { writer.varint(number) }
+        for index in 0..<TaskState.allCases.count { writer.varint(counts[index]) }
         for number in [finishedBytes, tick, tickTimer, dropTimer] { writer.varint(number) }
     }
 }

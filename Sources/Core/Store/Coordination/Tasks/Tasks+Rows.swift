@@ -43,7 +43,7 @@ extension RowKey {
     }
 
     /// The task's due time in milliseconds, if this is a key in the index of ready tasks.
-    var dueTime: Int64 { bytes.dropFirst(17).prefix(8).reduce(0) { $0 << 8 | Int64($1) } }
+    var dueTime: Int64 { Int64(bitPattern: number(endingAt: 25)) }
 
     static func dependents(_ id: TaskID) -> RowKey { RowKey(.taskDependent, id.number) }
 
@@ -63,7 +63,7 @@ extension RowKey {
 
     /// The task numbers in a key that `taskClaim` created.
     fileprivate var claimedTaskNumbers: [UInt64] {
-        stride(from: 1, to: bytes.count, by: 8).map { RowKey(bytes: Array(bytes[$0..<$0 + 8])).lastNumber }
+        stride(from: 9, through: count, by: 8).map(number(endingAt:))
     }
 }
 
@@ -119,7 +119,7 @@ extension Coordination {
     }
 
     mutating func count(_ task: TaskRecord, from: TaskState, to: TaskState) {
-        taskKinds.move(of: Array(task.kind.utf8), from: from, to: to)
+        taskKinds.move(of: task.kind, from: from, to: to)
         if from != .absent { taskCounts[from] -= 1 }
         if to != .absent { taskCounts[to] += 1 }
     }
@@ -296,7 +296,7 @@ extension Coordination {
         for prefix in kinds.isEmpty ? [RowKey(.taskLane)] : kinds.map({ RowKey(.taskLane, $0) }) {
             forEach(prefix) { _, value in
                 let lane: TaskLane = Self.decode(value)
-                if labels.isSuperset(of: lane.labels) { numbers.append(lane.number) }
+                if lane.labels.allSatisfy(labels.contains) { numbers.append(lane.number) }
                 return true
             }
         }
@@ -441,6 +441,8 @@ extension RowKey {
     /// Compares two keys of the ready-task index: returns whether this key's task should be claimed first. It
     /// skips the 9-byte prefix (row kind and lane number), so tasks of different kinds can be compared.
     fileprivate func isBefore(_ other: RowKey) -> Bool {
-        bytes.dropFirst(9).lexicographicallyPrecedes(other.bytes.dropFirst(9))
+        (number(endingAt: 17), dueTime, lastNumber) < (
+            other.number(endingAt: 17), other.dueTime, other.lastNumber
+        )
     }
 }

@@ -195,13 +195,13 @@ public enum TaskOutcome: Sendable, Equatable {
     /// The task was retried, and is now in this state.
     case requeued(TaskID, TaskState)
     /// The worker is registered.
-    case registered(Worker, isNew: Bool)
+    indirect case registered(Worker, isNew: Bool)
     /// The worker was removed. `claims` is the number of tasks that it had claimed.
     case removed(String, claims: Int)
     /// The results of adding a batch of tasks, in request order.
     case addedMany([AddedTask])
     /// The schedule was created or updated.
-    case scheduled(Schedule, isNew: Bool)
+    indirect case scheduled(Schedule, isNew: Bool)
     /// The schedule was removed.
     case unscheduled(String)
 }
@@ -260,7 +260,7 @@ public enum TaskRejection: Sendable, Equatable {
 /// The number of tasks in each state.
 public struct TaskCounts: Sendable, Equatable {
     /// The number of tasks in each state, indexed by `TaskState.ordinal`.
-    var counts = [UInt64](repeating: 0, count: TaskState.allCases.count)
+    var counts: SIMD8<UInt64> = .zero
     /// The total size of finished tasks in bytes.
     public internal(set) var finishedBytes: UInt64 = 0
     /// A coarse clock for expiring finished tasks. It is incremented several times per retention period.
