@@ -18,15 +18,14 @@ import Watches
 
     private func grant(_ id: String) {
         trail.add(
-            TransitionLog.Step(.lease(id, .granted)), time: WallTime(milliseconds: 0),
+            .lease(id, .granted), taskKind: nil, time: WallTime(milliseconds: 0),
             hybrid: HybridTime(WallTime(milliseconds: 0)))
     }
 
     private func lock(_ name: String) {
         trail.add(
-            TransitionLog.Step(
-                .lock(
-                    LockID(.lock, name), owner: "me", token: 9, from: .waiting, to: .holding, .turn)),
+            .lock(LockID(.lock, name), owner: "me", token: 9, from: .waiting, to: .holding, .turn),
+            taskKind: nil,
             time: WallTime(milliseconds: 0), hybrid: HybridTime(WallTime(milliseconds: 0)))
     }
 

@@ -10,8 +10,25 @@ struct PathTable: Sendable {
         case notFound, malformed
     }
 
+    /// A pattern behind a reference, so that a search copies only those that may match.
+    private final class Candidate: Sendable {
+        let pattern: PathPattern
+        /// The literal at the pattern's end. Many patterns differ only in it.
+        private let suffix: [UInt8]
+
+        init(_ pattern: PathPattern) {
+            self.pattern = pattern
+            suffix = if case .literal(let bytes) = pattern.segments.last { bytes } else { [] }
+        }
+
+        func mayMatch(_ path: [UInt8], from start: Int) -> Bool {
+            path.hasBytes(suffix, at: max(0, path.count - suffix.count))
+                && path.hasBytes(pattern.literal, at: start)
+        }
+    }
+
     /// The patterns that can match a path, indexed by the byte after its first slash.
-    private let patterns: [[PathPattern]]
+    private let candidates: [[Candidate]]
     private let allAllowed: String
 
     init(_ routes: [(method: Method, pattern: String)]) {
@@ -22,12 +39,12 @@ struct PathTable: Sendable {
             patterns[index].add(route.method, at: position)
         }
         // The most specific pattern wins: literals, then single-segment captures, then catch-alls.
-        let sorted: [PathPattern] = patterns.enumerated().sorted { a, b in
+        let sorted: [Candidate] = patterns.enumerated().sorted { a, b in
             (a.element.generality, -a.element.literal.count, a.offset)
                 < (b.element.generality, -b.element.literal.count, b.offset)
-        }.map(\.element)
-        self.patterns = (0...UInt8.max).map { byte in
-            sorted.filter { $0.literal.count < 2 || $0.literal[1] == byte }
+        }.map { Candidate($0.element) }
+        candidates = (0...UInt8.max).map { byte in
+            sorted.filter { $0.pattern.literal.count < 2 || $0.pattern.literal[1] == byte }
         }
         allAllowed = PathTable.allow(routes.map(\.method))
     }
@@ -39,7 +56,8 @@ struct PathTable: Sendable {
         let start = PathTable.prefixLength(of: path)
         if start > 0, start == path.count { return match(method, [UInt8(ascii: "/")]) }
         let initial: UInt8 = start + 1 < path.count ? path[start + 1] : 0
-        for pattern in patterns[Int(initial)] where path.hasBytes(pattern.literal, at: start) {
+        for candidate in candidates[Int(initial)] where candidate.mayMatch(path, from: start) {
+            let pattern: PathPattern = candidate.pattern
             let values: [[UInt8]]
             switch pattern.match(path, from: start) {
             case .noMatch: continue
@@ -150,12 +168,6 @@ struct PathPattern: Sendable {
 
     /// Extracts the captures from a path that has ``literal`` at `start`.
     func match(_ path: [UInt8], from start: Int) -> MatchResult {
-        // Many patterns differ only in their last segment, so test it before any capture is decoded.
-        if case .literal(let suffix) = segments.last,
-            !path.hasBytes(suffix, at: max(0, path.count - suffix.count))
-        {
-            return .noMatch
-        }
         var offset = start + literal.count
         var values: [[UInt8]] = []
         var isMalformed = false

@@ -137,6 +137,12 @@ public struct JSONWriter: Sendable {
         bytes.append(contentsOf: json)
     }
 
+    /// Writes a value that is already JSON text. Other modules can't specialize the generic overload.
+    public mutating func raw(_ json: [UInt8]) {
+        separate()
+        bytes.append(contentsOf: json)
+    }
+
     /// Writes a value of at most `limit` bytes that `build` assembles as JSON text.
     public mutating func raw(atMost limit: Int, _ build: (inout ByteBuilder) -> Void) {
         separate()

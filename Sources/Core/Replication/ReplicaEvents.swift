@@ -107,7 +107,7 @@ public enum ReplicaEffect: Sendable {
     /// Send to a peer; it may be lost.
     case send(PeerMessage, to: NodeID)
     /// Read entries back from the log on disk and send them as an append.
-    case readLog(Replicate)
+    indirect case readLog(Replicate)
     /// The write was applied. The outcome says whether the store accepted it.
     case applied(token: UInt64, RequestID, Outcome)
     /// The write was not applied, or its outcome is unknown.
@@ -130,20 +130,20 @@ public enum ReplicaEffect: Sendable {
     /// The state at the index passed to ``Replica/freeze(at:into:)``.
     indirect case frozen(Keyspace)
     /// Fetch this snapshot from that node.
-    case fetchSnapshot(SnapshotReference, from: NodeID)
+    indirect case fetchSnapshot(SnapshotReference, from: NodeID)
     /// A client's broadcast message was applied. Every node delivers such messages in log order.
-    case announced(RequestID, Announcement)
+    indirect case announced(RequestID, Announcement)
     /// A message stored in the replicated log is no longer in any recipient's inbox.
     case messageEnded(UInt64, wasTaken: Bool)
     /// A message for this node's inbox.
-    case deliver(InboxMessage)
+    indirect case deliver(InboxMessage)
     /// For logging: the given node forwarded a write that has a trace context. The reason is set if this node
     /// rejected the write.
-    case traced(RequestID, TraceContext, from: NodeID, ForwardRejection.Reason?)
+    indirect case traced(RequestID, TraceContext, from: NodeID, ForwardRejection.Reason?)
     /// A leadership transfer has ended.
     case transferEnded(target: NodeID?, TransferOutcome)
     /// The role or the leader changed.
-    case transition(Transition)
+    indirect case transition(Transition)
 }
 
 /// The reason why a write has no outcome.

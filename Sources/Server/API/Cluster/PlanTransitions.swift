@@ -5,7 +5,6 @@ public import Clocks
 public import HTTP
 import JSON
 public import Primitives
-package import Store
 public import WatchProtocol
 
 /// A request to stream a node's state transitions.
@@ -92,9 +91,6 @@ public struct TransitionRecord: Sendable {
     public var time: WallTime
     /// The node's hybrid logical time of the transition, which increases strictly.
     public var hybrid: HybridTime
-    /// The permission that a client needs to see this transition: that of reading the resource whose state
-    /// changed.
-    package var requiredPermission = RequiredPermission(.read, .cluster)
 
     /// Creates a record.
     public init(

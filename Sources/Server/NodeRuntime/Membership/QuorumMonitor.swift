@@ -89,7 +89,11 @@ final class QuorumMonitor: EnvironmentAccess {
     /// If the operation may place replicas, adds the members that it should avoid. The state machine can't
     /// know which are reachable.
     func addUnreachableMembers(to operation: inout Store.Operation) {
-        switch operation.action {
+        // Comparing types is far cheaper than a cast that fails.
+        guard let action = operation.action,
+            type(of: action) == PutNamespace.self || type(of: action) == ChangeMembers.self
+        else { return }
+        switch action {
         case var action as PutNamespace:
             action.unreachable = doubtfulMembers
             operation = .act(action)

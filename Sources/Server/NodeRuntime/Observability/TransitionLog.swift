@@ -18,8 +18,6 @@ final class TransitionLog {
         var subject: String
         var from, to, cause, reason: String
         var details: [(name: String, value: TransitionRecord.Detail)] = []
-        /// The permission required to read the resource that the transition is about.
-        var requiredPermission = RequiredPermission(.read, .cluster)
 
         /// Creates a transition from the typed states and cause in the algorithm's specification.
         init<Cause: SpecifiedCause>(
@@ -38,15 +36,53 @@ final class TransitionLog {
         }
     }
 
+    /// A stored transition. Few are ever read, so those of the replicated state are formatted on demand.
+    private struct Entry {
+        enum Content {
+            indirect case formatted(Step)
+            case coordination(CoordinationTransition, taskKind: String?)
+        }
+
+        let id: TransitionID
+        let time: WallTime
+        let hybrid: HybridTime
+        let content: Content
+
+        var subject: String {
+            switch content {
+            case .formatted(let step): step.subject
+            case .coordination(let transition, _): transition.subject
+            }
+        }
+
+        var requiredPermission: RequiredPermission {
+            switch content {
+            case .formatted: RequiredPermission(.read, .cluster)
+            case .coordination(let transition, let taskKind): transition.permissionToRead(taskKind: taskKind)
+            }
+        }
+
+        var record: TransitionRecord {
+            let step: Step =
+                switch content {
+                case .formatted(let step): step
+                case .coordination(let transition, _): Step(transition)
+                }
+            return TransitionRecord(
+                id: id, algorithm: step.algorithm, subject: step.subject, from: step.from, to: step.to,
+                cause: step.cause, reason: step.reason, details: step.details, time: time, hybrid: hybrid)
+        }
+    }
+
     /// The records of one algorithm, the oldest at `head` when the ring is full.
     private struct Ring {
-        var records: [TransitionRecord] = []
+        var records: [Entry] = []
         var head = 0
         var dropped: UInt64 = 0
 
-        subscript(position: Int) -> TransitionRecord { records[(head + position) % records.count] }
+        subscript(position: Int) -> Entry { records[(head + position) % records.count] }
 
-        mutating func append(_ record: TransitionRecord) {
+        mutating func append(_ record: Entry) {
             guard records.count == TransitionLog.capacity else { return records.append(record) }
             dropped = records[head].id.number
             records[head] = record
@@ -74,13 +110,18 @@ final class TransitionLog {
 
     /// Records a transition.
     func add(_ step: Step, time: WallTime, hybrid: HybridTime) {
+        add(.formatted(step), to: step.algorithm, time, hybrid)
+    }
+
+    /// Records a transition of the replicated state. A task's kind decides who may read it.
+    func add(_ transition: CoordinationTransition, taskKind: String?, time: WallTime, hybrid: HybridTime) {
+        add(.coordination(transition, taskKind: taskKind), to: transition.algorithmName, time, hybrid)
+    }
+
+    private func add(_ content: Entry.Content, to algorithm: String, _ time: WallTime, _ hybrid: HybridTime) {
         placed += 1
-        var record = TransitionRecord(
-            id: TransitionID(process: process, number: placed), algorithm: step.algorithm,
-            subject: step.subject, from: step.from, to: step.to, cause: step.cause, reason: step.reason,
-            details: step.details, time: time, hybrid: hybrid)
-        record.requiredPermission = step.requiredPermission
-        rings[step.algorithm, default: Ring()].append(record)
+        let id = TransitionID(process: process, number: placed)
+        rings[algorithm, default: Ring()].append(Entry(id: id, time: time, hybrid: hybrid, content: content))
     }
 
     /// Returns the position at which a stream resumes after `id`, and whether this process knows `id`.
@@ -97,7 +138,7 @@ final class TransitionLog {
     /// Returns an algorithm's newest records, oldest first.
     func newest(_ count: Int, of algorithm: AlgorithmSpecification) -> [TransitionRecord] {
         guard let ring = rings[algorithm.name] else { return [] }
-        return (max(0, ring.records.count - count)..<ring.records.count).map { ring[$0] }
+        return (max(0, ring.records.count - count)..<ring.records.count).map { ring[$0].record }
     }
 
     func dropped(_ query: TransitionQuery) -> UInt64 {
@@ -108,7 +149,7 @@ final class TransitionLog {
     func records(
         _ query: TransitionQuery, after position: UInt64, limit: Int, readBy reader: Authorizer? = nil
     ) -> (records: [TransitionRecord], isCut: Bool) {
-        var found: [TransitionRecord] = []
+        var found: [Entry] = []
         for (algorithm, ring) in rings where query.includes(algorithm) {
             var matched = 0
             // Collect one extra record to detect whether there are more.
@@ -122,6 +163,6 @@ final class TransitionLog {
         }
         found.sort { $0.id.number < $1.id.number }
         let isCut = found.count > limit
-        return (Array(found.prefix(limit)), isCut)
+        return (found.prefix(limit).map(\.record), isCut)
     }
 }

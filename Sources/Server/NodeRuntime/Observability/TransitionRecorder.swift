@@ -40,28 +40,14 @@ final class TransitionRecorder: EnvironmentAccess {
         streams.wake(.transitions)
     }
 
-    /// Records a transition of the replicated state, with the permission required to read its subject.
+    /// Records a transition of the replicated state.
     func record(_ step: CoordinationTransition) {
-        var entry = TransitionLog.Step(step)
-        entry.requiredPermission =
-            switch step {
-            case .lease(let id, _): RequiredPermission(.read, .leases, id)
-            case .lock(let lock, _, _, _, _, _): RequiredPermission(.read, lock.kind.resourceKind, lock.name)
-            case .task(let id, _, _, _, _, _): permissionToRead(id)
-            case .part: RequiredPermission(.read, .jobs)
-            case .member(let group, _, _, _, _): RequiredPermission(.read, .groups, group)
-            }
-        record(entry)
-    }
-
-    /// Returns the permission required to read a task's transition, which depends on the task's kind. The
-    /// kind is looked up only if the cluster has users. An unknown kind requires permission to read all
-    /// tasks.
-    private func permissionToRead(_ task: TaskID) -> RequiredPermission {
-        let kind =
-            core.node.replica.keyspace.access.isBootstrapped
-            ? core.node.replica.keyspace.task(task)?.kind : nil
-        return kind.map { RequiredPermission(.read, .tasks, $0) } ?? RequiredPermission(.read, .tasks)
+        var taskKind: String?
+        if case .task(let id, _, _, _, _, _) = step, core.node.replica.keyspace.access.isBootstrapped {
+            taskKind = core.node.replica.keyspace.task(id)?.kind
+        }
+        trail.add(step, taskKind: taskKind, time: wall, hybrid: clocks.departure())
+        streams.wake(.transitions)
     }
 
     func stream(_ plan: TransitionPlan, on handle: RequestHandle) {
@@ -80,25 +66,59 @@ extension TransitionLog.Step {
     /// Converts a transition of a lease, lock, task, job part or group member.
     init(_ step: CoordinationTransition) {
         switch step {
-        case .lease(let id, let cause):
+        case .lease(_, let cause):
             self.init(
-                .lease, of: id, from: cause == .granted ? .absent : .running,
+                .lease, of: step.subject, from: cause == .granted ? .absent : .running,
                 to: cause == .granted ? .running : .absent, cause)
         case .lock(let lock, let owner, let token, let from, let to, let cause):
-            self.init(.locks[lock.kind] ?? .lock(lock.kind), of: lock.name, from: from, to: to, cause)
+            self.init(.locks[lock.kind] ?? .lock(lock.kind), of: step.subject, from: from, to: to, cause)
             if !owner.isEmpty { details.append(("owner", .text(owner))) }
             if token > 0 { details.append(("token", .number(token))) }
-        case .task(let id, let worker, let token, let from, let to, let cause):
-            self.init(.task, of: id.description, from: from, to: to, cause)
+        case .task(_, let worker, let token, let from, let to, let cause):
+            self.init(.task, of: step.subject, from: from, to: to, cause)
             if !worker.isEmpty { details.append(("worker", .text(worker))) }
             if token > 0 { details.append(("token", .number(token))) }
-        case .part(let id, let part, let worker, let token, let from, let to, let cause):
-            self.init(.job, of: "\(id)/\(part)", from: from, to: to, cause)
+        case .part(_, _, let worker, let token, let from, let to, let cause):
+            self.init(.job, of: step.subject, from: from, to: to, cause)
             details += [("worker", .text(worker)), ("token", .number(token))]
-        case .member(let group, let member, let from, let to, let cause):
-            self.init(.group, of: group, from: from, to: to, cause)
+        case .member(_, let member, let from, let to, let cause):
+            self.init(.group, of: step.subject, from: from, to: to, cause)
             details.append(("worker", .text(member.worker)))
             if member.generation > 0 { details.append(("generation", .number(member.generation))) }
+        }
+    }
+}
+
+extension CoordinationTransition {
+    var algorithmName: String {
+        switch self {
+        case .lease: AlgorithmSpecification.lease.name
+        case .lock(let lock, _, _, _, _, _):
+            (AlgorithmSpecification.locks[lock.kind] ?? .lock(lock.kind)).name
+        case .task: AlgorithmSpecification.task.name
+        case .part: AlgorithmSpecification.job.name
+        case .member: AlgorithmSpecification.group.name
+        }
+    }
+
+    var subject: String {
+        switch self {
+        case .lease(let name, _), .member(let name, _, _, _, _): name
+        case .lock(let lock, _, _, _, _, _): lock.name
+        case .task(let id, _, _, _, _, _): id.description
+        case .part(let id, let part, _, _, _, _, _): "\(id)/\(part)"
+        }
+    }
+
+    /// A task of an unknown kind requires permission to read all tasks.
+    func permissionToRead(taskKind: String?) -> RequiredPermission {
+        switch self {
+        case .lease(let id, _): RequiredPermission(.read, .leases, id)
+        case .lock(let lock, _, _, _, _, _): RequiredPermission(.read, lock.kind.resourceKind, lock.name)
+        case .task:
+            taskKind.map { RequiredPermission(.read, .tasks, $0) } ?? RequiredPermission(.read, .tasks)
+        case .part: RequiredPermission(.read, .jobs)
+        case .member(let group, _, _, _, _): RequiredPermission(.read, .groups, group)
         }
     }
 }
