@@ -112,7 +112,7 @@ import Testing
         for target in [
             "/tasks/claim", "/tasks/claim?worker=w&max=101", "/tasks/7/complete?token=1",
             "/tasks/t-7/complete",
-            "/tasks/claim?worker=w&kinds=a,,b",
+            "/tasks/claim?worker=w&kinds=a,,b", "/tasks/claim?worker=w&kinds=caf%C3%A9,cafe%CC%81",
         ] {
             #expect(immediate(.post, target)?.status == 400, "\(target)")
         }

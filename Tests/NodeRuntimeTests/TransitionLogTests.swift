@@ -33,6 +33,12 @@ import Watches
         trail.records(query, after: index, limit: limit).records.map(\.id.number)
     }
 
+    @Test func `subjects are compared as bytes`() {
+        lock("caf\u{e9}")
+        lock("cafe\u{301}")
+        #expect(numbers(TransitionQuery(subject: "cafe\u{301}")) == [2])
+    }
+
     @Test func `each algorithm has its own capacity and drops its oldest transitions`() {
         lock("x")
         for number in 0..<(TransitionLog.capacity + 10) { grant("l\(number)") }

@@ -70,12 +70,12 @@ struct TransitionsSubcommand: ParsableCommand {
               parley transitions --algorithm raft
               parley transitions --follow --endpoints http://127.0.0.1:9001
 
-            Covers roles and terms, suspicions, links, clocks, leases, locks, elections and semaphores; \
+            Covers roles, terms, suspicions, links, clocks, leases, locks, elections, semaphores and tasks; \
             parley spec explains them. Each node keeps its own log. With --json, prints the lines of GET \
             /transitions unchanged.
             """)
     @Option(help: "Only transitions of this algorithm, such as raft.") var algorithm: String?
-    @Option(help: "Only transitions of this node, lease or lock.") var subject: String?
+    @Option(help: "Only transitions of this node, lease, lock or task.") var subject: String?
     @Option(help: ArgumentHelp("Only transitions after the one with this id.", valueName: "id")) var after:
         String?
     @Option(help: ArgumentHelp("Exit after this many transitions.", valueName: "number")) var max: Int?

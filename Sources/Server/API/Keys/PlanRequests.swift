@@ -28,7 +28,7 @@ extension HTTPAPI {
             guard IdempotencyKey.isValid(Array(key.utf8)) else {
                 throw Problem(
                     .badRequest,
-                    "an idempotency key must be 1 to \(IdempotencyKey.maxBytes) visible characters")
+                    "an idempotency key must be 1 to \(IdempotencyKey.maxBytes) visible ASCII characters")
             }
             return .key(String(key), principal: "")
         }

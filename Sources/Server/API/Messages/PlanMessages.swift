@@ -197,7 +197,7 @@ struct MessageFields {
     func idempotencyKey(header: String?) throws(Problem) -> IdempotencyKey? {
         guard let key = key ?? header else { return nil }
         guard IdempotencyKey.isValid(key.utf8) else {
-            throw Problem.invalid("key", "must be 1 to \(IdempotencyKey.maxBytes) visible characters")
+            throw Problem.invalid("key", "must be 1 to \(IdempotencyKey.maxBytes) visible ASCII characters")
         }
         guard header == nil || header == key else {
             throw Problem.invalid("key", "differs from the request's Idempotency-Key")

@@ -29,7 +29,8 @@ extension HTTPAPI {
         guard request.http.fields(named: "idempotency-key").count == 1, IdempotencyKey.isValid(key) else {
             throw Problem(
                 .badRequest,
-                "Idempotency-Key must appear once and be 1 to \(IdempotencyKey.maxBytes) visible characters"
+                "Idempotency-Key must appear once and be 1 to \(IdempotencyKey.maxBytes) visible ASCII "
+                    + "characters"
             )
             .with("header", .text("Idempotency-Key"))
         }

@@ -181,7 +181,16 @@ extension HTTPAPI {
     ) throws(Problem) -> [String] {
         guard let text = try parameters.text(name), !text.isEmpty else { return [] }
         if !text.utf8.contains(UInt8(ascii: ",")), Store.Limits.isValidName(text) { return [text] }
-        let names = Set(text.split(separator: ",", omittingEmptySubsequences: false).map(String.init))
+        let listed: [String] = text.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
+        let names = Set(listed)
+        // Kinds are compared as bytes, but a command can't list two that are equal as strings.
+        guard
+            name != .kinds || names.count == listed.count
+                || names.count == Set(listed.map { Array($0.utf8) }).count
+        else {
+            throw parameters.invalid(
+                name, Array(text.utf8), "must not have names that differ only in Unicode normalization")
+        }
         guard names.count <= maximum, names.allSatisfy(Store.Limits.isValidName) else {
             throw parameters.invalid(
                 name, Array(text.utf8), "must be at most \(maximum) comma-separated names of 1 to 255 bytes")

@@ -155,7 +155,8 @@ final class TransitionLog {
             // Collect one extra record to detect whether there are more.
             for index in ring.count(upTo: position)..<ring.records.count where matched <= limit {
                 let record = ring[index]
-                guard query.subject == nil || query.subject == record.subject else { continue }
+                // Names are bytes, whereas `==` would equate Unicode normalization forms.
+                guard query.subject?.utf8.elementsEqual(record.subject.utf8) ?? true else { continue }
                 guard reader?.allowsHistory(record.requiredPermission) ?? true else { continue }
                 found.append(record)
                 matched += 1
