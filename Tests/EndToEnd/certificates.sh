@@ -160,11 +160,12 @@ replace nodes1.pem root.crt root.crl
 reload
 check "the first CRL ends connections that were not asked for a certificate" within 10 has_ended n3
 check "and a revoked one can't connect again" rejected n3
-bench() { # bench CA [URL]
-    PARLEY_CA=$1 "$PARLEY_BIN" bench put --duration 50ms --keys 1 --connections 1 --endpoints "${2:-$(url 1)}" 2>&1
+bench() { # bench CA [URL]. The duration must outlast a slow disk sync, or no put is counted
+    PARLEY_CA=$1 "$PARLEY_BIN" bench put --duration 2s --keys 1 --connections 1 --endpoints "${2:-$(url 1)}" 2>&1
 }
 iconv -t UTF-16 servers.crt >wide.crt
-check "bench accepts an intermediate as its CA, in UTF-16" grep -qE '^put +1 conn. +[1-9][0-9,]* +0 ' <<<"$(bench wide.crt)"
+measured=$(bench wide.crt) || say "$measured"
+check "bench accepts an intermediate as its CA, in UTF-16" grep -qE '^put +1 conn. +[1-9][0-9,]* +0 ' <<<"$measured"
 check "it checks the host" grep -q 'not valid for localhost' <<<"$(bench root.crt "https://localhost:$PORT" || true)"
 ca servers -revoke n2.crt
 ca servers -gencrl -crldays 30 | cat root.crt - >revoked.pem
