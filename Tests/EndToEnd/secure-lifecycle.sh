@@ -60,6 +60,15 @@ check "a user can't start a comparison" is_rejected -u alice:correct-horse "$(ur
 check "the cache budget follows the joined nodes' limit" \
     within 15 has_metric 1 "parley_memory_budget_bytes{category=\"finished_tasks\"} $((16 << 20))"
 
+applied() { root "$(url "$1")/metrics" | sed -n 's/^parley_raft_applied_index //p'; }
+seq 3000 | jq -c '{key: "old/\(.)", value: ""}' |
+    root -f -o /dev/null -H 'Content-Type: application/x-ndjson' --data-binary @- "$(url 2)/kv"
+revision=$(root -X DELETE "$(url 2)/kv?prefix=old/" | jq -e .revision) index=$(applied 2)
+root -f -o /dev/null -X POST "$(url 2)/compact?revision=$revision"
+check "compacted history is freed without further writes" within 15 has_metric 2 'parley_memory_category_bytes{category="history"} 0'
+check "with few log entries" test "$(applied 2)" -lt $((index + 50))
+check "and the replicas still agree" within 10 verifies 3
+
 end KILL 3
 rm -rf "$WORK/n3"
 up 3

@@ -76,6 +76,29 @@ import Testing
         #expect(owner.wait(.milliseconds(50)).appended.isEmpty)
     }
 
+    @Test func `from level 3 one entry frees many versions, and the next waits for its commit`() {
+        var limits = Replica.Limits()
+        limits.freeingCount = 60
+        var owner = ReplicaHarness(limits: limits)
+        owner.lead()
+        owner.turn(write(200, .coordinate(.agree(.freeHistory)), owner))
+        owner.commit()
+        for token in 1...100 {
+            owner.turn(owner.put(UInt64(token)))
+            owner.commit()
+        }
+        let revision = owner.replica.keyspace.revision
+        owner.turn(write(101, .compact(revision), owner))
+        owner.commit()
+        for remaining in [36, 0] {
+            #expect(owner.wait(.milliseconds(55)).appended.count == 1)
+            owner.commit()
+            #expect(owner.replica.keyspace.changeCount == remaining)
+        }
+        #expect(owner.wait(.milliseconds(50)).appended.isEmpty)
+        #expect(owner.replica.keyspace.revision == revision)
+    }
+
     @Test func `a requested checkpoint is written, after a new entry if none followed the last one`() {
         var owner = ReplicaHarness()
         owner.lead()

@@ -46,6 +46,30 @@ import Testing
         #expect(keyspace.revision == revision && keyspace.compactRevision == revision)
     }
 
+    @Test func `freeing is the same on a replica that has yet to record a large deletion`() throws {
+        var limits = Limits()
+        limits.deletionBatchSize = 8
+        var lagging = Keyspace(limits: limits)
+        lagging.apply(.coordinate(.agree(.freeHistory)))
+        for number in 0..<100 { lagging.put("k\(number)", "value") }
+        lagging.apply(.deleteRange(.all))
+        lagging.apply(.compact(lagging.revision))
+        var other = lagging
+        other.continueHistory(1_000)
+        #expect(other.isHistoryComplete && !lagging.isHistoryComplete)
+        let free = Store.Operation.act(FreeHistory { $0.count = 70 })
+        #expect(!free.consumesSpace)
+        #expect(
+            Command(requestID: .none, time: lagging.lastTime, operation: free).encode().suffix(3) == [
+                115, 2, 70,
+            ])
+        for remaining in [126, 56, 0] {
+            lagging.apply(free)
+            other.apply(free)
+            #expect(lagging.changeCount == remaining && lagging.digest == other.digest)
+        }
+    }
+
     @Test func `history older than the maximum age is reported as ready to free`() {
         var limits = Limits()
         limits.minimumRevisions = 1

@@ -51,6 +51,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let taskRetry = FormatLevel(3)
     /// Adds time zones to schedules.
     public static let timeZones = FormatLevel(3)
+    /// Adds a command that frees many expired key versions.
+    public static let freeHistory = FormatLevel(3)
     /// The highest level that this build reads.
     public static let newest = FormatLevel(3)
 

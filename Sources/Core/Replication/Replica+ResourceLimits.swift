@@ -15,6 +15,8 @@ extension Replica {
         var reserve = Int.max
         /// When expired revisions are next freed; never if there are none.
         var freeAt = Instant.never
+        /// The expected log index of the last command that was proposed to free them.
+        var freeingIndex: LogIndex = .zero
     }
 
     /// Tells Raft whether storage is degraded: the disk has stalled, or is low on space while another member
@@ -79,15 +81,21 @@ extension Replica {
         raft.role == .leader && keyspace.appliedTerm == raft.term && raft.transferTarget == nil
     }
 
-    /// On the leader, frees expired revisions when there are no client writes. Each applied command frees a
-    /// few old key versions as a side effect, so the leader proposes many no-op commands (compactions to
-    /// revision zero).
+    /// On the leader, frees the expired revisions that client writes have left behind.
     mutating func driveFreeing(at now: Instant, wall: WallTime) {
         guard allowance.freeAt <= now else { return }
         allowance.freeAt = now + limits.freeingInterval
-        let waiting = raft.lastIndex.rawValue - keyspace.appliedIndex.rawValue
-        guard isActiveLeader, waiting < limits.freeingCommands else { return }
-        propose(noops: limits.freeingCommands, wall: wall)
+        // Commands that piled up behind a slow commit would all be applied in one turn.
+        guard isActiveLeader, keyspace.appliedIndex >= min(allowance.freeingIndex, raft.lastIndex) else {
+            return
+        }
+        if keyspace.agreedLevel >= FreeHistory.minLevel {
+            propose(.act(AnyAction(FreeHistory { $0.count = UInt64(limits.freeingCount) })), wall: wall)
+        } else {
+            // Every command frees a few versions as a side effect.
+            propose(noops: limits.freeingCount / Store.Limits().stepsPerCommand, wall: wall)
+        }
+        allowance.freeingIndex = raft.lastIndex + UInt64(proposals.count)
     }
 
     /// Schedules the freeing of expired revisions. Revisions that expired only recently are left for regular
@@ -95,7 +103,7 @@ extension Replica {
     mutating func scheduleFreeing(at now: Instant, wall: WallTime) {
         let time = WallTime(milliseconds: wall.milliseconds - limits.freeingDelay.milliseconds)
         if !isActiveLeader || !keyspace.hasHistoryToFree(at: time) {
-            allowance.freeAt = .never
+            (allowance.freeAt, allowance.freeingIndex) = (.never, .zero)
         } else if allowance.freeAt == .never {
             allowance.freeAt = now + limits.freeingInterval
         }

@@ -61,14 +61,13 @@ public struct Replica: Sendable {
         /// The format level (feature version) assumed before the log records one. Used by simulations in
         /// which all nodes run the same build.
         public var minLevel = FormatLevel.first
-        /// The number of no-op commands proposed together to free expired revisions. Applying one command
-        /// frees four old key versions.
-        public var freeingCommands = 1_024
+        /// How many expired key versions the leader frees at a time.
+        public var freeingCount: Int = 4_096
         /// The interval between two proposals of commands that free expired revisions. It leaves most of the
         /// node's time for other work.
         public var freeingInterval = Instant.TimeAmount.milliseconds(10)
         /// Client writes free expired revisions as a side effect. After this delay the leader frees the
-        /// remaining ones by proposing no-op commands.
+        /// remaining ones.
         public var freeingDelay = Instant.TimeAmount.seconds(60)
         /// The shortest time between two scheduled comparisons of the replicas' states; nil turns them off.
         public var digestInterval: Instant.TimeAmount? = .seconds(5)

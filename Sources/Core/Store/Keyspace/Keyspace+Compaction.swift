@@ -6,7 +6,12 @@ public import Primitives
 extension Keyspace {
     /// Frees some expired key versions after a command that changed `added` keys.
     mutating func freeHistory(added: Int) {
-        var steps = min(limits.stepsPerCommand + 2 * added, limits.maximumStepsPerCommand)
+        freeHistory(steps: min(limits.stepsPerCommand + 2 * added, limits.maximumStepsPerCommand))
+    }
+
+    /// Removes up to `steps` expired changes from the revision history.
+    mutating func freeHistory(steps: Int) {
+        var steps: Int = steps
         var next = oldestEvent()
         while steps > 0, let oldest = next {
             if !isCompacted(oldest.revision) {
