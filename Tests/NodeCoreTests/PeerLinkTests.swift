@@ -215,6 +215,14 @@ private final class Window {
         #expect(carried == [[1, 2, 3], [4], [5]])
     }
 
+    @Test(arguments: [(1, 1), (40, 2), (80, 4)])
+    func `requests are only as large as the latency requires`(milliseconds: Int, messages: Int) throws {
+        _ = link.enqueue(note(1))
+        link.answered(try #require(link.nextBatch(at: .zero)).batch, at: .milliseconds(milliseconds))
+        for number in 2...9 { _ = link.enqueue(note(UInt64(number), bytes: 1_000_000)) }
+        #expect(link.nextBatch(at: .milliseconds(milliseconds))?.messages.count == messages)
+    }
+
     // MARK: Low-bandwidth links
 
     private func append(_ indices: ClosedRange<UInt64>, term: UInt64 = 3, bytes: Int) -> PeerMessage {

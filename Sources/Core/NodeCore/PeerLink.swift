@@ -27,6 +27,11 @@ public struct PeerLink: Sendable {
         var outbox = 8192
         /// The maximum bytes of messages per request on a fast link.
         var batchBytes = 4 << 20
+        /// The same on a link with low latency. Copying a larger request would delay both nodes' clients.
+        var lowLatencyBatchBytes: Int = 3 << 19
+        /// The bytes per millisecond of round-trip time that a request may have in any case, so that latency
+        /// does not limit the throughput.
+        var bytesPerMillisecond: Int = 64 << 10
         /// The size in bytes above which a request counts as large. The entries of a large request are not
         /// resent while it is in flight.
         var large = 128 << 10
@@ -120,6 +125,12 @@ public struct PeerLink: Sendable {
     public private(set) var isFailing = false
     /// The size above which the next request counts as large.
     private var large: Int { roundTrip ?? .zero > limits.slow ? limits.largeIfSlow : limits.large }
+    /// The size limit that suits both the link's bandwidth and its latency.
+    private var requestLimit: Int {
+        guard let roundTrip else { return batchLimit }
+        let bytes: Int = Int(roundTrip.milliseconds) * limits.bytesPerMillisecond
+        return min(batchLimit, max(bytes, limits.lowLatencyBatchBytes))
+    }
     /// Whether the outbox has space for best-effort messages, which are never retransmitted. They are
     /// accepted only while it is less than half full.
     public var canQueueBestEffort: Bool { outbox.count < limits.outbox / 2 }
@@ -321,10 +332,10 @@ public struct PeerLink: Sendable {
     /// messages that would make the request large.
     private mutating func takeMessages(areSmall: Bool) -> (messages: [PeerMessage], bytes: Int) {
         var (size, count) = (0, 0)
-        let large = large
+        let (large, limit) = (large, requestLimit)
         for message in outbox {
             let next = message.encodedSizeHint
-            if areSmall ? size + next > large : size + next > batchLimit && count > 0 { break }
+            if areSmall ? size + next > large : size + next > limit && count > 0 { break }
             size += next
             count += 1
         }
