@@ -121,6 +121,34 @@ private final class Client: CallChannel {
         #expect(client.summary == (2...9_002).map(String.init).joined(separator: " "))
     }
 
+    private func watchKeyA(from revision: Int) -> Client {
+        call(.watch, #"{"create_request":{"key":"YQ==","start_revision":\#(revision)}}"#)
+    }
+
+    @Test func `watches of an unchanged key catch up in one step`() {
+        node.put("a")
+        for _ in 0..<1_000 { node.put("b") }
+        let clients = (0..<20).map { _ in watchKeyA(from: 3) }
+        server.deliver()
+        #expect(!server.hasWork(at: node.keyspace.revision))
+        node.put("a")
+        deliver()
+        #expect(clients.allSatisfy { $0.summary == "1003" })
+    }
+
+    @Test(arguments: [(2, "compacted 3"), (3, "3"), (4, "")])
+    func `a deletion at the compact revision can still be watched`(start: Int, summary: String) {
+        node.apply(.coordinate(.agree(.newest)))
+        node.put("a")
+        node.apply(.deleteRange(.all))
+        node.put("b")
+        call(.compact, #"{"revision":3}"#)
+        node.apply(.act(FreeHistory { $0.count = .max }))
+        let client = watchKeyA(from: start)
+        deliver()
+        #expect(client.summary == summary)
+    }
+
     @Test func `a stalled watch is cancelled once its events are compacted`() {
         let client = watchAll()
         client.unsentBytes = 1 << 20

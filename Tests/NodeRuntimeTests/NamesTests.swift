@@ -254,6 +254,13 @@ import Testing
         #expect(numbers(inbox.first(9, channel: nil)) == [5, 6])
     }
 
+    @Test func `removing some messages of a channel keeps the others in order`() {
+        var inbox = filled(7)
+        _ = inbox.remove(inbox.first(2, channel: "even"))
+        #expect(numbers(inbox.messages) == [1, 3, 5, 6, 7])
+        #expect(inbox.byteCount == inbox.messages.map(\.byteCount).reduce(0, +))
+    }
+
     @Test func `reading after a position returns only later messages`() {
         var inbox = filled(6)
         #expect(numbers(inbox.first(9, channel: nil, after: 4)) == [5, 6])

@@ -274,24 +274,41 @@ import Testing
         for slot: UInt32 in 1...4 { _ = try wait(slot, at: slot == 2 ? mails : jobs) }
         #expect(waiters.rows == [jobs, mails])
         waiters.remove(handle(1))
-        #expect(waiters.takeOldest(at: jobs)?.handle == handle(3))
-        #expect(waiters.takeOldest(at: jobs)?.handle == handle(4))
-        #expect(waiters.takeOldest(at: jobs) == nil)
-        #expect(waiters.takeOldest(at: mails)?.handle == handle(2))
+        #expect(waiters.takeOldest(at: jobs, asOf: .zero)?.handle == handle(3))
+        #expect(waiters.takeOldest(at: jobs, asOf: .zero)?.handle == handle(4))
+        #expect(waiters.takeOldest(at: jobs, asOf: .zero) == nil)
+        #expect(waiters.takeOldest(at: mails, asOf: .zero)?.handle == handle(2))
         #expect(waiters.isEmpty && waiters.rows.isEmpty)
+    }
+
+    @Test mutating func `ineligible waiters are checked again only after a new entry or waiter`() throws {
+        let mails = RowKey(.queue, "mails")
+        for slot: UInt32 in 1...3 { _ = try wait(slot, at: slot == 3 ? mails : jobs) }
+        var checks = 0
+        func refuse(_: WritePlan) -> Bool {
+            checks += 1
+            return false
+        }
+        for _ in 0..<10 { _ = waiters.takeOldest(at: jobs, asOf: LogIndex(1), where: refuse) }
+        #expect(checks == 2)
+        #expect(waiters.takeOldest(at: mails, asOf: LogIndex(1))?.handle == handle(3))
+        _ = try wait(4, at: jobs)
+        _ = waiters.takeOldest(at: jobs, asOf: LogIndex(1), where: refuse)
+        #expect(checks == 5)
+        #expect(waiters.takeOldest(at: jobs, asOf: LogIndex(2))?.handle == handle(1))
     }
 
     @Test mutating func `a claim for several task kinds waits only in those kinds' lanes`() throws {
         let plan = try writePlan("/tasks/claim?worker=w&kinds=b,a,b&wait=5s")
         hold(1, .retry(at: try #require(plan.retry).row, plan))
         #expect(waiters.rows == [RowKey(.taskLane, "a"), RowKey(.taskLane, "b")])
-        #expect(waiters.takeOldest(at: RowKey(.taskLane, "b"))?.handle == handle(1))
+        #expect(waiters.takeOldest(at: RowKey(.taskLane, "b"), asOf: .zero)?.handle == handle(1))
         #expect(waiters.rows.isEmpty)
     }
 
     @Test mutating func `a retried waiter keeps its original deadline`() throws {
         let options = try wait(1, at: jobs)
-        _ = waiters.takeOldest(at: jobs)
+        _ = waiters.takeOldest(at: jobs, asOf: .zero)
         #expect(waiters.waitDeadline(of: handle(1), options, since: .milliseconds(40)) == .milliseconds(50))
         #expect(
             waiters.waitDeadline(of: handle(1), options, since: .milliseconds(40)) == .milliseconds(5_040))
@@ -301,7 +318,7 @@ import Testing
         throws
     {
         let options = try wait(1, at: jobs)
-        _ = waiters.takeOldest(at: jobs)
+        _ = waiters.takeOldest(at: jobs, asOf: .zero)
         #expect(waiters.finishRetry(handle(1)) == true)
         #expect(waiters.finishRetry(handle(1)) == false)
         #expect(
@@ -330,7 +347,7 @@ import Testing
             _ = try wait(UInt32(slot + 1), at: jobs, until: end)
         }
         for _ in 0..<1_000 {
-            let taken = waiters.takeOldest(at: jobs)
+            let taken = waiters.takeOldest(at: jobs, asOf: .zero)
             let (oldest, plan) = try #require(taken)
             let end = waiters.waitDeadline(of: oldest, try #require(plan.retry), since: .zero)
             waiters.insert(Waiter(handle: oldest, cause: .retry(at: jobs, plan), deadline: end))

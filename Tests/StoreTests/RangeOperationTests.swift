@@ -38,6 +38,18 @@ import Testing
         #expect(store.coordination.count(RowKey(.writeOrder)) == 0)
     }
 
+    @Test(arguments: [(false, "b"), (true, "a")])
+    mutating func `a sorted read of one row returns the first key among ties`(isDescending: Bool, key: String)
+        throws
+    {
+        store.apply(transaction(put("c"), put("b")))
+        store.apply(transaction(put("d"), put("a")))
+        var read = RangeRead(.all)
+        (read.sortTarget, read.isDescending, read.limit) = (.createRevision, isDescending, 1)
+        let result = try store.read(read).get()
+        #expect(result.rows.map { string($0.key) } == [key] && result.more && result.count == 4)
+    }
+
     @Test mutating func `a rejected transaction changes nothing`() {
         #expect(
             store.apply(transaction(put("a"), put("b", lease: .existing("none"))))

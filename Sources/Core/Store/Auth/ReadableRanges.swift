@@ -20,7 +20,7 @@ public struct ReadableRanges: Hashable, Sendable {
                 parts.append(range)
             }
         }
-        for range in denied where !range.isEmpty { parts = parts.flatMap { $0.subtracting(range) } }
+        if !denied.isEmpty { parts = parts.flatMap(KeyRangeSet(denied).gaps) }
     }
 
     private init(parts: [KeyRange]) { self.parts = parts }
@@ -52,7 +52,7 @@ extension KeyRange {
         end.map { !$0.lexicographicallyPrecedes(name) } ?? true
     }
 
-    fileprivate static func maxEnd(_ a: [UInt8]?, _ b: [UInt8]?) -> [UInt8]? {
+    static func maxEnd(_ a: [UInt8]?, _ b: [UInt8]?) -> [UInt8]? {
         guard let a, let b else { return nil }
         return a.lexicographicallyPrecedes(b) ? b : a
     }
@@ -62,13 +62,5 @@ extension KeyRange {
         let start = start.lexicographicallyPrecedes(other.start) ? other.start : start
         guard let end, let otherEnd = other.end else { return KeyRange(start: start, end: end ?? other.end) }
         return KeyRange(start: start, end: end.lexicographicallyPrecedes(otherEnd) ? end : otherEnd)
-    }
-
-    /// Returns the parts of this range that lie outside `other`. There are at most two.
-    fileprivate func subtracting(_ other: KeyRange) -> [KeyRange] {
-        guard overlaps(other) else { return [self] }
-        var left = [intersection(with: KeyRange(start: [], end: other.start))]
-        if let end = other.end { left.append(intersection(with: KeyRange(start: end, end: nil))) }
-        return left.filter { !$0.isEmpty }
     }
 }

@@ -133,17 +133,17 @@ public struct Transaction: Sendable, Equatable {
     }
 
     private static func overlap(in branch: [Step]) -> [UInt8]? {
-        var ranges: [KeyRange] = []
-        for step in branch {
+        var written = KeyRangeSet()
+        for (index, step) in branch.enumerated() {
             if case .transaction(let nested) = step, let key = nested.overlap { return key }
             // Only one branch of a nested transaction runs, so its two branches may write the same keys.
             let added = step.writes
-            for range in added {
-                for other in ranges where range.overlaps(other) {
+            for range in added where written.overlaps(range) {
+                for other in branch[..<index].flatMap(\.writes) where range.overlaps(other) {
                     return range.start.lexicographicallyPrecedes(other.start) ? other.start : range.start
                 }
             }
-            ranges += added
+            for range in added { written.insert(range) }
         }
         return nil
     }

@@ -35,7 +35,8 @@ package struct RangeRead: Sendable, Equatable {
             && isWithin(row.createRevision, minCreateRevision, maxCreateRevision)
     }
 
-    /// Sorts rows that are in key order. Ties keep that order, so all replicas get the same result.
+    /// Sorts rows that are in key order, and applies the limit. Ties keep that order, so all replicas get
+    /// the same result.
     fileprivate func sorted(_ rows: [Row]) -> [Row] {
         func number(_ row: Row) -> UInt64 {
             switch sortTarget {
@@ -50,10 +51,13 @@ package struct RangeRead: Sendable, Equatable {
             }
             return number(a) == number(b) ? 0 : number(a) < number(b) ? -1 : 1
         }
-        return rows.indices.sorted { a, b in
+        func precedes(_ a: Int, _ b: Int) -> Bool {
             let order = compare(rows[a], rows[b])
             return order == 0 ? a < b : (order < 0) != isDescending
-        }.map { rows[$0] }
+        }
+        // etcd's locks and elections ask for a single row.
+        if limit == 1, let first = rows.indices.min(by: precedes) { return [rows[first]] }
+        return rows.indices.sorted(by: precedes).prefix(limit ?? .max).map { rows[$0] }
     }
 }
 
@@ -102,7 +106,7 @@ extension Keyspace {
             isCounted = !result.more
             if !isInKeyOrder {
                 result.more = result.rows.count > read.limit ?? .max
-                result.rows = Array(read.sorted(result.rows).prefix(read.limit ?? .max))
+                result.rows = read.sorted(result.rows)
             }
         }
         if !isCounted {

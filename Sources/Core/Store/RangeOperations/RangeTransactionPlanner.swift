@@ -9,6 +9,8 @@ struct RangeTransactionPlanner {
     private var scratch: Keyspace?
     private var appliedWrites = 0
     private var writes: [Transaction.Step] = []
+    /// The keys of all writes, and of the puts among them.
+    private var writtenKeys = KeyRangeSet(), putKeys = KeyRangeSet()
     private var revision: Revision
     /// An invalid revision, which is reported only if no put is invalid.
     private var readError: ReadError?
@@ -78,7 +80,7 @@ struct RangeTransactionPlanner {
 
     /// Returns a state in which `range` reflects the writes so far.
     private mutating func state(for range: KeyRange) -> Keyspace {
-        guard writes.contains(where: { $0.written?.overlaps(range) == true }) else { return base }
+        guard writtenKeys.overlaps(range) else { return base }
         var state = scratch.take() ?? base
         var isChanged = state.revision > base.revision
         for write in writes[appliedWrites...] { _ = state.apply(write, base: base.revision, &isChanged) }
@@ -108,9 +110,10 @@ struct RangeTransactionPlanner {
     }
 
     private mutating func put(_ put: RangeTransaction.Put) throws(Rejection) -> Row? {
-        if writes.contains(where: { $0.written?.contains(put.key) == true }) {
-            throw .transaction(.overlap(key: put.key))
-        }
+        let range: KeyRange = .only(put.key)
+        if writtenKeys.overlaps(range) { throw .transaction(.overlap(key: put.key)) }
+        writtenKeys.insert(range)
+        putKeys.insert(range)
         let needsKey = put.value == nil || put.lease == .current
         let previous = needsKey || put.returnsPrevious ? try? base.row(put.key).get() : nil
         if needsKey, previous == nil { throw .keyNotFound }
@@ -133,7 +136,7 @@ struct RangeTransactionPlanner {
     }
 
     private mutating func delete(_ range: KeyRange, returnsPrevious: Bool) throws(Rejection) -> RangeResult {
-        for write in writes {
+        for write in putKeys.overlaps(range) ? writes : [] {
             switch write {
             case .put(let key, _, _), .leasedPut(let key, _, _, _):
                 if range.contains(key) { throw .transaction(.overlap(key: key)) }
@@ -144,6 +147,7 @@ struct RangeTransactionPlanner {
         deleted.countsOnly = !returnsPrevious
         let result = try read(deleted)
         guard result.count > 0 else { return result }
+        writtenKeys.insert(range)
         writes.append(range.onlyKey.map { .delete(key: $0, returnPrevious: false) } ?? .deleteRange(range))
         revision = base.revision.next
         return result

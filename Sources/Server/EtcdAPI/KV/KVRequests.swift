@@ -153,8 +153,7 @@ struct TxnRequest {
 
 /// The keys that a branch may write. No key may be put twice, or both put and deleted.
 private struct Writes {
-    private var puts: Set<[UInt8]> = []
-    private var deletions: [KeyRange] = []
+    private var puts = KeyRangeSet(), deletions = KeyRangeSet()
 
     static func check(_ steps: [RangeTransaction.Step]) throws(EtcdError) {
         // The usual branch is a single put, which can't conflict.
@@ -166,23 +165,25 @@ private struct Writes {
         for step in steps {
             switch step {
             case .read: break
-            case .put(let put): try add(puts: [put.key], deletions: [])
+            case .put(let put): try add(puts: [.only(put.key)], deletions: [])
             case .delete(let range, _): try add(puts: [], deletions: [range])
             case .transaction(let nested):
                 // Only one of the branches runs, so they do not conflict with each other.
                 let (success, failure) = (try Writes(nested.success), try Writes(nested.failure))
                 try add(
-                    puts: Array(success.puts.union(failure.puts)),
-                    deletions: success.deletions + failure.deletions)
+                    puts: success.puts.parts + failure.puts.parts,
+                    deletions: success.deletions.parts + failure.deletions.parts)
             }
         }
     }
 
-    private mutating func add(puts keys: [[UInt8]], deletions ranges: [KeyRange]) throws(EtcdError) {
-        for range in ranges where puts.contains(where: range.contains) { throw .duplicateKey }
-        for key in keys where !puts.insert(key).inserted || deletions.contains(where: { $0.contains(key) }) {
+    private mutating func add(puts keys: [KeyRange], deletions ranges: [KeyRange]) throws(EtcdError) {
+        if ranges.contains(where: puts.overlaps)
+            || keys.contains(where: { puts.overlaps($0) || deletions.overlaps($0) })
+        {
             throw .duplicateKey
         }
-        deletions += ranges
+        for key in keys { puts.insert(key) }
+        for range in ranges { deletions.insert(range) }
     }
 }

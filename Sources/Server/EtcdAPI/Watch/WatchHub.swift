@@ -50,6 +50,8 @@ final class WatchHub {
     private static let changesPerStep = 8_192
     /// If the changes of one step make more events than this, their watchers catch up one by one.
     private static let matchesPerStep = 256_000
+    /// A range of fewer keys is checked for changes before the history is scanned for them.
+    private static let maxCheckedKeys: Int = 128
     /// A message ends after the first revision that makes it this large.
     private static let messageBytes = 256 << 10
 
@@ -162,11 +164,25 @@ final class WatchHub {
             remove(watcher)
             return onCompacted(keyspace.firstRetainedRevision)
         }
+        if isUnchanged(watcher, keyspace, &budget) {
+            watcher.next = revision.next
+            return
+        }
         let reached = scan(changes, upTo: revision, in: keyspace, &budget) { position, change in
             let isInRange = unsafe change.row.withKey { unsafe watcher.range.contains($0) }
             if isInRange, watcher.accepts(change) { watcher.matches.append(position) }
         }
         watcher.next = sendMatches(of: watcher, keyspace) ?? reached.next
+    }
+
+    /// Returns true if the watcher's range is small, and has no change that the watcher needs.
+    private func isUnchanged(_ watcher: Watcher, _ keyspace: Keyspace, _ budget: inout Int) -> Bool {
+        let (range, limit) = (watcher.range, Self.maxCheckedKeys)
+        let count: Int =
+            keyspace.countKeys(in: range, upTo: limit) + keyspace.countTombstones(in: range, upTo: limit)
+        guard count < limit else { return false }
+        budget -= count
+        return count == 0 || keyspace.lastChange(in: range) < watcher.next
     }
 
     /// Visits the changes of whole revisions in the order of their writes, until the budget is used up.

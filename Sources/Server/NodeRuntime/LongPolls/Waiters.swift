@@ -84,6 +84,9 @@ final class Waiters {
     /// The resources, such as queues, for which retrying a waiting request was rejected, and when to try
     /// again.
     private var postponed: [RowKey: Instant] = [:]
+    /// The resources on which no waiter up to `lastID` was eligible at an applied index. A batch of tasks
+    /// would otherwise check every waiter once per task.
+    private var ineligible: (index: LogIndex, lastID: UInt64, rows: Set<RowKey>) = (.zero, 0, [])
 
     /// Set to recheck the requests that wait for a global snapshot, a backup or a leadership transfer.
     var needsRecheck = false
@@ -293,13 +296,16 @@ extension Waiters {
     }
 
     /// Removes and returns the oldest request that waits on the resource `row` and satisfies `isEligible`, so
-    /// that it can be retried.
+    /// that it can be retried. `isEligible` must depend only on the state at the applied `index`.
     func takeOldest(
-        at row: RowKey, where isEligible: (WritePlan) -> Bool = { _ in true }
+        at row: RowKey, asOf index: LogIndex, where isEligible: (WritePlan) -> Bool = { _ in true }
     ) -> (handle: RequestHandle, plan: WritePlan)? {
+        if ineligible.index != index || ineligible.lastID != lastID { ineligible = (index, lastID, []) }
+        guard !ineligible.rows.contains(row) else { return nil }
         let id = byTrigger[.row(row)]?.first { id in
             if case .retry(_, let plan)? = byID[id]?.cause { isEligible(plan) } else { false }
         }
+        if id == nil { ineligible.rows.insert(row) }
         guard let id, let waiter = take(id), case .retry(_, let plan) = waiter.cause else { return nil }
         retrying[waiter.handle] = waiter.deadline
         return (waiter.handle, plan)

@@ -63,7 +63,10 @@ struct Inbox {
     }
 
     /// Returns the sequence number of the message with this ID.
-    func order(of id: String) -> UInt64? { messages.first { $0.content.id.description == id }?.order }
+    func order(of id: String) -> UInt64? {
+        guard let wanted = RequestID(id), wanted.description == id else { return nil }
+        return messages.first { $0.content.id == wanted }?.order
+    }
 
     /// Returns the messages with these IDs, and the first ID that was not found.
     func find(_ ids: [RequestID]) -> (found: [Message], lacking: RequestID?) {
@@ -76,21 +79,23 @@ struct Inbox {
 
     /// Removes and returns the messages up to `order`, or only that one if `alone` is set.
     mutating func remove(upTo order: UInt64, alone: Bool) -> [Message] {
-        func isRemoved(_ message: Message) -> Bool { alone ? message.order == order : message.order <= order }
-        let taken = messages.filter(isRemoved)
-        messages.removeAll(where: isRemoved)
-        byteCount -= taken.reduce(0) { $0 + $1.byteCount }
-        return taken
+        remove(messages.prefix { $0.order <= order }.filter { !alone || $0.order == order })
     }
 
     /// Removes and returns these messages, which must be in inbox order.
     mutating func remove(_ taken: [Message]) -> [Message] {
-        var rest = taken[...]
-        messages.removeAll { message in
-            guard message.order == rest.first?.order else { return false }
-            rest.removeFirst()
-            return true
+        // Usually these are the oldest, so the messages after them are only moved.
+        var (rest, kept, end) = (taken[...], 0, 0)
+        while let order = rest.first?.order, end < messages.count {
+            if messages[end].order == order {
+                rest.removeFirst()
+            } else {
+                messages.swapAt(kept, end)
+                kept += 1
+            }
+            end += 1
         }
+        messages.removeSubrange(kept..<end)
         byteCount -= taken.reduce(0) { $0 + $1.byteCount }
         return taken
     }

@@ -196,7 +196,9 @@ final class CoordinationHandler: EnvironmentAccess {
         guard keyspace.mayHaveWork(at: row) else { return }
         var oldest: (handle: RequestHandle, plan: WritePlan)?
         repeat {
-            oldest = waiters.takeOldest(at: row) { $0.retryMaySucceed(in: keyspace) }
+            oldest = waiters.takeOldest(at: row, asOf: keyspace.appliedIndex) {
+                $0.retryMaySucceed(in: keyspace)
+            }
         } while oldest.map { longPolls.dropIfSilent($0.handle) } ?? false
         guard let (handle, plan) = oldest else { return }
         let id = core.nextRequestID()
