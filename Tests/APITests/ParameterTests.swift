@@ -71,7 +71,7 @@ import Testing
         "/kv/a?limit=5", "/kv/a?cursor=x", "/kv/a?history&wait=1s&after=1",
         "/kv/a?wait=1s&rev=3", "/kv/a?after=1&rev=3", "/kv?prefix=a&start=b", "/kv?start=b&end=a",
         "/kv?count&limit=1", "/kv?delimiter=/&sort=revision", "/kv?cursor=x&wait=1s&after=1",
-        "/kv?=1", "/kv?&", "/kv?prefix=%zz", "/kv?%ff=1",
+        "/kv?=1", "/kv?&", "/kv?keys&", "/kv?keys&&pretty", "/kv?prefix=%zz", "/kv?%ff=1",
     ])
     func `conflicting or meaningless parameters are rejected`(_ target: String) throws {
         #expect(try #require(immediate(.get, target)).code == "bad_request")

@@ -19,6 +19,29 @@ import Testing
 
     static let start = "HTTP/1.1 200 OK\r\nServer: parley/test\r\nDate: Thu, 01 Jan 1970 00:00:00 GMT\r\n"
 
+    @Test func `fields that are added together keep their order, and can be replaced`() {
+        let (text, _) = Self.response { played in
+            var response = Response(status: 200)
+            response.addFields {
+                $0.add("Cache-Control", "no-store")
+                $0.add("Parley-Revision", 1)
+                $0.add("ETag", 0, isQuoted: true)
+            }
+            response.setField("Parley-Revision", 2)
+            played.connection.respond(response, at: played.context)
+        }
+        let fields = "Cache-Control: no-store\r\nETag: \"0\"\r\nParley-Revision: 2\r\n"
+        #expect(text == Self.start + fields + "Content-Length: 0\r\n\r\n")
+    }
+
+    @Test func `a head has space for the longest status line and framing`() {
+        let request = Self.request("GET", version: "1.0", lines: "Connection: keep-alive\r\n")
+        let (text, _) = Self.response(request) { played in
+            played.connection.beginStream(Response(status: 431), length: .max, at: played.context)
+        }
+        #expect(text.hasSuffix("Content-Length: \(Int.max)\r\nConnection: keep-alive\r\n\r\n"))
+    }
+
     @Test func `a response has a status line, Server, Date, its headers and Content-Length`() {
         let (text, _) = Self.response { played in
             var response = Response(status: 200, contentType: "text/plain", body: Array("ok\n".utf8))

@@ -1,9 +1,7 @@
 // Byte helpers shared by the parser and the writer.
 
-import Primitives
-
 /// Lowercases an ASCII letter and leaves other bytes unchanged.
-func lowerCase(_ byte: UInt8) -> UInt8 { byte &- 65 < 26 ? byte | 32 : byte }
+@inlinable func lowerCase(_ byte: UInt8) -> UInt8 { byte &- 65 < 26 ? byte | 32 : byte }
 
 /// The value of a hexadecimal digit.
 func hexValue(_ byte: UInt8) -> UInt8? {
@@ -29,14 +27,6 @@ func append(_ text: StaticString, to output: inout [UInt8]) {
 func appendLineEnd(to output: inout [UInt8]) {
     output.append(13)
     output.append(10)
-}
-
-/// Appends a number in decimal.
-func appendDecimal(_ number: some FixedWidthInteger, to output: inout [UInt8]) {
-    output.append(atMost: 1 + ByteBuilder.maxDecimalCount) {
-        if number < 0 { $0.text("-") }
-        $0.decimal(UInt64(number.magnitude))
-    }
 }
 
 /// Appends a number in lower-case hexadecimal.

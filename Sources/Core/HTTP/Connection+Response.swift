@@ -24,17 +24,9 @@ extension Connection {
         var isMisdirected = response.status == 421
         if isPlanted(.keepsMisdirected) { isMisdirected = false }
         let closes = response.closes || isMisdirected || willClose
-        let count = response.body.count
-        appendHead(response, context)
-        if response.status != 204, response.status != 304 {
-            append("Content-Length: ", to: &outgoing)
-            appendDecimal(count, to: &outgoing)
-            appendLineEnd(to: &outgoing)
-        }
-        appendConnection(closes: closes)
-        if method != .head, response.status != 204, response.status != 304 {
-            outgoing.append(contentsOf: response.body)
-        }
+        let hasBody: Bool = response.status != 204 && response.status != 304
+        appendHead(response, hasBody ? .length(left: response.body.count) : .none, closes: closes, context)
+        if method != .head, hasBody { outgoing.append(contentsOf: response.body) }
         completeResponse(closes: closes, at: context)
     }
 
@@ -51,25 +43,19 @@ extension Connection {
         willOutput(at: context)
         phase = .streaming
         self.isFinite = isFinite || length != nil
-        appendHead(head, context)
-        let hasBody = method != .head && head.status != 204 && head.status != 304
+        let mayHaveBody: Bool = head.status != 204 && head.status != 304
+        let hasBody: Bool = method != .head && mayHaveBody
         if let length {
-            append("Content-Length: ", to: &outgoing)
-            appendDecimal(length, to: &outgoing)
-            appendLineEnd(to: &outgoing)
             stream = .length(left: length)
         } else if minorVersion == 1 {
-            if head.status != 204, head.status != 304 {
-                append("Transfer-Encoding: chunked\r\n", to: &outgoing)
-            }
-            stream = .chunked
+            stream = mayHaveBody ? .chunked : .none
         } else {
             stream = .untilClose
             if hasBody { keepsAlive = false }
         }
         if head.closes { keepsAlive = false }
+        appendHead(head, stream, closes: willClose, context)
         if !hasBody { stream = .none }
-        appendConnection(closes: willClose)
         appendBody(head.body)
     }
 
@@ -119,27 +105,38 @@ extension Connection {
         }
     }
 
-    private mutating func appendHead(_ response: Response, _ context: TickContext) {
-        if outgoing.isEmpty { outgoing.reserveCapacity(512) }
-        assert((200...599).contains(response.status))
-        let line = statusLine(response.status)
-        append(line, to: &outgoing)
-        if line.utf8CodeUnitCount == 9 {
-            appendDecimal(response.status, to: &outgoing)
-            append(" \r\n", to: &outgoing)
-        }
-        outgoing.append(contentsOf: context.standardFields)
-        outgoing.append(contentsOf: response.lines)
-    }
+    /// An upper bound on the bytes of a status line and the framing fields.
+    private static var maxFramingBytes: Int { 128 }
 
-    /// Appends the `Connection` field, if needed, and the blank line that ends the head.
-    private mutating func appendConnection(closes: Bool) {
-        if closes {
-            append("Connection: close\r\n\r\n", to: &outgoing)
-        } else if minorVersion == 0 {
-            append("Connection: keep-alive\r\n\r\n", to: &outgoing)
-        } else {
-            appendLineEnd(to: &outgoing)
+    private mutating func appendHead(
+        _ response: Response, _ framing: StreamFraming, closes: Bool, _ context: TickContext
+    ) {
+        assert((200...599).contains(response.status))
+        if outgoing.isEmpty { outgoing.reserveCapacity(512) }
+        let line: StaticString = statusLine(response.status)
+        let (standard, fields, isHTTP10) = (context.standardFields, response.lines, minorVersion == 0)
+        outgoing.append(atMost: Self.maxFramingBytes + standard.count + fields.count) { head in
+            head.text(line)
+            if line.utf8CodeUnitCount == 9 {
+                head.decimal(UInt64(response.status))
+                head.text(" \r\n")
+            }
+            head.bytes(standard.span)
+            head.bytes(fields.span)
+            switch framing {
+            case .length(let count):
+                head.text("Content-Length: ")
+                head.decimal(UInt64(count))
+                head.text("\r\n")
+            case .chunked: head.text("Transfer-Encoding: chunked\r\n")
+            case .none, .untilClose: break
+            }
+            if closes {
+                head.text("Connection: close\r\n")
+            } else if isHTTP10 {
+                head.text("Connection: keep-alive\r\n")
+            }
+            head.text("\r\n")
         }
     }
 }

@@ -175,6 +175,9 @@ extension Connection {
         case .length(let left):
             guard cursor < input.count else { return false }
             let count = min(left, input.count - cursor)
+            // Doubling would copy a large body more often, and exceed its length.
+            let needed: Int = body.count + count
+            if needed > body.capacity { body.reserveCapacity(min(body.count + left, 4 * needed)) }
             body.append(contentsOf: input[cursor..<cursor + count])
             cursor += count
             phase = .length(left: left - count)

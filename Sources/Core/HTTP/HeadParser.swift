@@ -131,9 +131,8 @@ struct HeadParser: Sendable {
         let token = content.lowerBound..<offset
         guard !token.isEmpty, offset < end, bytes[offset] == 32 else { throw HeadParser.badRequestLine }
         let start = offset + 1
-        offset = start
-        while offset < end, bytes[offset] > 32, bytes[offset] != 127, bytes[offset] != UInt8(ascii: "#") {
-            offset += 1
+        offset = firstOffset(bytes, start..<end) {
+            $0.below(33) | $0.equal(to: 127) | $0.equal(to: UInt8(ascii: "#"))
         }
         let target = start..<offset
         guard !target.isEmpty, offset < end, bytes[offset] == 32 else { throw HeadParser.badRequestLine }
@@ -211,7 +210,9 @@ struct HeadParser: Sendable {
             }
             targetAuthority = authority..<start
         }
-        var offset = start
+        var offset: Int = firstOffset(bytes, start..<end) {
+            $0.equal(to: UInt8(ascii: "?")) | $0.equal(to: UInt8(ascii: "%"))
+        }
         while offset < end, bytes[offset] != UInt8(ascii: "?") {
             if bytes[offset] == UInt8(ascii: "%") {
                 guard end - offset > 2, let high = hexValue(bytes[offset + 1]),
@@ -337,22 +338,4 @@ struct HeadParser: Sendable {
         }
         throw ProtocolError(.notImplemented, "only the chunked transfer coding is supported")
     }
-}
-
-/// Returns the offset of the first line feed at or after `start`.
-func firstLineFeed(_ bytes: Span<UInt8>, from start: Int) -> Int? {
-    var offset = start
-    let ones: UInt64 = 0x0101_0101_0101_0101
-    while offset + 8 <= bytes.count {
-        // Search eight bytes at a time: the XOR turns each line feed into a zero byte, and the next line
-        // tests whether the word has a zero byte.
-        let word = unsafe bytes.bytes.unsafeLoadUnaligned(fromByteOffset: offset, as: UInt64.self) ^ ones * 10
-        if (word &- ones) & ~word & (ones << 7) != 0 { break }
-        offset += 8
-    }
-    while offset < bytes.count {
-        if bytes[offset] == 10 { return offset }
-        offset += 1
-    }
-    return nil
 }

@@ -3,14 +3,11 @@ public enum PercentEncoding {
     /// Decodes `encoded`, or returns nil if a `%` is not followed by two hexadecimal digits. It decodes only
     /// once: `%2541` becomes `%41`. With `plusIsSpace`, `+` is a space, as in HTML forms.
     public static func decode(_ encoded: ArraySlice<UInt8>, plusIsSpace: Bool = false) -> [UInt8]? {
-        decodedIfNeeded(encoded, plusIsSpace: plusIsSpace).map { Array($0) }
-    }
-
-    /// Like ``decode(_:plusIsSpace:)``, without a copy if nothing is encoded.
-    static func decodedIfNeeded(_ encoded: ArraySlice<UInt8>, plusIsSpace: Bool) -> ArraySlice<UInt8>? {
-        if !encoded.contains(UInt8(ascii: "%")), !plusIsSpace || !encoded.contains(UInt8(ascii: "+")) {
-            return encoded
+        let space = UInt8(ascii: plusIsSpace ? "+" : "%")
+        let first: Int = firstOffset(encoded.span, 0..<encoded.count) {
+            $0.equal(to: UInt8(ascii: "%")) | $0.equal(to: space)
         }
+        if first == encoded.count { return Array(encoded) }
         var decoded: [UInt8] = []
         decoded.reserveCapacity(encoded.count)
         var offset = encoded.startIndex
@@ -28,7 +25,7 @@ public enum PercentEncoding {
             default: decoded.append(byte)
             }
         }
-        return decoded[...]
+        return decoded
     }
 
     /// Appends `bytes`, encoded for a path segment or a query. Everything except unreserved characters (RFC

@@ -37,23 +37,28 @@ public struct Query: Sendable, Equatable {
         var parameters: [Parameter] = []
         var start = 0
         while start < raw.count {
-            let end = raw[start...].firstIndex(of: UInt8(ascii: "&")) ?? raw.count
-            let part = raw[start..<end]
-            let sign = part.firstIndex(of: UInt8(ascii: "="))
+            let (rawName, rawValue) = Self.split(raw, at: start)
             let position = parameters.count
-            let rawName = part[..<(sign ?? end)]
-            guard let name = PercentEncoding.decodedIfNeeded(rawName, plusIsSpace: true),
-                let value = PercentEncoding.decode(part[(sign.map { $0 + 1 } ?? end)...], plusIsSpace: true)
+            guard let name = PercentEncoding.decode(raw[rawName], plusIsSpace: true),
+                let value = PercentEncoding.decode(raw[rawValue], plusIsSpace: true)
             else { throw .malformedEncoding(parameter: position) }
             guard !rawName.isEmpty else { throw .emptyName(parameter: position) }
             guard let text = String(checked: name[...]) else {
                 throw .nameNotText(parameter: position)
             }
-            parameters.append(Parameter(name: text, value: value, hasValue: sign != nil))
-            start = end + 1
+            parameters.append(
+                Parameter(name: text, value: value, hasValue: rawValue.lowerBound > rawName.upperBound))
+            start = rawValue.upperBound + 1
             if start == raw.count { throw .emptyName(parameter: position + 1) }
         }
         self.parameters = parameters
+    }
+
+    /// Locates the encoded name and value of the parameter that begins at `start`.
+    package static func split(_ raw: [UInt8], at start: Int) -> (name: Range<Int>, value: Range<Int>) {
+        let end: Int = firstOffset(raw.span, start..<raw.count) { $0.equal(to: UInt8(ascii: "&")) }
+        let sign: Int = firstOffset(raw.span, start..<end) { $0.equal(to: UInt8(ascii: "=")) }
+        return (start..<sign, min(sign + 1, end)..<end)
     }
 
     /// Creates a query without parameters.

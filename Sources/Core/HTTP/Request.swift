@@ -91,6 +91,13 @@ public struct Request: Sendable {
     /// The requested host and port, from an absolute target or else from `Host`; empty if there is neither.
     public var authority: ArraySlice<UInt8> { head[authorityStart..<authorityEnd] }
 
+    /// Whether the raw path begins with `prefix`.
+    public func hasPathPrefix(_ prefix: StaticString) -> Bool {
+        // Safe: the index is within the static string.
+        path.count >= prefix.utf8CodeUnitCount
+            && (0..<prefix.utf8CodeUnitCount).allSatisfy { unsafe path[$0] == prefix.utf8Start[$0] }
+    }
+
     /// Whether the request has a body, a `Content-Length` or a `Transfer-Encoding`. If not, the body is
     /// absent rather than empty, and routes that require a body respond with 411.
     public var declaresBody: Bool {

@@ -1,4 +1,4 @@
-import Primitives
+public import Primitives
 
 /// An HTTP response. The connection sets the framing fields (`Content-Length`, `Transfer-Encoding`,
 /// `Connection`), `Date` and `Server`, so they can't be set here.
@@ -12,10 +12,10 @@ public struct Response: Sendable {
     /// A tag by which the caller classifies the response; 0 means none. It is not sent.
     public var tag: UInt8 = 0
     /// The field lines, each with its line end.
-    private(set) var lines: [UInt8] = []
+    @usableFromInline var lines: [UInt8] = []
     /// A one-hash Bloom filter of the header names set so far. It lets `setField` skip the search for an
     /// existing header when the name is new.
-    private var nameFilter: UInt64 = 0
+    @usableFromInline var nameFilter: UInt64 = 0
 
     /// Creates a response.
     public init(status: Int, body: [UInt8] = []) {
@@ -75,11 +75,20 @@ public struct Response: Sendable {
 
     /// Adds a field with a number, in double quotes for an entity tag.
     public mutating func addField(_ name: StaticString, _ value: UInt64, isQuoted: Bool = false) {
-        addLine(name, atMost: ByteBuilder.maxDecimalCount + 2) {
-            if isQuoted { $0.text("\"") }
-            $0.decimal(value)
-            if isQuoted { $0.text("\"") }
+        addFields { $0.add(name, value, isQuoted: isQuoted) }
+    }
+
+    /// Adds a few fields, which is cheaper than adding them one by one. Traps if they exceed 512 bytes.
+    @inlinable @inline(__always) public mutating func addFields(_ write: (inout FieldWriter) -> Void) {
+        if lines.isEmpty { lines.reserveCapacity(320) }
+        var added: UInt64 = 0
+        lines.append(atMost: FieldWriter.capacity) { builder in
+            var fields = FieldWriter(builder)
+            write(&fields)
+            added = fields.nameFilter
+            builder = fields.finish()
         }
+        nameFilter |= added
     }
 
     /// Adds a field, whether or not there is one with that name (`Link`, `WWW-Authenticate`).
@@ -142,7 +151,8 @@ public struct Response: Sendable {
         _ name: StaticString, atMost valueCount: Int, _ value: (inout ByteBuilder) -> Void
     ) {
         assert(
-            !isFraming(name), "framing headers are set by the connection and must not be set on a response")
+            !Self.isFraming(name),
+            "framing headers are set by the connection and must not be set on a response")
         if lines.isEmpty { lines.reserveCapacity(320) }
         nameFilter |= Response.filterBit(for: name)
         lines.append(atMost: name.utf8CodeUnitCount + valueCount + 4) {
@@ -153,7 +163,7 @@ public struct Response: Sendable {
         }
     }
 
-    private static func filterBit(for name: StaticString) -> UInt64 {
+    @inlinable @inline(__always) static func filterBit(for name: StaticString) -> UInt64 {
         guard name.utf8CodeUnitCount > 0 else { return 0 }
         let last = unsafe lowerCase(name.utf8Start[name.utf8CodeUnitCount - 1])
         return 1 << UInt64((name.utf8CodeUnitCount &* 7 &+ Int(last)) & 63)
@@ -179,7 +189,7 @@ public struct Response: Sendable {
         "content-length", "transfer-encoding", "connection", "date", "server",
     ]
 
-    private func isFraming(_ name: StaticString) -> Bool {
+    @usableFromInline static func isFraming(_ name: StaticString) -> Bool {
         Self.framingFields.contains(name.description.lowercased())
     }
 }

@@ -96,6 +96,7 @@ public struct HTTPServer: ~Copyable {
     /// The read buffer that all connections share. After a read, a connection copies out only the bytes of a
     /// request that is still incomplete.
     let buffer: ReceiveBuffer
+    private let addressOnly = AddressOnlyMarker()
 
     /// Listens on `host:port` (`:port` for all interfaces, port 0 for any port), but does not accept yet.
     ///

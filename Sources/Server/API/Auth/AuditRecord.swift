@@ -83,6 +83,7 @@ public struct AuditRecord: Sendable {
     /// The number of additional requests from the same address that were rejected in the same second and have
     /// no records of their own.
     public var suppressedCount = 0
+    private let addressOnly = AddressOnlyMarker()
 
     /// Creates a record for `request`.
     public init(_ request: AuditedRequest) { self.request = request }

@@ -137,23 +137,25 @@ extension HTTPAPI {
         }
         // Values are untrusted, so a browser must neither sniff their type nor execute them.
         var response = HTTP.Response(status: 200, body: row.value)
-        if let type = row.type {
-            response.addField("Content-Type", type)
-        } else {
-            response.addField("Content-Type", "application/octet-stream" as StaticString)
+        let type: String? = row.type
+        if let type { response.addField("Content-Type", type) }
+        response.addFields {
+            if type == nil { $0.add("Content-Type", "application/octet-stream") }
+            $0.add("X-Content-Type-Options", "nosniff")
+            $0.add("Content-Security-Policy", "sandbox")
         }
-        response.addField("X-Content-Type-Options", "nosniff" as StaticString)
-        response.addField("Content-Security-Policy", "sandbox" as StaticString)
         addKeyHeaders(row, in: &response)
         addStandardHeaders(to: &response, revision: revision, traits: traits, context: context)
         return response
     }
 
     private func addKeyHeaders(_ row: Row, in response: inout HTTP.Response) {
-        response.addField("Cache-Control", "no-store" as StaticString)
-        addETag(row.modRevision, to: &response)
-        response.addField("Parley-Create-Revision", row.createRevision.rawValue)
-        response.addField("Parley-Key-Version", row.version)
+        response.addFields {
+            $0.add("Cache-Control", "no-store")
+            $0.add("ETag", row.modRevision.rawValue, isQuoted: true)
+            $0.add("Parley-Create-Revision", row.createRevision.rawValue)
+            $0.add("Parley-Key-Version", row.version)
+        }
         if let lease = row.lease { response.addField("Parley-Lease", Array(lease.utf8)) }
     }
 

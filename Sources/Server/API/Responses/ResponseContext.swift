@@ -50,7 +50,7 @@ public struct ResponseContext: Sendable {
     /// The node's term.
     public var term: Term
     /// The current leader, if known.
-    public var leader: Leader?
+    public let leader: Leader?
     /// The request's ID, if one was assigned.
     public var requestID: RequestID?
     /// The consistency level at which a read was served.
@@ -91,19 +91,20 @@ extension HTTPAPI {
         }
     }
 
-    /// Adds the `Parley-*` headers that every response has. This is a hot path, so it uses short strings,
-    /// which need no heap allocation.
+    /// Adds the `Parley-*` headers that every response has.
     func addStandardHeaders(
         to response: inout HTTP.Response, revision: Revision, traits: RequestTraits, context: ResponseContext
     ) {
         response.addField("Parley-Node", settings.nodeName)
-        response.addField("Parley-Revision", revision.rawValue)
-        switch context.consistency {
-        case .linearizable: response.addField("Parley-Consistency", "linearizable" as StaticString)
-        case .stale:
-            response.addField("Parley-Consistency", "stale" as StaticString)
-            if let lag = context.lagMilliseconds { response.addField("Parley-Lag-Ms", String(lag)) }
-        case nil: break
+        response.addFields {
+            $0.add("Parley-Revision", revision.rawValue)
+            switch context.consistency {
+            case .linearizable: $0.add("Parley-Consistency", "linearizable")
+            case .stale:
+                $0.add("Parley-Consistency", "stale")
+                if let lag = context.lagMilliseconds { $0.add("Parley-Lag-Ms", UInt64(clamping: lag)) }
+            case nil: break
+            }
         }
         if let servedBy = context.servedBy { response.setField("Parley-Served-By", servedBy) }
         if traits.allowedOrigin != nil { addCORSHeaders(to: &response, traits: traits) }

@@ -85,7 +85,7 @@ extension RouteEntry {
             names.add(.onDisconnect)
         }
         let shared = isFenced ? Parameter.fenced : Parameter.routing
-        var entry = RouteEntry(name, method, pattern, authorization, names.parameters + shared) {
+        let entry = RouteEntry(name, method, pattern, authorization, names.parameters + shared) {
             api, request throws(Problem) in
             var fields = try RequestFieldDecoder(request, pattern, source, api)
             var action = A()
@@ -93,8 +93,7 @@ extension RouteEntry {
             try fields.finish()
             return .write(try plan(action, method, request, api, allowsHold: allowsHold, render: render))
         }
-        if source == .parameters { entry.queryType = A.self }
-        return entry
+        return source == .parameters ? entry.documented { $0.queryType = A.self } : entry
     }
 
     /// Defines a route that applies the action that `read` parses from the request.

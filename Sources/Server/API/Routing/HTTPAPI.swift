@@ -193,10 +193,7 @@ public struct HTTPAPI: Sendable {
 
     /// Returns the route of a single-key request without using the router; nil for all other requests.
     private func keyRoute(of request: HTTP.Request) -> RouteIndex? {
-        let path = request.path
-        guard path.count >= 4, path[0] == UInt8(ascii: "/"), path[1] == UInt8(ascii: "k"),
-            path[2] == UInt8(ascii: "v"), path[3] == UInt8(ascii: "/")
-        else { return nil }
+        guard request.hasPathPrefix("/kv/") else { return nil }
         switch request.method {
         case .get, .head: return RouteID.getKey.index
         case .put: return RouteID.putKey.index

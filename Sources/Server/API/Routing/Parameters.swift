@@ -18,7 +18,8 @@ struct Parameters {
 
     /// Parses a query string, rejecting parameters that `route` does not accept.
     init(_ raw: [UInt8], of route: RouteEntry) throws(Problem) {
-        if raw.isEmpty { return }
+        if raw.isEmpty || readPlain(raw, of: route) { return }
+        values = []
         let query: Query
         do { query = try Query(parsing: raw) } catch {
             throw Problem(.badRequest, "the query string is invalid: \(Self.explain(error))")
@@ -33,6 +34,21 @@ struct Parameters {
             }
             values.append((name, parameter.value))
         }
+    }
+
+    /// Parses a valid query whose names are not percent-encoded, without creating strings. Returns false for
+    /// any other.
+    private mutating func readPlain(_ raw: [UInt8], of route: RouteEntry) -> Bool {
+        var start: Int = 0
+        while start <= raw.count {
+            let part = Query.split(raw, at: start)
+            guard let name = route.parameter(named: raw[part.name]), self[name] == nil,
+                let value = PercentEncoding.decode(raw[part.value], plusIsSpace: true)
+            else { return false }
+            values.append((name, value))
+            start = part.value.upperBound + 1
+        }
+        return true
     }
 
     private static func explain(_ error: QueryError) -> String {

@@ -7,39 +7,39 @@ public import Primitives
 public import Store
 public import WatchProtocol
 
-/// The work that the node must do for a request.
+/// The work that the node must do for a request. Rare and large cases are boxed, so that it is cheap to move.
 public enum Plan: Sendable {
     /// The response is ready. The node passes it through ``HTTPAPI/complete(_:context:)`` and sends it.
     case response(HTTP.Response)
     /// Commit and apply a command, then render its outcome.
     case write(WritePlan)
     /// Commit several commands in order, then render all outcomes.
-    case importLines(ImportPlan)
+    indirect case importLines(ImportPlan)
     /// Wait until this node can serve the requested consistency level, then render the response from the
     /// keyspace.
     case read(ReadPlan)
     /// Collect this node's status, then render it.
-    case local(LocalPlan)
+    indirect case local(LocalPlan)
     /// Transfer leadership.
-    case transfer(TransferPlan)
+    indirect case transfer(TransferPlan)
     /// Deliver a message to other nodes' inboxes.
     indirect case message(MessagePlan)
     /// Deliver several messages, in order.
-    case messages([MessagePlan], RequestTraits)
+    indirect case messages([MessagePlan], RequestTraits)
     /// Report a message's delivery status.
     case messageRecord(RequestID, RequestTraits)
     /// Publish, list or stream events.
-    case events(EventPlan)
+    indirect case events(EventPlan)
     /// Stream the state transitions of the node's algorithms.
-    case transitions(TransitionPlan)
+    indirect case transitions(TransitionPlan)
     /// List or stream the audit log.
-    case audit(AuditPlan)
+    indirect case audit(AuditPlan)
     /// Broadcast a message over the peer links.
-    case broadcast(BroadcastPlan)
+    indirect case broadcast(BroadcastPlan)
     /// Inject, remove or list faults.
-    case fault(FaultPlan)
+    indirect case fault(FaultPlan)
     /// Hash a password or generate a token, then commit and apply the write.
-    case secret(SecretPlan)
+    indirect case secret(SecretPlan)
     /// The request body has not been parsed yet. The node must authenticate the client first, and then parse
     /// the request again.
     case deferred(RouteIndex)
@@ -199,38 +199,38 @@ public struct ReadConsistency: Sendable, Equatable {
 
 /// A read of the keyspace.
 public struct ReadPlan: Sendable {
-    /// The data that a read returns.
+    /// The data that a read returns. Cases that are larger than a key query are boxed.
     public enum Target: Sendable {
         /// One key.
         case key(KeyQuery)
         /// The versions of one key.
-        case history(HistoryQuery)
+        indirect case history(HistoryQuery)
         /// A range of keys.
-        case range(RangeQuery)
+        indirect case range(RangeQuery)
         /// A transaction that is evaluated but not committed.
         case transaction(Transaction)
         /// A stream of key changes.
-        case watch(WatchQuery)
+        indirect case watch(WatchQuery)
         /// Leases.
-        case leases(LeaseQuery)
+        indirect case leases(LeaseQuery)
         /// The changes between two revisions.
-        case difference(DiffQuery)
+        indirect case difference(DiffQuery)
         /// The retention settings of the revision history.
         case compaction
         /// Locks, elections or semaphores.
-        case locks(LockQuery)
+        indirect case locks(LockQuery)
         /// A stream of a lock's or election's state.
-        case lockWatch(LockWatch)
+        indirect case lockWatch(LockWatch)
         /// The outcome of an earlier request, with its ID as the client wrote it.
         case request(RequestReference, displayID: [UInt8])
         /// A read that includes the closure that renders its response.
-        case query(ReadQuery)
+        indirect case query(ReadQuery)
         /// Tasks, workers or schedules.
-        case tasks(TaskQuery)
+        indirect case tasks(TaskQuery)
         /// Jobs.
-        case jobs(JobQuery)
+        indirect case jobs(JobQuery)
         /// Participants, which are named client processes.
-        case participants(ParticipantQuery)
+        indirect case participants(ParticipantQuery)
 
         /// Whether the response includes a timer's remaining time.
         public var showsTimers: Bool {

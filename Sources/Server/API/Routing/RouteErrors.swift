@@ -24,7 +24,7 @@ extension RouteEntry {
 
     /// The route's codes besides ``ProblemCode/onEveryRoute``, in the order of the catalogue.
     package var errorCodes: [ProblemCode] {
-        ProblemCode.allCases.filter(Set(impliedErrors + specificErrors).contains)
+        ProblemCode.allCases.filter(Set(impliedErrors + documentation.specificErrors).contains)
     }
 
     /// The codes that follow from the route's permission and parameters.

@@ -48,8 +48,18 @@ enum RouteID: UInt8, CaseIterable {
     case root, help, helpTopic, problems, problem, openAPI, version, info
 }
 
-/// One entry of the route table.
-public struct RouteEntry: Sendable {
+/// One entry of the route table. It is a class, because every request looks one up.
+public final class RouteEntry: Sendable {
+    /// What only the OpenAPI document needs.
+    struct Documentation {
+        /// The type that the query is parsed into, if any. Its fields give the parameter schemas.
+        var queryType: (any FieldCodable.Type)?
+        /// The schemas that differ from the parameter's usual one.
+        var schemaOverrides: [Parameter: ParameterSchema] = [:]
+        /// The error codes that don't follow from the route's permission and parameters.
+        var specificErrors: [ProblemCode] = []
+    }
+
     /// The OpenAPI operation ID.
     public let name: String
     /// The HTTP method. A GET route also serves HEAD.
@@ -70,20 +80,20 @@ public struct RouteEntry: Sendable {
     /// The route's ID; nil if the route is parsed by its own `planner` closure instead.
     let id: RouteID?
     let planner: Planner?
-    /// The type that the query is parsed into, if any. Its fields give the OpenAPI parameter schemas.
-    var queryType: (any FieldCodable.Type)?
-    /// The schemas that differ from the parameter's usual one.
-    private var schemaOverrides: [Parameter: ParameterSchema] = [:]
-    /// The error codes that don't follow from the route's permission and parameters.
-    private(set) var specificErrors: [ProblemCode] = []
+    let documentation: Documentation
+    /// The names of ``parameters``.
+    private let parameterNames: [[UInt8]]
 
     init(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
-        _ parameters: [Parameter], id: RouteID? = nil, planner: Planner? = nil
+        _ parameters: [Parameter], id: RouteID? = nil, documentation: Documentation = Documentation(),
+        planner: Planner? = nil
     ) {
         (self.name, self.method, self.pattern, self.id, self.planner) = (name, method, pattern, id, planner)
         self.authorization = authorization
         self.parameters = parameters + Parameter.presentation
+        self.documentation = documentation
+        parameterNames = self.parameters.map { Array($0.rawValue.utf8) }
         hasCapture = pattern.contains("{")
         isRateLimitExempt = Self.isExemptFromRateLimits(method, pattern, authorization)
         let renewals = ["renew", "heartbeat", "extend", "sync", "hold", "pass"]
@@ -92,24 +102,34 @@ public struct RouteEntry: Sendable {
 
     /// Declares the error codes that are specific to this route.
     func errors(_ codes: ProblemCode...) -> RouteEntry {
-        var entry = self
-        entry.specificErrors += codes
-        return entry
+        documented { $0.specificErrors += codes }
     }
 
     /// Declares that a parameter has other values on this route than usual.
     func parameter(_ parameter: Parameter, _ schema: ParameterSchema) -> RouteEntry {
         precondition(parameters.contains(parameter), "\(name) does not accept \(parameter)")
-        var entry = self
-        entry.schemaOverrides[parameter] = schema
-        return entry
+        return documented { $0.schemaOverrides[parameter] = schema }
+    }
+
+    /// Returns a copy with amended documentation.
+    func documented(_ amend: (inout Documentation) -> Void) -> RouteEntry {
+        var amended: Documentation = documentation
+        amend(&amended)
+        return RouteEntry(
+            name, method, pattern, authorization, parameters.dropLast(Parameter.presentation.count), id: id,
+            documentation: amended, planner: planner)
+    }
+
+    /// Returns the accepted parameter with this name.
+    func parameter(named name: ArraySlice<UInt8>) -> Parameter? {
+        parameterNames.firstIndex { $0.count == name.count && $0.elementsEqual(name) }.map { parameters[$0] }
     }
 
     /// Returns the values that a query parameter accepts on this route; nil if none are declared.
     package func schema(of parameter: Parameter) -> ParameterSchema? {
-        if let declared = schemaOverrides[parameter] { return declared }
+        if let declared = documentation.schemaOverrides[parameter] { return declared }
         // The server limits `wait` itself, whatever the field's rule allows.
-        let derived = parameter == .wait ? nil : queryType.map { FieldSchemas(of: $0).schemas }
+        let derived = parameter == .wait ? nil : documentation.queryType.map { FieldSchemas(of: $0).schemas }
         return derived?[parameter.rawValue] ?? parameter.usualSchema
     }
 }

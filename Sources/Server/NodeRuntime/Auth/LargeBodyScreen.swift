@@ -61,7 +61,7 @@ final class LargeBodyScreen: LoopComponent {
 
     private func unauthenticatedHead(on connection: ConnectionID) -> Request? {
         guard core.node.replica.keyspace.access.isEnabled, core.outOfService == nil,
-            let head = http.arrivingHead(on: connection), !head.path.starts(with: "/peer/".utf8)
+            let head = http.arrivingHead(on: connection), !head.hasPathPrefix("/peer/")
         else { return nil }
         // Password credentials are not checked here. They are verified once the whole request has arrived.
         if case .password = responder.api.credentials(inHeadOf: head) { return nil }

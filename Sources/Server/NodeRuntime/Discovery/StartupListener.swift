@@ -94,7 +94,7 @@ struct StartupListener {
         if ["/readyz", "/startupz"].contains(where: { request.path.starts(with: $0.utf8) }) {
             return unavailable
         }
-        guard request.path.starts(with: "/peer/".utf8) else { return nil }
+        guard request.hasPathPrefix("/peer/") else { return nil }
         if request.path.elementsEqual(PeerKeyring.path.utf8) { return admission.keyring.respond(to: request) }
         if admission.isProvenPeer(request, from: connectionInfo),
             let envelope = try? Envelope(decoding: request.body)

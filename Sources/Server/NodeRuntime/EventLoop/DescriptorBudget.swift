@@ -86,7 +86,7 @@ func makeServer(
         reserve: .init(slots: DescriptorBudget.peerConnections) {
             if isPlanted(.peersHaveNoPlaces) { return false }
             // A relayed request stands for a client.
-            return $0.path.starts(with: "/peer/".utf8) && !$0.path.elementsEqual(RelayMessage.path.utf8)
+            return $0.hasPathPrefix("/peer/") && !$0.path.elementsEqual(RelayMessage.path.utf8)
         },
         name: "parley/\(parleyVersion)", handshakes: handshakes, admission: admission.admit)
 }

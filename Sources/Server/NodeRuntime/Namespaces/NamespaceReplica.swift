@@ -199,7 +199,7 @@ final class NamespaceReplica: EnvironmentAccess {
 
     func route(_ request: Request, on handle: RequestHandle) {
         wake()
-        if !request.path.starts(with: "/kv/".utf8), !request.path.starts(with: "/peer/".utf8) {
+        if !request.hasPathPrefix("/kv/"), !request.hasPathPrefix("/peer/") {
             holdRequests[handle.slot] = request
             holdRequests[handle.slot]?.body = []
         }

@@ -28,7 +28,7 @@ final class NamespaceRouter: EnvironmentAccess {
 
     func route(_ request: Request, on handle: RequestHandle) {
         if let path = NamespacePath(request.path) { return routeClient(request, path, on: handle) }
-        guard request.path.starts(with: "/peer/".utf8) else { return rootRouter.route(request, on: handle) }
+        guard request.hasPathPrefix("/peer/") else { return rootRouter.route(request, on: handle) }
         if let group = request.fieldText("parley-group") {
             return routePeer(request, group: UInt64(group).map { GroupID($0) }, on: handle)
         }
@@ -105,7 +105,7 @@ final class NamespaceRouter: EnvironmentAccess {
         var name = String(decoding: PercentEncoding.decode(path.name) ?? [], as: UTF8.self)
         if let shard = path.shard { name += "." + String(decoding: shard, as: UTF8.self) }
         let scope = RouteScope(request.method, path.rest)
-        let isDefault = name == Namespace.defaultName && !request.path.starts(with: "/peer/".utf8)
+        let isDefault = name == Namespace.defaultName && !request.hasPathPrefix("/peer/")
         if scope == .cluster || isDefault { return rootRouter.route(request, on: handle) }
         serveOrPark(NamespaceRequest(request, on: handle, name: name, scope: scope))
     }

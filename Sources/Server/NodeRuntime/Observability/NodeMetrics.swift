@@ -20,6 +20,8 @@ final class NodeMetrics {
     private let requestsFamily: Metrics.Family
     private let durationFamily: Metrics.Family
     private var series: [RouteKey: Series] = [:]
+    /// Consecutive responses usually belong to the same series.
+    private var latest: (key: RouteKey, series: Series)?
     private let forwards: Metrics.Counter
     private let peerRejections: Metrics.Counter
     private let syncs: Metrics.Histogram
@@ -205,7 +207,8 @@ final class NodeMetrics {
     func recordResponse(_ request: InFlightRequest, _ status: Int, at now: Instant) {
         if status == 504 { metrics.increment(unknownOutcomes) }
         let key = RouteKey(route: request.audited.route, method: request.audited.method, status: status)
-        let series = self.series[key] ?? register(key)
+        let series = latest.flatMap { $0.key == key ? $0.series : nil } ?? series[key] ?? register(key)
+        latest = (key, series)
         metrics.increment(series.count)
         metrics.observe((now - request.startedAt).seconds, in: series.duration)
     }

@@ -103,7 +103,7 @@ final class ConnectionAdmission: Sendable {
     }
 
     private func rejectionCode(of request: Request, from connectionInfo: ConnectionInfo) -> ProblemCode? {
-        guard request.path.starts(with: "/peer/".utf8), !lacksEncryption(connectionInfo) else {
+        guard request.hasPathPrefix("/peer/"), !lacksEncryption(connectionInfo) else {
             let code = rejectionCode(
                 ofClient: connectionInfo, isAuthEnabled: isAuthEnabled.load(ordering: .relaxed))
             return code == nil || isProbe(request) ? nil : code

@@ -89,7 +89,7 @@ final class RequestRouter: EnvironmentAccess {
                 InFlightRequest(audited: audited, connectionInfo: connectionInfo, startedAt: now), on: handle)
             return responder.send(handle, rejection)
         }
-        if request.path.starts(with: "/peer/".utf8) { return peerRouter.route(request, on: handle) }
+        if request.hasPathPrefix("/peer/") { return peerRouter.route(request, on: handle) }
         let (hasUsers, isAuthKnown) = (
             core.node.replica.keyspace.access.isBootstrapped, permissions.knowsAuthState
         )
