@@ -149,6 +149,20 @@ private final class Client: CallChannel {
         #expect(client.summary == summary)
     }
 
+    @Test(arguments: [1, 19])
+    func `cancelled watches that are behind get no events`(cancelled: Int) {
+        node.put("a")
+        let client = watchKeyA(from: 2)
+        let create = #"{"create_request":{"key":"YQ==","start_revision":2}}"#
+        for _ in 1..<20 { client.call?.receive(Array(create.utf8)) }
+        for id in 0..<cancelled {
+            client.call?.receive(Array(#"{"cancel_request":{"watch_id":\#(id)}}"#.utf8))
+        }
+        deliver()
+        #expect(client.summary.split(separator: " ").count == 20 - cancelled)
+        #expect(server.watcherCount == 20 - cancelled)
+    }
+
     @Test func `a stalled watch is cancelled once its events are compacted`() {
         let client = watchAll()
         client.unsentBytes = 1 << 20

@@ -99,6 +99,25 @@ import WatchProtocol
         #expect(member.settle().revisions(1) == [6, 7, 8, 9, 10])
     }
 
+    @Test func `a watch of unchanged keys catches up without scanning the history`() {
+        var account = ReferenceLog()
+        var limits = WatchTable.Limits()
+        (limits.sliceChanges, limits.catchUpChanges) = (10, 100)
+        var member = Member(limits: limits)
+        account.put("a", "1")
+        account.delete("a")
+        for number in 1...500 { account.put("b", "\(number)") }
+        member.apply(account.log)
+        member.add(1, .prefix("a", from: .from(Revision(3))))
+        member.add(2, .prefix("a", from: .from(Revision(4))))
+        for _ in 0..<2 { member.step() }
+        account.put("a", "2")
+        member.apply(account.log)
+        member.step()
+        let effects = member.take()
+        #expect(effects.revisions(1) == [3, 504] && effects.revisions(2) == [504])
+    }
+
     @Test func `a watch from exactly the compact revision, even a delete, fails as compacted`() {
         var account = ReferenceLog()
         var member = Member()

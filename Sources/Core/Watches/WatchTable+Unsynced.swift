@@ -127,6 +127,7 @@ extension WatchTable {
             remove(slot: slot)
             return .finished
         }
+        if indices.count > limits.sliceChanges, from <= frontier { skipIfUnchanged(slot, keyspace, &slice) }
         var changeIndex = indices.lowerBound
         while changeIndex < indices.upperBound {
             if watchers[Int(slot)].next == frontier.next, !watchers[Int(slot)].isMidRevision { break }
@@ -154,6 +155,14 @@ extension WatchTable {
         unsyncedCount -= 1
         join(slot)
         return .finished
+    }
+
+    /// Advances a stream to the frontier if none of its keys has changed.
+    private mutating func skipIfUnchanged(_ slot: UInt32, _ keyspace: Keyspace, _ slice: inout Budget) {
+        let ranges: [KeyRange] = filter(of: slot).parts.map(\.range)
+        guard keyspace.isKnownUnchanged(ranges, from: watchers[Int(slot)].next) else { return }
+        slice.changes -= ranges.count * Keyspace.unchangedCheckCost
+        finishRevision(slot, frontier)
     }
 
     private mutating func finishRevision(_ slot: UInt32, _ revision: Revision) {

@@ -136,6 +136,21 @@ extension Keyspace {
         return last
     }
 
+    /// Returns true if the ranges have few keys, none of which has changed from a retained `revision` on. A
+    /// watch that catches up then need not scan the history. Replicas may differ in the result.
+    package func isKnownUnchanged(_ ranges: [KeyRange], from revision: Revision) -> Bool {
+        var limit: Int = 128
+        return isHistoryComplete
+            && ranges.allSatisfy { range in
+                let count: Int = countKeys(in: range, upTo: limit) + countTombstones(in: range, upTo: limit)
+                limit -= count
+                return limit > 0 && (count == 0 || lastChange(in: range) < revision)
+            }
+    }
+
+    /// Roughly how many changes could be scanned in the time that checking one range takes.
+    package static let unchangedCheckCost: Int = 16
+
     /// Returns the number of deleted keys that a read of the past has to skip. Replicas may differ in it.
     package func countTombstones(in range: KeyRange, upTo limit: Int) -> Int {
         guard !range.isEmpty else { return 0 }

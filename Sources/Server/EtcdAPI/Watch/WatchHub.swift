@@ -50,8 +50,6 @@ final class WatchHub {
     private static let changesPerStep = 8_192
     /// If the changes of one step make more events than this, their watchers catch up one by one.
     private static let matchesPerStep = 256_000
-    /// A range of fewer keys is checked for changes before the history is scanned for them.
-    private static let maxCheckedKeys: Int = 128
     /// A message ends after the first revision that makes it this large.
     private static let messageBytes = 256 << 10
 
@@ -61,6 +59,8 @@ final class WatchHub {
     private var synced = WatcherIndex()
     /// The other watchers, by call, so that a stalled call costs one check for all of its watchers.
     private var unsynced: [ObjectIdentifier: [Watcher]] = [:]
+    /// The removed watchers that may still be in `unsynced`. Purging them one by one would be quadratic.
+    private var removedCount: Int = 0
 
     func add(_ watcher: Watcher, at current: Revision) {
         if synced.isEmpty { revision = current }
@@ -72,10 +72,16 @@ final class WatchHub {
         guard !watcher.isRemoved else { return }
         (watcher.isRemoved, count) = (true, count - 1)
         (watcher.onEvents, watcher.onCompacted) = ({ _ in }, { _ in })
-        guard !watcher.isSynced else { return unindex(watcher) }
-        let call = ObjectIdentifier(watcher.call)
-        unsynced[call]?.removeAll { $0 === watcher || watcher.call.isFinished }
-        if unsynced[call]?.isEmpty == true { unsynced[call] = nil }
+        if watcher.isSynced {
+            unindex(watcher)
+        } else if watcher.call.isFinished {
+            unsynced[ObjectIdentifier(watcher.call)] = nil
+        } else {
+            removedCount += 1
+        }
+        guard removedCount > count / 8 else { return }
+        removedCount = 0
+        unsynced = unsynced.mapValues { $0.filter { !$0.isRemoved } }.filter { !$0.value.isEmpty }
     }
 
     /// Whether a watcher has been sent everything up to `current`, and does not start after it.
@@ -164,7 +170,8 @@ final class WatchHub {
             remove(watcher)
             return onCompacted(keyspace.firstRetainedRevision)
         }
-        if isUnchanged(watcher, keyspace, &budget) {
+        if keyspace.isKnownUnchanged([watcher.range], from: watcher.next) {
+            budget -= Keyspace.unchangedCheckCost
             watcher.next = revision.next
             return
         }
@@ -173,16 +180,6 @@ final class WatchHub {
             if isInRange, watcher.accepts(change) { watcher.matches.append(position) }
         }
         watcher.next = sendMatches(of: watcher, keyspace) ?? reached.next
-    }
-
-    /// Returns true if the watcher's range is small, and has no change that the watcher needs.
-    private func isUnchanged(_ watcher: Watcher, _ keyspace: Keyspace, _ budget: inout Int) -> Bool {
-        let (range, limit) = (watcher.range, Self.maxCheckedKeys)
-        let count: Int =
-            keyspace.countKeys(in: range, upTo: limit) + keyspace.countTombstones(in: range, upTo: limit)
-        guard count < limit else { return false }
-        budget -= count
-        return count == 0 || keyspace.lastChange(in: range) < watcher.next
     }
 
     /// Visits the changes of whole revisions in the order of their writes, until the budget is used up.
