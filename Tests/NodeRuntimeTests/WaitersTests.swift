@@ -262,10 +262,10 @@ import Testing
     private let jobs = RowKey(.queue, "jobs")
 
     private mutating func wait(_ slot: UInt32, at row: RowKey, until end: Int = 50) throws -> RetryPlan {
-        let plan = try writePlan("/queues/jobs/receive?wait=5s")
+        let plan = try writePlan("/queues/\(row == jobs ? "jobs" : "mails")/receive?wait=5s")
         waiters.insert(
             Waiter(
-                handle: handle(slot), cause: .retry(at: row, plan), deadline: .milliseconds(end)))
+                handle: handle(slot), cause: .retry(plan), deadline: .milliseconds(end)))
         return try #require(plan.retry)
     }
 
@@ -298,10 +298,10 @@ import Testing
         #expect(waiters.takeOldest(at: jobs, asOf: LogIndex(2))?.handle == handle(1))
     }
 
-    @Test mutating func `a claim for several task kinds waits only in those kinds' lanes`() throws {
+    @Test mutating func `a claim for several task kinds waits on those kinds and its worker`() throws {
         let plan = try writePlan("/tasks/claim?worker=w&kinds=b,a,b&wait=5s")
-        hold(1, .retry(at: try #require(plan.retry).row, plan))
-        #expect(waiters.rows == [RowKey(.taskLane, "a"), RowKey(.taskLane, "b")])
+        hold(1, .retry(plan))
+        #expect(Set(waiters.rows) == [RowKey(.taskLane, "a"), RowKey(.taskLane, "b"), RowKey(.worker, "w")])
         #expect(waiters.takeOldest(at: RowKey(.taskLane, "b"), asOf: .zero)?.handle == handle(1))
         #expect(waiters.rows.isEmpty)
     }
@@ -350,7 +350,7 @@ import Testing
             let taken = waiters.takeOldest(at: jobs, asOf: .zero)
             let (oldest, plan) = try #require(taken)
             let end = waiters.waitDeadline(of: oldest, try #require(plan.retry), since: .zero)
-            waiters.insert(Waiter(handle: oldest, cause: .retry(at: jobs, plan), deadline: end))
+            waiters.insert(Waiter(handle: oldest, cause: .retry(plan), deadline: end))
         }
         #expect(due(at: 49) == [])
         #expect(due(at: 55) == [-2])

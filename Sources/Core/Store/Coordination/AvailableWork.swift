@@ -14,6 +14,8 @@ extension Keyspace {
         // A worker cannot take over its own overdue part. Use the empty worker name, which no real worker
         // has, so that every overdue part counts.
         case .returnedPart: return hasPart(of: JobID(row.lastNumber), for: "")
+        // Only a registered worker has labels and a capacity.
+        case .worker: return coordination.contains(row)
         default: return true
         }
     }

@@ -29,12 +29,13 @@ extension ReadPlan {
 
 extension WritePlan {
     /// The store rows that this waiting write watches: it is retried when one of them changes. A task claim
-    /// watches one row per task kind that it accepts.
+    /// watches one row per task kind that it accepts, and its worker, whose labels or capacity may change.
     public var awaitedRows: [RowKey] {
-        if case .task(let form) = responseKind, let kinds = form.claim?.kinds, kinds.count > 1 {
-            return Set(kinds).sorted().map { RowKey(.taskLane, $0) }
-        }
-        return retry.map { [$0.row] } ?? []
+        guard let row = retry?.row else { return [] }
+        guard case .task(let form) = responseKind, let claim = form.claim else { return [row] }
+        let lanes: [RowKey] =
+            claim.kinds.count > 1 ? Set(claim.kinds).sorted().map { RowKey(.taskLane, $0) } : [row]
+        return lanes + [RowKey(.worker, claim.worker)]
     }
 }
 

@@ -126,7 +126,7 @@ final class LongPollManager: LoopComponent {
         transport.watch(handle, false)
         switch waiter.cause {
         case .change(let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
-        case .retry(_, let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
+        case .retry(let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
         case .completion(let request, let plan, _):
             // The outcome is unknown, because the majority may have granted the request meanwhile.
             responder.reject(handle, .outcomeUnknown, plan.traits, detail: outage.detail, requestID: request)

@@ -29,9 +29,9 @@ struct Waiter {
         /// A request that is queued for a lock or at a barrier must complete. The ID is that of the client's
         /// own request or, for a retry, of the original with the same idempotency key.
         case completion(of: RequestID, WritePlan, isRepeat: Bool)
-        /// A request found no work, such as a receive on an empty queue. It is retried when the resource
-        /// (identified by its `RowKey`) changes.
-        case retry(at: RowKey, WritePlan)
+        /// A request found no work, such as a receive on an empty queue. It is retried when one of its
+        /// awaited rows changes.
+        case retry(WritePlan)
     }
 
     var handle: RequestHandle
@@ -157,10 +157,7 @@ final class Waiters {
         case .message(let plan):
             guard case .inbox(let query) = plan.view else { return [.recheck] }
             return [.inbox(query.participant)]
-        case .retry(let row, let plan):
-            // A request that claims tasks of several kinds waits on each kind's queue (lane), not on the
-            // queue for all kinds.
-            return row == RowKey(.taskLane) ? plan.awaitedRows.map { .row($0) } : [.row(row)]
+        case .retry(let plan): return plan.awaitedRows.map { .row($0) }
         case .completion(let request, _, _): return [.completion(request)]
         case .revision: return [.revision]
         case .transition: return [.transition]
@@ -303,10 +300,10 @@ extension Waiters {
         if ineligible.index != index || ineligible.lastID != lastID { ineligible = (index, lastID, []) }
         guard !ineligible.rows.contains(row) else { return nil }
         let id = byTrigger[.row(row)]?.first { id in
-            if case .retry(_, let plan)? = byID[id]?.cause { isEligible(plan) } else { false }
+            if case .retry(let plan)? = byID[id]?.cause { isEligible(plan) } else { false }
         }
         if id == nil { ineligible.rows.insert(row) }
-        guard let id, let waiter = take(id), case .retry(_, let plan) = waiter.cause else { return nil }
+        guard let id, let waiter = take(id), case .retry(let plan) = waiter.cause else { return nil }
         retrying[waiter.handle] = waiter.deadline
         return (waiter.handle, plan)
     }

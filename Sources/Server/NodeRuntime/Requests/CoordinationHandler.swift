@@ -175,7 +175,7 @@ final class CoordinationHandler: EnvironmentAccess {
             waiters.finishRetry(handle)
             return true
         }
-        waiters.insert(Waiter(handle: handle, cause: .retry(at: options.row, plan), deadline: end))
+        waiters.insert(Waiter(handle: handle, cause: .retry(plan), deadline: end))
         tracer.markParked(handle)
         transport.watch(handle)
         return true

@@ -74,7 +74,7 @@ final class RequestResumer: EnvironmentAccess {
         case .transfer(let plan, let from, let term):
             leadership.resumeTransfer(plan, from: from, term: term, waiter, isOver: isOver)
         case .completion(let request, let plan, _): coordination.abort(waiter, request: request, plan: plan)
-        case .retry(_, let plan): coordination.timeOut(waiter, plan: plan)
+        case .retry(let plan): coordination.timeOut(waiter, plan: plan)
         }
     }
 }

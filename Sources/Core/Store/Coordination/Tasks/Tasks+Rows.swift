@@ -139,9 +139,8 @@ extension Coordination {
             leave(claim.request, task.id)
             if claim.isRegistered {
                 remove(RowKey(.workerClaim, claim.worker, task.id.number))
-                // The worker now has capacity for another task, so wake the requests that are waiting to
-                // claim one.
-                wakeWaiters(task.kind)
+                // The worker now has capacity for another task, of any kind.
+                notifications.append(.changed(RowKey(.worker, claim.worker)))
             }
             return claim.worker
         case .completed, .failed, .cancelled: break
