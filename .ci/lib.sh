@@ -97,6 +97,7 @@ judge() {
 start_script() {
     local mode=$1 name=$2 port=$next_port log=$scratch/${2//\//-}.log
     next_port=$((next_port + 100))
+    rm -f "$log.judged"
     (
         trap 'stop_jobs; exit 143' TERM
         start=$SECONDS code=0 limit=$(time_limit_of "$name")
@@ -114,11 +115,17 @@ start_script() {
             { printf '\n== %s failed:\n' "$name"; grep -a FAILED "$log" || true; tail -n 30 "$log"; } >>"$results/details"
         fi
         echo "-- $name ${reason:+FAILED: }${reason:-ended} after $((SECONDS - start)) s"
+        : >"$log.judged"
     ) &
 }
 
 # A runner that was killed recorded nothing, which must not count as a pass.
-await() { wait "$1" || record_failure "$2: its runner exited with $?"; } # await PID NAME
+# bash may forget the status of one that ended long ago, so a runner also leaves a file once it has recorded its result.
+await() { # await PID NAME
+    local code=0
+    wait "$1" || code=$?
+    [ "$code" = 0 ] || [ -e "$scratch/${2//\//-}.log.judged" ] || record_failure "$2: its runner exited with $code"
+}
 
 run_alone() { # run_alone NAME...
     local name
