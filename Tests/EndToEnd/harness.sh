@@ -52,6 +52,13 @@ expect "a skip is counted" 0 "0 passed, 0 failed, 1 skipped" directly 'skip "nee
 
 expect "the runner sees a failure in a subshell" 1 "sample: a check failed" by_runner 'ok x; (bad y)'
 expect "and a script that exits without a summary" 1 "sample: it ran no checks" by_runner 'trap - EXIT'
+# A subshell can't wait for the runner, like a shell that has forgotten its pid.
+forgotten() {
+    script parallel sample "$1" && bash -c '. .ci/lib.sh; start_script buffered sample; wait; (await $! sample); report'
+}
+expect "a result outlives its runner's pid" 0 "== 0 failed" forgotten 'ok x'
+expect "and so does a failure" 1 "FAILED: sample" forgotten 'bad x'
+expect "a killed runner fails" 1 "its runner exited" by_runner 'ok x; kill -9 "$(cut -d" " -f4 /proc/$PPID/stat)"'
 expect "scripts can handle SIGINT" 0 "1 passed" by_runner 'trap "ok x" INT; kill -INT $$'
 expect "the runner lists a skip" 0 "UNEXPECTED: sample: needs a tool" by_runner 'skip "needs a tool"'
 expect "which fails in CI" 1 "not in .ci/expected-skips" in_ci by_runner 'ok x; (skip "needs a tool")'
