@@ -71,6 +71,19 @@ import Testing
         #expect(network.transitions.first?.what.isFirstContact == true && last?.what.isFirstContact == false)
     }
 
+    @Test func `a probe of the previous process does not make a restarted node suspect`() {
+        for seed in 1...40 {
+            let network = SimulatedNetwork(3, seed: UInt64(seed))
+            network.run(for: .seconds(5))
+            network.crash(2)
+            network.run(for: .milliseconds(100 * seed))
+            network.restart(2)
+            network.run(for: .seconds(10))
+            let states = network.transitions.filter { $0.what.incarnation.process == 2 }.map(\.what.to)
+            #expect(states == [.alive, .alive], "seed \(seed)")
+        }
+    }
+
     @Test func `a node that leaves gracefully is marked as left, not as dead`() {
         let network = SimulatedNetwork(6, seed: 5)
         network.run(for: .seconds(5))

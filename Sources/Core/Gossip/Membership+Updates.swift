@@ -53,6 +53,8 @@ extension Membership {
             if before.state == .dead { counters.deathsRefuted += 1 }
         }
         let isNewProcess = before.incarnation.process != update.incarnation.process
+        // A probe that the previous process did not answer is no evidence against the new one.
+        if isNewProcess, before.incarnation.process != 0, probe?.target == update.member { probe = nil }
         guard before.state != update.state || isNewProcess else { return }
         members[index].since = now
         if update.state == .dead { counters.deaths += 1 }
