@@ -27,3 +27,8 @@ claim d
 register 'labels=gpu&capacity=3'
 check "and a higher capacity" gets c
 check "for every waiting claim" gets d
+
+claim e
+get -o /dev/null "$(url 1)/tasks" --json '{"kind":"e"}'
+get -o /dev/null -X DELETE "$(url 1)/workers/w"
+check "a worker that is removed has no capacity limit" gets e

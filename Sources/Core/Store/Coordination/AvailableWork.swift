@@ -14,8 +14,7 @@ extension Keyspace {
         // A worker cannot take over its own overdue part. Use the empty worker name, which no real worker
         // has, so that every overdue part counts.
         case .returnedPart: return hasPart(of: JobID(row.lastNumber), for: "")
-        // Only a registered worker has labels and a capacity.
-        case .worker: return coordination.contains(row)
+        case .worker: return mayHaveWork(at: RowKey(.taskLane))
         default: return true
         }
     }
