@@ -148,7 +148,7 @@ extension Keyspace {
             }
     }
 
-    /// Roughly how many changes could be scanned in the time that checking one range takes.
+    /// What skipping one range counts against a catch-up budget, in changes.
     package static let unchangedCheckCost: Int = 16
 
     /// Returns the number of deleted keys that a read of the past has to skip. Replicas may differ in it.

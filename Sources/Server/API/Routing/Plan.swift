@@ -199,7 +199,7 @@ public struct ReadConsistency: Sendable, Equatable {
 
 /// A read of the keyspace.
 public struct ReadPlan: Sendable {
-    /// The data that a read returns. Cases that are larger than a key query are boxed.
+    /// The data that a read returns. Most cases are boxed, so that a key query is cheap to move.
     public enum Target: Sendable {
         /// One key.
         case key(KeyQuery)

@@ -21,8 +21,7 @@ extension WritePlan {
         case .act(let form): return form.retry
         case .task(let form):
             guard let claim = form.claim, let wait = claim.wait, wait > .zero else { return nil }
-            // A claim for exactly one task kind watches that kind's row. Any other claim is woken by a new
-            // task of any kind.
+            // `awaitedRows` narrows this for a claim of several kinds.
             let row =
                 claim.kinds.count == 1 ? RowKey(.taskLane, claim.kinds[0]) : RowKey(.taskLane)
             return RetryPlan(row: row, wait: wait, emptyOutcome: .coordinated(.task(.claimed([]))))
