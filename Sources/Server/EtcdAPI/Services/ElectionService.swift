@@ -9,6 +9,7 @@ final class ElectionService {
     /// The time to live of the lease for a request without one. Nothing renews it.
     private static let defaultLeaseMilliseconds: Int64 = 60_000
     private static let maxCandidates = 10_000
+    private static let maxCachedLeaders: Int = 256
     private static let noLeader = EtcdError(.unknown, "election: no leader")
 
     private struct Candidate {
@@ -21,8 +22,14 @@ final class ElectionService {
         }
     }
 
+    private struct LeaderQuery: Hashable {
+        let name: [UInt8], revision: Revision
+    }
+
     private let executor: CallExecutor
     private let hub: WatchHub
+    /// Recent leaders' keys, so that an election's observers share one scan of its candidates.
+    private var leaderKeys: [LeaderQuery: [UInt8]?] = [:]
 
     init(_ executor: CallExecutor, _ hub: WatchHub) { (self.executor, self.hub) = (executor, hub) }
 
@@ -179,6 +186,18 @@ final class ElectionService {
 
     // MARK: Observing
 
+    private func findLeader(_ name: [UInt8], at revision: Revision) throws(EtcdError) -> Row? {
+        let query = LeaderQuery(name: name, revision: revision)
+        if let cached = leaderKeys[query] {
+            guard let key = cached else { return nil }
+            return try executor.replica.keyspace.row(key, at: revision).mapError { EtcdError($0) }.get()
+        }
+        let leader: Row? = try findCandidate(name, at: revision)
+        if leaderKeys.count == Self.maxCachedLeaders { leaderKeys = [:] }
+        leaderKeys[query] = .some(leader?.key)
+        return leader
+    }
+
     private func leader(_ call: EtcdCall, _ name: [UInt8]) {
         do throws(EtcdError) {
             guard let row = try findCandidate(name) else { throw Self.noLeader }
@@ -191,7 +210,7 @@ final class ElectionService {
         func report(at revision: Revision) {
             do throws(EtcdError) {
                 let previous = leader
-                leader = try findCandidate(name, at: revision)
+                leader = try findLeader(name, at: revision)
                 guard let leader, leader != previous else { return }
                 call.send { writer in
                     writer.header(executor.replica.header.at(revision))
