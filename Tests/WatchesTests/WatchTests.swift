@@ -320,6 +320,26 @@ import WatchProtocol
         #expect(member.watches.snapshots.isEmpty && member.watches.byToken.isEmpty)
     }
 
+    @Test func `closed watches leave the index in steps, while their filters are watched again`() {
+        var account = ReferenceLog()
+        var member = Member()
+        for token in 1...2_000 as ClosedRange<UInt64> { member.add(token, .prefix("k\(token)/")) }
+        for token in 1...2_000 as ClosedRange<UInt64> { member.watches.remove(token) }
+        member.step()
+        #expect(member.watches.index.count == 1_488 && member.watches.deadline == .zero)
+        member.add(1, .prefix("k1/"))
+        member.add(2, .prefix("new/"))
+        #expect(member.watches.index.count <= 1_488)
+        for revision in [2, 4] as [UInt64] {
+            account.put("k1/a", "x")
+            account.put("k2/a", "x")
+            member.apply(account.log)
+            let effects = member.settle()
+            #expect(effects.revisions(1) == [revision] && effects.revisions(2).isEmpty)
+        }
+        #expect(member.watches.index.count == 2)
+    }
+
     @Test func `at shutdown a watch gets a bye message with a bookmark to resume from`() {
         var account = ReferenceLog()
         var member = Member()

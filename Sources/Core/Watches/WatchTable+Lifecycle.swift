@@ -121,6 +121,8 @@ extension WatchTable {
             groups[Int(known)].count += 1
             return known
         }
+        // Closed streams must not make the index outgrow what open streams could put in it.
+        freeEmptyGroups(ranges: filter.parts.count)
         lastSerial += 1
         let new = WatcherGroup(serial: lastSerial, filter: filter, count: 1)
         let number: UInt32
@@ -149,11 +151,19 @@ extension WatchTable {
         let number = watcher.group
         groups[Int(number)].count -= 1
         guard groups[Int(number)].count == 0 else { return }
-        let filter = groups[Int(number)].filter
-        byFilter[filter] = nil
-        freeGroups.append(number)
-        for (partIndex, part) in filter.parts.enumerated() {
-            index.remove(part.range, RangeIndex.Watch(group: number, part: UInt16(partIndex)))
+        byFilter[groups[Int(number)].filter] = nil
+        emptyGroups.append(number)
+    }
+
+    /// Frees groups without streams until this many ranges have left the index.
+    mutating func freeEmptyGroups(ranges: Int) {
+        var remaining: Int = ranges
+        while remaining > 0, let number = emptyGroups.popLast() {
+            for (partIndex, part) in groups[Int(number)].filter.parts.enumerated() {
+                index.remove(part.range, RangeIndex.Watch(group: number, part: UInt16(partIndex)))
+                remaining -= 1
+            }
+            freeGroups.append(number)
         }
     }
 

@@ -56,6 +56,8 @@ public struct WatchTable: Sendable {
         /// The maximum number of chunks that the shared reader (for up-to-date streams) sends per call of
         /// `step`. Further matching streams move to their own catch-up readers.
         public var sharedChunks = 4096
+        /// The number of ranges of closed streams after which a step stops removing them from the index.
+        public var removedRanges: Int = 512
         /// The size in bytes of the cache of encoded chunks for catch-up readers.
         public var chunkCache = 4 << 20
         /// The idle time after which a stream gets a heartbeat.
@@ -94,6 +96,8 @@ public struct WatchTable: Sendable {
     var byToken: [UInt64: UInt32] = [:]
     var groups: [WatcherGroup] = []
     var freeGroups: [UInt32] = []
+    /// The groups without streams whose ranges are still in the index.
+    var emptyGroups: [UInt32] = []
     var lastSerial: UInt64 = 0
     var byFilter: [WatchFilter: UInt32] = [:]
     var index = RangeIndex()
@@ -120,13 +124,15 @@ public struct WatchTable: Sendable {
 
     /// Whether there are no open streams.
     public var isEmpty: Bool { count == 0 }
+    /// Whether there are no open streams, and no closed ones to clean up.
+    public var isIdle: Bool { count == 0 && emptyGroups.isEmpty }
     /// Whether the maximum number of streams is open.
     public var isFull: Bool { count >= limits.watchers }
 
     /// The latest time to call ``step(_:at:wall:into:)``, or ``Instant/zero`` if there is work now.
     public var deadline: Instant {
-        guard count > 0 else { return .never }
-        if isLate || !queue.isEmpty || !reportRequests.isEmpty { return .zero }
+        guard !isIdle else { return .never }
+        if isLate || !queue.isEmpty || !reportRequests.isEmpty || !emptyGroups.isEmpty { return .zero }
         return wheel.deadline
     }
 

@@ -79,7 +79,7 @@ final class WatchManager: LoopComponent {
     /// Sends new events to the watches. The events come from the revision history, so nothing is sent while
     /// it is incomplete.
     private func sendDue() {
-        guard !table.isEmpty, core.node.replica.keyspace.isHistoryComplete else { return }
+        guard !table.isIdle, core.node.replica.keyspace.isHistoryComplete else { return }
         for token in table.takeReportRequests() { reportUnsent(on: RequestHandle(rawValue: token)) }
         table.step(core.node.replica.keyspace, at: now, wall: staleness.bookmarkTime, into: &effects)
         performEffects()
