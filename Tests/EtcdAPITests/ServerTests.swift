@@ -186,6 +186,45 @@ private final class Client: CallChannel {
         #expect(client.summary == "4 p4")
     }
 
+    @Test(arguments: [2, 9])
+    func `a cancelled watch no longer delays progress`(start: Int) {
+        node.put("a")
+        let client = watchAll()
+        for request in [
+            #"{"create_request":{"key":"YQ==","start_revision":\#(start)}}"#, #"{"progress_request":{}}"#,
+            #"{"cancel_request":{"watch_id":1}}"#,
+        ] { client.call?.receive(Array(request.utf8)) }
+        #expect(client.summary == "")
+        deliver()
+        #expect(client.summary == "p2")
+    }
+
+    @Test func `a closed stream is cleaned up in steps, while its key is watched again`() {
+        let closed = watchKeyA(from: 0)
+        for _ in 0..<2_000 { closed.call?.receive(Array(#"{"create_request":{"key":"YQ=="}}"#.utf8)) }
+        closed.call?.cancel()
+        server.deliver()
+        #expect(server.watcherCount == 0 && server.hasWork(at: node.keyspace.revision))
+        node.put("a")
+        let client = watchKeyA(from: 0)
+        for _ in 0..<2 {
+            node.put("a")
+            deliver()
+        }
+        #expect(client.summary == "3 4" && closed.summary == "")
+    }
+
+    @Test func `every observer sees each leader of its own election`() {
+        let observers = ["YQ==", "Yg==", "YQ=="].map { call(.observe, #"{"name":"\#($0)"}"#) }
+        for key in ["a/2", "b/1", "a/1", "a/2"] { node.put(key) }
+        node.apply(.deleteRange(.only(Array("a/2".utf8))))
+        node.apply(.deleteRange(.all))
+        node.put("a/3")
+        deliver()
+        let leaders = observers.map { $0.messages.compactMap { $0["kv"]?["mod_revision"]?.string } }
+        #expect(leaders == [["2", "5", "4", "8"], ["3"], ["2", "5", "4", "8"]])
+    }
+
     @Test func `a large fan-out is spread over several steps`() {
         let clients = (0..<60).map { _ in watchAll() }
         for client in clients.dropFirst() { client.unsentBytes = 1 << 20 }

@@ -75,7 +75,7 @@ package final class EtcdServer {
     package var hasLongCalls: Bool { !longCalls.isEmpty }
     package var watcherCount: Int { hub.count }
 
-    /// Whether ``deliver()`` has something to send.
+    /// Whether ``deliver()`` has something to do.
     package func hasWork(at revision: Revision) -> Bool {
         hub.hasWork(at: revision) || maintenance.hasWork
     }

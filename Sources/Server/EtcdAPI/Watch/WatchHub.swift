@@ -35,7 +35,7 @@ final class Watcher {
     }
 
     fileprivate func accepts(_ change: Change) -> Bool {
-        change.revision >= next && !(change.isDelete ? omitsDeletes : omitsPuts)
+        !isRemoved && change.revision >= next && !(change.isDelete ? omitsDeletes : omitsPuts)
     }
 }
 
@@ -52,18 +52,23 @@ final class WatchHub {
     private static let matchesPerStep = 256_000
     /// A message ends after the first revision that makes it this large.
     private static let messageBytes = 256 << 10
+    private static let removalsPerStep: Int = 512
 
     private(set) var count = 0
     /// The synced watchers have been sent all events up to this revision.
     private(set) var revision = Revision.zero
     private var synced = WatcherIndex()
     /// The other watchers, by call, so that a stalled call costs one check for all of its watchers.
-    private var unsynced: [ObjectIdentifier: [Watcher]] = [:]
+    private var unsynced: [ObjectIdentifier: ArraySlice<Watcher>] = [:]
     /// The removed watchers that may still be in `unsynced`. Purging them one by one would be quadratic.
     private var removedCount: Int = 0
+    /// The removed watchers that are still in `synced`. One disconnect can remove too many for one step.
+    private var pendingRemovals: [Watcher] = []
 
     func add(_ watcher: Watcher, at current: Revision) {
-        if synced.isEmpty { revision = current }
+        // Removed watchers must not make the index outgrow the limit.
+        finishRemovals(limit: 1)
+        if count == 0 || synced.isEmpty { revision = current }
         count += 1
         place(watcher)
     }
@@ -73,7 +78,7 @@ final class WatchHub {
         (watcher.isRemoved, count) = (true, count - 1)
         (watcher.onEvents, watcher.onCompacted) = ({ _ in }, { _ in })
         if watcher.isSynced {
-            unindex(watcher)
+            pendingRemovals.append(watcher)
         } else if watcher.call.isFinished {
             unsynced[ObjectIdentifier(watcher.call)] = nil
         } else {
@@ -89,8 +94,19 @@ final class WatchHub {
         watcher.isSynced && revision == current && watcher.next <= current.next
     }
 
+    /// Whether all watchers of a call have been sent everything up to `current`.
+    func hasCaughtUp(_ call: EtcdCall, to current: Revision) -> Bool {
+        revision == current && unsynced[ObjectIdentifier(call)] == nil
+    }
+
     func hasWork(at current: Revision) -> Bool {
-        count > 0 && (revision < current || unsynced.values.contains { $0[0].call.hasCapacity })
+        guard pendingRemovals.isEmpty else { return true }
+        guard count > 0 else { return false }
+        return revision < current || unsynced.values.contains { $0.first?.call.hasCapacity == true }
+    }
+
+    private func finishRemovals(limit: Int) {
+        for _ in 0..<min(limit, pendingRemovals.count) { unindex(pendingRemovals.removeLast()) }
     }
 
     private func place(_ watcher: Watcher) {
@@ -111,18 +127,24 @@ final class WatchHub {
 
     /// Does a bounded amount of work. The revision history must be complete.
     func step(_ keyspace: Keyspace) {
+        finishRemovals(limit: Self.removalsPerStep)
         guard count > 0 else { return }
         if revision < keyspace.revision { advanceSynced(keyspace) }
         var budget = Self.changesPerStep
-        for call in Array(unsynced.keys) where budget > 0 && unsynced[call]?.first?.call.hasCapacity == true {
-            var waiting = (unsynced.removeValue(forKey: call) ?? [])[...]
-            var served: [Watcher] = []
-            while budget > 0, let watcher = waiting.first, watcher.call.hasCapacity {
-                served.append(waiting.removeFirst())
+        for call in Array(unsynced.keys) where budget > 0 {
+            for _ in 0..<(unsynced[call]?.count ?? 0) {
+                guard budget > 0, let watcher = takeUnsynced(of: call) else { break }
                 if !watcher.isRemoved { catchUp(watcher, keyspace, &budget) }
+                place(watcher)
             }
-            for watcher in waiting + served { place(watcher) }
         }
+    }
+
+    /// Dequeues the watcher of a call that has waited longest, if the call has capacity.
+    private func takeUnsynced(of call: ObjectIdentifier) -> Watcher? {
+        guard unsynced[call]?.first?.call.hasCapacity == true else { return nil }
+        defer { if unsynced[call]?.isEmpty == true { unsynced[call] = nil } }
+        return unsynced[call]?.popFirst()
     }
 
     private func advanceSynced(_ keyspace: Keyspace) {

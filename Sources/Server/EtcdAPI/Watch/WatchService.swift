@@ -8,6 +8,8 @@ final class WatchService {
         /// The user against whose limit the watches count.
         let user: String
         var watches: [Int64: Watch] = [:]
+        /// The start revisions that may still be in the future, by watch ID.
+        var futureStarts: [Int64: Revision] = [:]
         var nextID: Int64 = 0
         /// Whether a create request waits for its authorization. Later requests must not overtake it.
         var isAuthorizing = false
@@ -50,7 +52,9 @@ final class WatchService {
         call.onInput = { [self] in handleRequests(of: stream) }
         call.cleanUp = { [self] _ in
             (streams[key], progressRequests[key]) = (nil, nil)
-            for id in Array(stream.watches.keys) { remove(id, from: stream) }
+            for watch in stream.watches.values { hub.remove(watch.watcher) }
+            releaseQuota(stream.watches.count, of: stream.user)
+            stream.watches = [:]
         }
         handleRequests(of: stream)
     }
@@ -174,6 +178,7 @@ final class WatchService {
             }
         }
         stream.watches[id] = watch
+        if start > current.next { stream.futureStarts[id] = start }
         watchesByUser[stream.user, default: 0] += 1
         hub.add(watcher, at: current)
         send(on: stream, id, at: current) { $0.bool(3, "created", true) }
@@ -182,8 +187,13 @@ final class WatchService {
     @discardableResult private func remove(_ id: Int64, from stream: Stream) -> Bool {
         guard let watch = stream.watches.removeValue(forKey: id) else { return false }
         hub.remove(watch.watcher)
-        watchesByUser[stream.user] = watchesByUser[stream.user].flatMap { $0 > 1 ? $0 - 1 : nil }
+        stream.futureStarts[id] = nil
+        releaseQuota(1, of: stream.user)
         return true
+    }
+
+    private func releaseQuota(_ count: Int, of user: String) {
+        watchesByUser[user] = watchesByUser[user].flatMap { $0 > count ? $0 - count : nil }
     }
 
     /// Cancels the watches whose user has lost the permission.
@@ -238,9 +248,10 @@ final class WatchService {
     /// Reports the current revision, if every watch of the stream has been sent all events up to it.
     private func answerProgress(on stream: Stream) -> Bool {
         let current = executor.replica.header.revision
-        guard stream.watches.values.allSatisfy({ hub.isCurrent($0.watcher, at: current) }) else {
-            return false
-        }
+        guard stream.watches.isEmpty || hub.hasCaughtUp(stream.call, to: current),
+            stream.futureStarts.values.allSatisfy({ $0 <= current.next })
+        else { return false }
+        stream.futureStarts = [:]
         send(on: stream, Self.noWatch, at: current)
         return true
     }

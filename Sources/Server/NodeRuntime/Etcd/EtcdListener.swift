@@ -108,7 +108,11 @@ final class EtcdListener: EnvironmentAccess {
                 accessVersion = replica.core.node.replica.keyspace.access.version
                 server.reauthorize()
             }
-            if server.hasLongCalls, replica.core.node.replica.keyspace.isHistoryComplete { server.deliver() }
+            if server.hasLongCalls || server.hasWork(at: replica.core.node.replica.keyspace.revision),
+                replica.core.node.replica.keyspace.isHistoryComplete
+            {
+                server.deliver()
+            }
             replica.finishTransfers(at: now)
         }
         transport.flush(on: poller)
