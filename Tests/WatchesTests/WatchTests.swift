@@ -340,6 +340,20 @@ import WatchProtocol
         #expect(member.watches.index.count == 2)
     }
 
+    @Test func `a backlog of the last closed watch does not keep the table busy`() {
+        var account = ReferenceLog()
+        var member = Member()
+        member.add(1, .key("a"))
+        for _ in 0...member.watches.limits.sharedChanges { account.put("b", "x") }
+        member.apply(account.log)
+        member.step()
+        #expect(member.watches.deadline == .zero)
+        member.watches.remove(1)
+        member.add(2, .key("a"))
+        member.step()
+        #expect(member.watches.deadline > .zero)
+    }
+
     @Test func `at shutdown a watch gets a bye message with a bookmark to resume from`() {
         var account = ReferenceLog()
         var member = Member()

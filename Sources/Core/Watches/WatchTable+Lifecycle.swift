@@ -12,7 +12,7 @@ extension WatchTable {
         into effects: inout [WatchEffect]
     ) {
         precondition(!isFull && byToken[token] == nil && !request.filter.parts.isEmpty)
-        if count == 0 { frontier = keyspace.revision }
+        if count == 0 { (frontier, isLate) = (keyspace.revision, false) }
         var watcher = Watcher()
         watcher.token = token
         watcher.group = joinGroup(request.filter)

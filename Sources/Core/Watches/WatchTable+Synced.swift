@@ -10,7 +10,7 @@ extension WatchTable {
     public mutating func step(
         _ keyspace: Keyspace, at now: Instant, wall: WallTime, into effects: inout [WatchEffect]
     ) {
-        freeEmptyGroups(ranges: limits.removedRanges)
+        freeEmptyGroups(ranges: limits.removalsPerStep)
         guard count > 0 else { return }
         if frontier < keyspace.revision { advanceSharedReader(keyspace, at: now, into: &effects) }
         if !queue.isEmpty { runCatchUpReaders(keyspace, at: now, wall: wall, into: &effects) }

@@ -57,7 +57,7 @@ public struct WatchTable: Sendable {
         /// `step`. Further matching streams move to their own catch-up readers.
         public var sharedChunks = 4096
         /// The number of ranges of closed streams after which a step stops removing them from the index.
-        public var removedRanges: Int = 512
+        public var removalsPerStep: Int = 512
         /// The size in bytes of the cache of encoded chunks for catch-up readers.
         public var chunkCache = 4 << 20
         /// The idle time after which a stream gets a heartbeat.

@@ -61,6 +61,7 @@ final class WatchesDeliverAll: Invariant {
         limits.catchUpChanges = 60
         limits.sharedChanges = 30
         limits.sharedChunks = 60
+        limits.removalsPerStep = 1
         limits.chunkCache = 4000
         return limits
     }()
@@ -83,7 +84,7 @@ final class WatchesDeliverAll: Invariant {
                 }
             }
         case .applied(let node):
-            if tables[node].isEmpty { return }
+            if tables[node].isIdle { return }
             try serve(node, observations)
             if random.next(below: 64) == 0 { move(observations) }
         case .ended:
@@ -180,7 +181,7 @@ final class WatchesDeliverAll: Invariant {
     }
 
     private func finish(_ node: Int, _ observations: ClusterObservations) throws(Violation) {
-        guard let keyspace = observations.source?.keyspace(of: node), !tables[node].isEmpty else { return }
+        guard let keyspace = observations.source?.keyspace(of: node), !tables[node].isIdle else { return }
         for _ in 0..<10_000 {
             try serve(node, observations, toTheEnd: true)
             reportUnsent(node)
