@@ -225,6 +225,12 @@ private final class Client: CallChannel {
         #expect(leaders == [["2", "5", "4", "8"], ["3"], ["2", "5", "4", "8"]])
     }
 
+    @Test func `of candidates created together, the first key leads`() {
+        node.apply(
+            .batch(["a/1", "a/2"].map { BatchPut(key: Array($0.utf8), value: []) }, createOnly: false))
+        #expect(call(.leader, #"{"name":"YQ=="}"#).messages.first?["kv"]?["key"]?.string == "YS8x")
+    }
+
     @Test func `a large fan-out is spread over several steps`() {
         let clients = (0..<60).map { _ in watchAll() }
         for client in clients.dropFirst() { client.unsentBytes = 1 << 20 }

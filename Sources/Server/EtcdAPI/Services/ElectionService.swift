@@ -9,7 +9,6 @@ final class ElectionService {
     /// The time to live of the lease for a request without one. Nothing renews it.
     private static let defaultLeaseMilliseconds: Int64 = 60_000
     private static let maxCandidates = 10_000
-    private static let maxCachedLeaders: Int = 256
     private static let noLeader = EtcdError(.unknown, "election: no leader")
 
     private struct Candidate {
@@ -30,6 +29,8 @@ final class ElectionService {
     private let hub: WatchHub
     /// Recent leaders' keys, so that an election's observers share one scan of its candidates.
     private var leaderKeys: [LeaderQuery: [UInt8]?] = [:]
+    /// The store's revision when `leaderKeys` was last cleared.
+    private var cacheRevision: Revision = .zero
 
     init(_ executor: CallExecutor, _ hub: WatchHub) { (self.executor, self.hub) = (executor, hub) }
 
@@ -94,9 +95,8 @@ final class ElectionService {
         var found: Row?
         let result = keyspace.forEach(in: range, at: revision, withValues: false) { row in
             if let before, row.createRevision.rawValue >= before { return true }
-            if found.map({ ($0.createRevision < row.createRevision) == (before != nil) }) ?? true {
-                found = row
-            }
+            let (new, best) = (row.createRevision, found?.createRevision)
+            if best.map({ before == nil ? new < $0 : new > $0 }) ?? true { found = row }
             return true
         }
         if case .failure(let error) = result { throw EtcdError(error) }
@@ -193,7 +193,10 @@ final class ElectionService {
             return try executor.replica.keyspace.row(key, at: revision).mapError { EtcdError($0) }.get()
         }
         let leader: Row? = try findCandidate(name, at: revision)
-        if leaderKeys.count == Self.maxCachedLeaders { leaderKeys = [:] }
+        let current: Revision = executor.replica.header.revision
+        if cacheRevision != current || leaderKeys.count == WatchHub.changesPerStep {
+            (leaderKeys, cacheRevision) = ([:], current)
+        }
         leaderKeys[query] = .some(leader?.key)
         return leader
     }
@@ -207,10 +210,10 @@ final class ElectionService {
 
     private func observe(_ call: EtcdCall, _ name: [UInt8]) {
         var leader: Row?
-        func report(at revision: Revision) {
+        func report(at revision: Revision, knownLeader: Row? = nil) {
             do throws(EtcdError) {
                 let previous = leader
-                leader = try findLeader(name, at: revision)
+                leader = if let knownLeader { knownLeader } else { try findLeader(name, at: revision) }
                 guard let leader, leader != previous else { return }
                 call.send { writer in
                     writer.header(executor.replica.header.at(revision))
@@ -223,7 +226,8 @@ final class ElectionService {
         watcher.onEvents = { events in
             // While there is a leader, only a change of its own key matters.
             for event in events where leader == nil || leader?.key == event.row.key {
-                report(at: event.row.modRevision)
+                let isUpdate: Bool = event.row.createRevision == leader?.createRevision
+                report(at: event.row.modRevision, knownLeader: isUpdate ? event.row : nil)
             }
         }
         watcher.onCompacted = { _ in call.finish(.compacted) }

@@ -24,7 +24,8 @@ final class Watcher {
 
     /// The watcher needs no change before this revision.
     fileprivate(set) var next: Revision
-    /// Whether the watcher has been sent everything up to the hub's revision, and is in the index.
+    /// Whether the watcher is in the index. Unless removed, it has then been sent all events up to the hub's
+    /// revision.
     fileprivate var isSynced = false
     fileprivate var isRemoved = false
     /// The matching changes that have been found in this step.
@@ -47,7 +48,7 @@ final class Watcher {
 final class WatchHub {
     static let maxWatchers = 200_000
     /// The number of changes that one step examines for the synced watchers, and for the others.
-    private static let changesPerStep = 8_192
+    static let changesPerStep = 8_192
     /// If the changes of one step make more events than this, their watchers catch up one by one.
     private static let matchesPerStep = 256_000
     /// A message ends after the first revision that makes it this large.
@@ -66,7 +67,7 @@ final class WatchHub {
     private var pendingRemovals: [Watcher] = []
 
     func add(_ watcher: Watcher, at current: Revision) {
-        // Removed watchers must not make the index outgrow the limit.
+        // Removed watchers must not make the index outgrow `maxWatchers`.
         finishRemovals(limit: 1)
         if count == 0 || synced.isEmpty { revision = current }
         count += 1

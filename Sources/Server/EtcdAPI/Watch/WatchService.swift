@@ -248,10 +248,10 @@ final class WatchService {
     /// Reports the current revision, if every watch of the stream has been sent all events up to it.
     private func answerProgress(on stream: Stream) -> Bool {
         let current = executor.replica.header.revision
-        guard stream.watches.isEmpty || hub.hasCaughtUp(stream.call, to: current),
-            stream.futureStarts.values.allSatisfy({ $0 <= current.next })
-        else { return false }
-        stream.futureStarts = [:]
+        guard stream.watches.isEmpty || hub.hasCaughtUp(stream.call, to: current) else { return false }
+        let started: [Int64] = stream.futureStarts.prefix { $0.value <= current.next }.map(\.key)
+        for id in started { stream.futureStarts[id] = nil }
+        guard stream.futureStarts.isEmpty else { return false }
         send(on: stream, Self.noWatch, at: current)
         return true
     }
