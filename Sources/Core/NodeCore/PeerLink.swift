@@ -29,7 +29,7 @@ public struct PeerLink: Sendable {
         var batchBytes = 4 << 20
         /// The same on a link with low latency. Copying a larger request would delay both nodes' clients.
         var lowLatencyBatchBytes: Int = 3 << 19
-        /// How that limit grows with the round-trip time, because a distant peer needs more bytes in flight.
+        /// The request size allowed per millisecond of round-trip time. Distant peers need more in flight.
         var bytesPerMillisecond: Int = 64 << 10
         /// The size in bytes above which a request counts as large. The entries of a large request are not
         /// resent while it is in flight.

@@ -148,7 +148,7 @@ extension Keyspace {
             }
     }
 
-    /// What skipping one range counts against a catch-up budget, in changes.
+    /// The cost of skipping one range, in changes of the catch-up budget.
     package static let unchangedCheckCost: Int = 16
 
     /// Returns the number of deleted keys that a read of the past has to skip. Replicas may differ in it.
