@@ -322,8 +322,9 @@ private struct Trial {
         for index in clients.indices where !clients[index].isGone {
             members[clients[index].member].watches.remove(clients[index].token)
         }
-        for member in members {
+        for var member in members {
             #expect(member.watches.isEmpty && member.watches.unsyncedCount == 0)
+            member.step()
             #expect(member.watches.deadline == .never)
         }
     }
