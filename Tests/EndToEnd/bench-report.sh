@@ -9,11 +9,15 @@ source "$(dirname "$0")/etcd-lib.sh"
 NODES=1 ETCD_SCHEME=https
 AT=$(etcd_url 5) PARLEY_ENDPOINTS=$(endpoints)
 export PARLEY_ENDPOINTS ETCDCTL_CACERT=$PARLEY_CA
-# shellcheck disable=SC2119 # the flags are optional
-start_secured
+start_secured --listen-etcd "$(etcd_address 1)"
 start_real_etcd 5 --cert-file "$WORK/certs/n1.crt" --key-file "$WORK/certs/n1.key" --bcrypt-cost 4
 { ctl put bench/other 1 && ctl user add root:secret && ctl auth enable; } >/dev/null 2>&1
 export ETCDCTL_USER=root:secret
+"$PARLEY_BIN" ns create k >/dev/null
+PARLEY_NS=k "$PARLEY_BIN" bench report stale --output "$WORK/own" --duration 100ms --rounds 1 --keys 100 \
+    --etcd "$(etcd_url 1)" --etcd-ca "$PARLEY_CA" >/dev/null
+check "the report names the namespace" grep -q '^- Parley .*/ns/k' "$WORK/own/report.md"
+check "Parley's etcd port is not called etcd" grep -q '^- etcd API of Parley ' "$WORK/own/report.md"
 enable_authentication
 admin put bench/other 1 >/dev/null
 grant bench 'read,write,watch=kv:bench/*' 'write,acquire=tasks:bench-*'

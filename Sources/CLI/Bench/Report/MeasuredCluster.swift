@@ -33,9 +33,12 @@ final class MeasuredCluster {
     func metrics() -> [NodeMetrics] { targets.map { NodeMetrics(of: $0, timeout: timeout) } }
 
     func describe() -> Report.System {
-        Report.System(
-            name: name, version: metrics().compactMap(\.version).first, api: isEtcd ? "gRPC" : "HTTP/1.1",
-            nodes: targets.map(\.address), usesTLS: targets.contains { $0.tls != nil })
+        let node: NodeMetrics? = metrics().first { $0.version != nil }
+        return Report.System(
+            name: isEtcd && node?.isParley == true ? "etcd API of Parley" : name, version: node?.version,
+            api: isEtcd ? "gRPC" : "HTTP/1.1",
+            nodes: targets.map { $0.address + String(decoding: $0.basePath, as: UTF8.self) },
+            usesTLS: targets.contains { $0.tls != nil })
     }
 
     func unusedKey() -> String {

@@ -5,6 +5,7 @@ struct NodeMetrics {
     var cpuSeconds: Double?
     var residentBytes: Double?
     var isLeader = false
+    var isParley: Bool = false
     var version: String?
 
     /// Has no values if the node does not serve metrics at its client URL.
@@ -14,6 +15,7 @@ struct NodeMetrics {
         guard let connection = try? BenchConnection(to: node, timeout: timeout),
             (try? connection.call(BenchRequest(method: "GET", path: "/metrics"))) != nil
         else { return }
+        isParley = connection.parser.header("server")?.hasPrefix("parley/") == true
         version = connection.parser.header("server")?.split(separator: "/").last.map(String.init)
         for line in connection.body.split(separator: 10) {
             let words = line.split(separator: 32).map { String(decoding: $0, as: UTF8.self) }
