@@ -9,6 +9,7 @@ import Testing
 private final class Node: EtcdReplica, EtcdAuthority {
     var keyspace = Keyspace()
     var offloads = 0
+    var maxWatches: Int?
     let (status, isNamespace, responseBudget, isAuthEnabled) = (ReplicaStatus(), false, Int.max, false)
     var header: ResponseHeader { ResponseHeader(revision: keyspace.revision) }
 
@@ -50,7 +51,7 @@ private final class Node: EtcdReplica, EtcdAuthority {
         then(.success(password))
     }
     func admitRequest(of _: EtcdCall) -> Bool { true }
-    func watchLimit(of _: EtcdCall) -> Int? { nil }
+    func watchLimit(of _: EtcdCall) -> Int? { maxWatches }
 }
 
 private final class Client: CallChannel {
@@ -212,6 +213,16 @@ private final class Client: CallChannel {
             deliver()
         }
         #expect(client.summary == "3 4" && closed.summary == "")
+    }
+
+    @Test func `a closed stream releases exactly its share of the user's limit`() {
+        node.maxWatches = 5
+        let (closed, open) = (watchAll(), watchAll())
+        let create = Array(#"{"create_request":{"key":"YQ=="}}"#.utf8)
+        for _ in 0..<2 { closed.call?.receive(create) }
+        closed.call?.cancel()
+        for _ in 0..<9 { open.call?.receive(create) }
+        #expect(server.watcherCount == 5)
     }
 
     @Test func `every observer sees each leader of its own election`() {

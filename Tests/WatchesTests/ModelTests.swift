@@ -8,7 +8,8 @@ import Primitives
 import Store
 import Testing
 import WatchProtocol
-import Watches
+
+@testable import Watches
 
 /// The state of one simulated client.
 private struct Client {
@@ -325,7 +326,7 @@ private struct Trial {
         for var member in members {
             #expect(member.watches.isEmpty && member.watches.unsyncedCount == 0)
             member.step()
-            #expect(member.watches.deadline == .never)
+            #expect(member.watches.deadline == .never && member.watches.index.count == 0)
         }
     }
 }
