@@ -53,8 +53,14 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let timeZones = FormatLevel(3)
     /// Adds a command that frees many expired key versions.
     public static let freeHistory = FormatLevel(3)
+    /// Adds a grace period for renewable resources after a loss of quorum.
+    public static let outageGrace = FormatLevel(4)
+    /// Adds the nodes' disk and descriptor capacity to the catalogue, and placement that considers them.
+    public static let nodeCapacity = FormatLevel(4)
+    /// Adds a size limit to namespaces.
+    public static let namespaceLimits = FormatLevel(4)
     /// The highest level that this build reads.
-    public static let newest = FormatLevel(3)
+    public static let newest = FormatLevel(4)
 
     /// Orders by number.
     public static func < (a: FormatLevel, b: FormatLevel) -> Bool { a.rawValue < b.rawValue }
