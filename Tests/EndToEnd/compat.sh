@@ -74,21 +74,59 @@ missing_lines() {
     dump_secured | tr -d , >"$WORK/actual" && tr -d , <"$WORK/shown" >"$WORK/expected" || return
     diff --unchanged-line-format= --new-line-format= "$WORK/expected" "$WORK/actual" || [ $? = 1 ]
 }
-check_secured() { # check_secured RELEASE
+restore_all() { # restore_all FILE
     local i
+    for i in $NODES; do
+        "$PARLEY_BIN" restore "$1" --name "n$i" --data-dir "$WORK/n$i" --cluster-name restored --cluster "$(cluster)" >/dev/null
+    done
+}
+check_secured() { # check_secured RELEASE
     tar -C "$WORK" -xJf "$fixtures/$1/secured.tar.xz"
     start_all
     wait_ready
     no_output "$1: its users, roles, limits and quotas are kept" missing_lines
     reset
-    for i in $NODES; do
-        "$PARLEY_BIN" restore "$WORK/backup.parley" --name "n$i" --data-dir "$WORK/n$i" --cluster-name restored \
-            --cluster "$(cluster)" >/dev/null
-    done
+    restore_all "$WORK/backup.parley"
     start_all --cluster-name restored
     wait_ready
     no_output "$1: its backup is restored" missing_lines
     reset
+}
+
+# Prints what format level 3 added. The format is that of the file `shown` in level3.tar.xz.
+dump_level3() {
+    local name native etcd consul
+    native=$(url 1)
+    etcd=$(url 11)
+    consul=$(url 21)
+    get "$native/ns" | jq -c '[.items[].name] | sort'
+    for name in orders carts; do
+        get "$native/ns/$name/kv?count" | jq .count
+        get "$native/ns/$name/kv?limit=20" | jq -c '[.items[] | [.key, .value[:20]]]'
+    done
+    get -w '\n' "$native"/ns/carts/kv/{a..f}/late
+    get "$native/ns/orders/tasks?kind=ship" | jq -c '[.items[] | [.id, .state]]'
+    get "$native/services/web" | jq -c '[.instances[] | [.id, .address, .port, .tags, .meta]]'
+    get "$native"/schedules/{early,late} | jq -c '[.cron, .time_zone]'
+    get "$etcd/v3/kv/range" -d '{"key":"ZS8=","range_end":"ZTA="}' | jq -Sc .kvs
+    get "$consul/v1/kv/c/?recurse" | jq -c '[.[] | [.Key, .Flags, .Value, .Session, .LockIndex]]'
+    get "$consul/v1/catalog/service/db" | jq -c '[.[] | [.ServiceID, .ServicePort]]'
+}
+expect_level3() { # expect_level3 NAME [FLAG...]
+    local i
+    for i in $NODES; do
+        start "$i" --listen-etcd "127.0.0.1:$((PORT + i + 9))" --listen-consul "127.0.0.1:$((PORT + i + 19))" "${@:2}"
+    done
+    wait_ready
+    dump_level3 >"$WORK/actual"
+    check "$1" diff "$WORK/shown" "$WORK/actual"
+    reset
+}
+check_level3() { # check_level3 RELEASE
+    tar -C "$WORK" -xJf "$fixtures/$1/level3.tar.xz"
+    expect_level3 "$1: its namespaces, services, and etcd and Consul data are kept"
+    restore_all "$WORK/backup.tar"
+    expect_level3 "$1: its backup archive is restored" --cluster-name restored
 }
 
 serves() { # serves VALUE: every node accepts a write and returns the last one
@@ -102,6 +140,8 @@ replace() { # replace RELEASE NODE PROGRAM STEP
     wait_ready
     check "$1: rolling upgrade, $4" serves "$4"
 }
+has_namespaces() { [ -e "$fixtures/$1/level3.tar.xz" ]; }
+is_settled() { [ "$(get "$(url 2)/ns/solo" | jq -r .state)" = ready ]; }
 check_upgrade() { # check_upgrade RELEASE
     [ -e "$old" ] || { skip "$1: the rolling upgrade needs the release's program in ../shared"; return; }
     PARLEY_BIN=$old start_all
@@ -109,7 +149,16 @@ check_upgrade() { # check_upgrade RELEASE
     check "$1: rolling upgrade, all-old" serves all-old
     replace "$1" 1 "$PARLEY_BIN" one-new
     replace "$1" 2 "$PARLEY_BIN" two-new
+    if has_namespaces "$1"; then
+        get -o /dev/null -X PUT "$(url 1)/ns/solo" --json '{"nodes":["n1"]}'
+        get -o /dev/null -X PUT "$(url 1)/ns/solo/kv/k?timeout=10s" -d kept
+    fi
     replace "$1" 1 "$old" one-rolled-back
+    if has_namespaces "$1"; then
+        get -o /dev/null -X PATCH "$(url 2)/ns/solo" --json '{"nodes":["n3"]}'
+        check "$1: a new node's namespace survives the rollback, and moves to an old node" within 30 is_settled
+        same "$1: with its data" kept "$(get "$(url 3)/ns/solo/kv/k")"
+    fi
     replace "$1" 1 "$PARLEY_BIN" two-new-again
     replace "$1" 3 "$PARLEY_BIN" all-new
     same "$1: the first writes are still there" all-old "$(get "$(url 1)/kv/all-old-2")"
@@ -130,5 +179,6 @@ for document in "$fixtures"/*/openapi.json.xz; do
     check_data "$release"
     # The first release had no authentication and no backups.
     [ "$release" = 78509e5 ] || check_secured "$release"
+    if has_namespaces "$release"; then check_level3 "$release"; fi
     check_upgrade "$release"
 done

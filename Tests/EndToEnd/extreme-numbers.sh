@@ -4,7 +4,7 @@
 . "$(dirname "$0")/lib.sh"
 start_all
 wait_ready
-supports_every_operation() { get "$(url 1)/cluster" | jq -e '.level >= 3' >/dev/null; }
+supports_every_operation() { get "$(url 1)/cluster" | jq -e '.level >= 4' >/dev/null; }
 check "the cluster has agreed on its format level" within 30 supports_every_operation
 check "every operation survives extreme numbers" python3 -B "$(dirname "$0")/extreme_numbers.py" "$(url 1)"
 for i in $NODES; do

@@ -24,7 +24,7 @@ valgrind --quiet --undef-value-errors=no --fair-sched=yes --suppressions="$WORK/
     --enable-faults </dev/null >>"$WORK/n3.log" 2>&1 &
 PID[3]=$!
 wait_ready
-has_newest_level() { get "$(url 3)/cluster" | jq -e '.level >= 3 and .level_waits_for == null' >/dev/null; }
+has_newest_level() { get "$(url 3)/cluster" | jq -e '.level >= 4 and .level_waits_for == null' >/dev/null; }
 has_no_leaks() {
     timeout 120 vgdb --vgdb-prefix="$WORK/vgdb" --pid="${PID[3]}" --max-invoke-ms=0 \
         -c leak_check full definiteleak any -c v.info n_errs_found >"$WORK/leaks" 2>&1 &&

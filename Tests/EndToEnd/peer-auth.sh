@@ -8,7 +8,7 @@ serves() { [ "$(root "$(url "$1")/kv/secret")" = private-value ] && [ "$(status 
 is_closed() { [ "$(status "$(url "$1")/peer/cluster")" = 403 ]; }
 secret_of() { head -1 "$WORK/n$1/peer-secret" 2>/dev/null; }
 shares_secret() { [ -n "$(secret_of "$1")" ] && [ "$(secret_of "$1")" = "$(secret_of "$2")" ]; }
-is_at_level_3() { grep -q "level 3" "$WORK/n$1.log"; }
+has_newest_level() { grep -q "level 4" "$WORK/n$1.log"; }
 join() { # join NODE PORT-OF-NODE [TOKEN]
     env ${3:+"PARLEY_AUTH_TOKEN=$3"} "$PARLEY_BIN" serve --name "n$1" --listen "127.0.0.1:$((PORT + $2 - 1))" --data-dir "$WORK/n$1" \
         --join "$(url 1),$(url 2)" </dev/null >>"$WORK/n$1.log" 2>&1 &
@@ -18,7 +18,7 @@ join() { # join NODE PORT-OF-NODE [TOKEN]
 token=
 start_all
 wait_ready
-within 10 is_at_level_3 1
+within 10 has_newest_level 1
 same "without authentication the peer routes are open" 200 "$(status "$(url 1)/peer/cluster")"
 token=$("$PARLEY_BIN" auth bootstrap --endpoints "$(endpoints)")
 parley put secret private-value >/dev/null

@@ -58,9 +58,9 @@ struct BinaryTests {
         #expect(throws: WireError.notAnEnvelope) { try Envelope(decoding: []) }
         #expect(throws: WireError.notAnEnvelope) { try Envelope(decoding: Array("{\"batch\": 300, 1".utf8)) }
         var later = header
-        later[4] = 5
-        #expect(throws: WireError.unknownVersion(5)) { try Envelope(decoding: sealed(later + [0])) }
-        #expect(WireError.unknownVersion(5).description.contains("this node supports up to 4"))
+        later[4] = 6
+        #expect(throws: WireError.unknownVersion(6)) { try Envelope(decoding: sealed(later + [0])) }
+        #expect(WireError.unknownVersion(6).description.contains("this node supports up to 5"))
     }
 
     @Test func `a batch carries its cluster's agreed format level`() throws {
