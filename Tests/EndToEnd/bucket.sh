@@ -82,5 +82,19 @@ check "and they are found and aborted" within 10 no_uploads
 check "retention catches up" within 10 count_is a 2
 end KILL 1
 
+rm -rf "$WORK/n1"
+serve_daily() { start 1 --backup-every 24h --backup-to s3://bucket/final; wait_ready; get -X PUT "$(url 1)/kv/write" -d "$1" >/dev/null; }
+has_final() { get "$store/_keys" | sed -n "s|^final/|$store/_object/&|p" | xargs curl -fsS -m 10 | grep -a "$1" >/dev/null; }
+faults deny-list
+serve_daily before-the-stop
+end TERM 1
+check "SIGTERM uploads the last writes, even without the permission to list" has_final before-the-stop
+signal STOP 9
+serve_daily not-uploaded
+began=$SECONDS
+end TERM 1
+check "a store that hangs delays the exit only briefly" test "$STATUS" = 0 -a $((SECONDS - began)) -lt 20
+check "and the log says so" logged "may lack the last writes.*has not finished"
+
 start 1 --backup-to "http://127.0.0.1/a b"
 check "what is no bucket is rejected" within 5 logged "a bucket URL must be https://host/bucket/prefix"

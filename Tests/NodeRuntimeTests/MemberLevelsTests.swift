@@ -28,4 +28,14 @@ import Testing
     @Test func `a single node's common format level is its own`() {
         #expect(MemberLevels(own: .newest, peers: 0).common == .newest)
     }
+
+    @Test func `a namespace follows the level of the root group`() {
+        var levels: MemberLevels = MemberLevels(own: .newest, peers: 1)
+        #expect(levels.next(after: .namespaces, root: .newest) == .newest)
+        #expect(levels.next(after: .namespaces, root: nil) == nil)
+        levels.record("\(FormatLevel.newest)", of: 0)
+        #expect(levels.next(after: .namespaces, root: nil) == .newest)
+        #expect(levels.next(after: .namespaces, root: .namespaces) == nil)
+        #expect(levels.next(after: .first, root: .namespaces) == .namespaces)
+    }
 }

@@ -142,7 +142,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
         "Synchronization": [
             "ConnectionAdmission.swift", "SecretReloader.swift", "AuditFile.swift", "InjectedDiskDelay.swift",
             "DigestJob.swift",
-            "Discovery.swift", "S3Bucket.swift", "PeerKeyring.swift",
+            "Discovery.swift", "S3Bucket.swift", "PeerKeyring.swift", "BackupDestination.swift",
         ],
         // Used for S3 backups. Peer traffic goes through PeerTransport, which is given the credentials.
         "Curl": [

@@ -1,6 +1,7 @@
 import ArgumentParser
 import CLISupport
 import Commands
+import Glibc
 import NodeRuntime
 import ParleyClient
 import Platform
@@ -36,7 +37,7 @@ struct Backup: ParsableCommand {
             Terminal.line(
                 "valid: \(formatCount(backup.keys, "key")) as of revision \(backup.revision), last changed "
                     + "\(backup.time.rfc3339), \(backup.bytes) bytes")
-            printNamespaces(of: backup)
+            printDetails(of: backup)
             for name in backup.absentNamespaces { Terminal.line("namespace \(name): not in this file") }
         }
     }
@@ -81,7 +82,7 @@ struct Restore: ParsableCommand {
     @Flag(
         help: """
             With --at, assume that a namespace whose files end before that time had no later writes. \
-            Writes in files that are missing from the end are lost without a warning.
+            Writes in files that are missing from the end are lost; a warning says where the files end.
             """)
     var assumeIdle = false
     @Option(
@@ -126,12 +127,13 @@ struct Restore: ParsableCommand {
         Terminal.line(
             "\(configuration.dataDirectory) is ready for parley serve: \(formatCount(backup.keys, "key")) "
                 + "as of " + (at ?? "revision \(backup.revision)"))
-        printNamespaces(of: backup)
+        printDetails(of: backup)
     }
 }
 
-private func printNamespaces(of backup: BackupSummary) {
+private func printDetails(of backup: BackupSummary) {
     for (name, keys) in backup.namespaces { Terminal.line("namespace \(name): \(formatCount(keys, "key"))") }
+    for warning in backup.warnings { Terminal.write("parley: warning: \(warning)\n", to: STDERR_FILENO) }
 }
 
 /// Runs `body` and converts its `StartError` to a `CommandFailure`.

@@ -22,6 +22,7 @@ final class BackupCoordinator: LoopComponent {
     private(set) var schedule: BackupScheduler?
     /// The progress of incremental backups; nil until a full backup has started.
     private var incremental: IncrementalScheduler?
+    private var wasRemoved: Bool = false
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, mailbox: Mailbox<NodeInput>,
@@ -47,6 +48,10 @@ final class BackupCoordinator: LoopComponent {
         guard schedule != nil else { return }
         scheduler.addDeadline { [self] in min(schedule?.next ?? .never, incremental?.next ?? .never) }
         scheduler.on(.timers) { [self] in
+            if core.node.isRemoved, !wasRemoved {
+                wasRemoved = true
+                flush()
+            }
             advanceFullBackup()
             advanceIncremental()
         }
@@ -56,7 +61,27 @@ final class BackupCoordinator: LoopComponent {
         schedule.map { [$0.stats(since: environment.startedAt, at: now)] } ?? []
     }
 
-    func logWasTruncated() { incremental?.logWasCompacted(at: now) }
+    /// Under load, the next compaction could drop entries before they are due to be backed up.
+    func logWasTruncated() { flush() }
+
+    /// Starts the next incremental file without waiting for its interval.
+    func flush() { incremental?.expedite(at: now) }
+
+    /// The input of the replica's final backup.
+    var source: BackupSource {
+        let isIntact: Bool = schedule.map { $0.written != nil && !$0.isCopying && $0.failure == nil } ?? false
+        return BackupSource(
+            namespace: configuration.namespace, history: core.node.replica.keyspace.historyID,
+            committed: core.node.replica.keyspace.appliedIndex,
+            completeUntil: currentAsOf ?? WallTime(milliseconds: 0),
+            copied: isIntact ? incremental?.last : nil)
+    }
+
+    /// The last time at which the replica is known to have applied everything that was committed.
+    private var currentAsOf: WallTime? {
+        let lag: Int64? = core.node.replica.raft.isReady ? 0 : core.lagMilliseconds
+        return lag.map { WallTime(milliseconds: wall.milliseconds - $0) }
+    }
 
     private func owner(_ clock: BackupScheduler) -> BackupOwner {
         BackupOwner(
@@ -137,9 +162,9 @@ final class BackupCoordinator: LoopComponent {
         defer { schedule = clock }
         switch progress {
         case nil: fail(&clock, failure ?? "")
-        case .began(let base, let copied, let isFirst):
+        case .began(let base, let coverage, let isFirst):
             (clock.base, clock.isFirst) = (base, isFirst)
-            beginIncremental(after: base, copied: clock.hasGap ? nil : copied)
+            beginIncremental(after: base, continuing: clock.hasGap ? nil : coverage)
             if clock.hasGap { (clock.hasGap, clock.incrementalFailure) = (false, nil) }
         case .finished(let base, let retentionFailure, let untagged):
             let destination = clock.plan.destination
@@ -170,13 +195,18 @@ final class BackupCoordinator: LoopComponent {
         clock.due = now + min(BackupScheduler.retryDelay, clock.plan.interval)
     }
 
-    /// Starts incremental backups when a full backup begins. `copied` is the last entry backed up before this
-    /// node started; copying resumes after it if the log still has the entries.
-    private func beginIncremental(after base: BackupBase, copied: LogIndex?) {
+    /// Starts incremental backups when a full backup begins. They continue the destination's files as far as
+    /// the log allows, so that a restart or a move leaves no gap.
+    private func beginIncremental(after base: BackupBase, continuing coverage: BackupCoverage?) {
         guard incremental == nil else { return }
         var clock = IncrementalScheduler(after: base.id, at: now)
-        if let copied, copied != clock.last, copied <= core.node.replica.keyspace.appliedIndex {
-            (clock.last, clock.link) = (copied, nil)
+        let logBase: LogIndex = LogIndex(core.node.replica.raft.firstIndex.rawValue - 1)
+        if let last = coverage?.gap(before: logBase) { reportGap(after: last, "the log was compacted") }
+        if let start = coverage?.resumeIndex(logBase: logBase), start < clock.last,
+            let term = core.node.replica.raft.term(at: start)
+        {
+            clock.last = start
+            clock.link = start > logBase ? nil : IncrementalFile.PreviousEntry(term: term, fingerprint: nil)
         }
         incremental = clock
     }
@@ -188,12 +218,7 @@ final class BackupCoordinator: LoopComponent {
         // Incremental files can only be restored on top of a full backup, so stop if there is none.
         guard full.base != nil else { return stopIncremental() }
         defer { incremental = clock }
-        let lag = core.node.replica.raft.isReady ? 0 : core.lagMilliseconds
-        let target =
-            clock.target ?? (
-                core.node.replica.keyspace.appliedIndex,
-                lag.map { WallTime(milliseconds: wall.milliseconds - $0) }
-            )
+        let target = clock.target ?? (core.node.replica.keyspace.appliedIndex, currentAsOf)
         guard clock.last < target.index else {
             clock.next = now + full.plan.incrementalInterval
             return
@@ -269,10 +294,7 @@ final class BackupCoordinator: LoopComponent {
     /// their effects.
     private func skipIncremental(after last: LogIndex, _ reason: String) {
         guard var full = schedule else { return }
-        report(
-            .warning(
-                "the incremental files in \(full.plan.destination) have a gap after log entry \(last), "
-                    + "because \(reason); incremental backups continue after a full backup"))
+        reportGap(after: last, reason)
         if let base = full.base, base.id.position.index > last {
             incremental = IncrementalScheduler(after: base.id, at: now)
             full.incrementalFailure = nil
@@ -282,6 +304,14 @@ final class BackupCoordinator: LoopComponent {
             full.due = min(full.due, full.dueSince.instant + full.plan.incrementalInterval)
         }
         schedule = full
+    }
+
+    private func reportGap(after last: LogIndex, _ reason: String) {
+        guard let destination = schedule?.plan.destination else { return }
+        report(
+            .warning(
+                "the incremental files in \(destination) have a gap after log entry \(last), "
+                    + "because \(reason); incremental backups continue after a full backup"))
     }
 
     private func stopIncremental() {

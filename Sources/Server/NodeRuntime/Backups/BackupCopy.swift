@@ -40,7 +40,8 @@ struct BackupCopy: ~Copyable {
     }
 
     func copy(to destination: any BackupDestination) throws -> BackupProgress {
-        let (job, base) = (job, try base())
+        let job: BackupJob = job
+        let base: BackupBase = BackupBase(id: BaseID(try source.header()), bytes: source.checkpoint.bytes)
         var present: [BackupFileName] = []
         var retentionFailure: String?
         do {
@@ -55,45 +56,23 @@ struct BackupCopy: ~Copyable {
         var ownFiles = present.filter(job.owner.owns)
         let name = job.owner.name(
             .full(index: job.position.index.rawValue, term: job.position.term.rawValue), at: job.time)
-        let copied = ownFiles.filter { !$0.isFull }.map(\.last).max().map { LogIndex($0) }
+        let coverage: BackupCoverage = BackupCoverage(present, for: job.owner)
         reports.deliver(
             .scheduledBackup(
-                .began(base, copied: copied, isFirst: !ownFiles.contains(where: \.isFull)), failure: nil))
+                .began(base, coverage, isFirst: !ownFiles.contains(where: \.isFull)), failure: nil))
         // If the destination could not be listed, the backup is uploaded again, because a bucket lifecycle
         // rule may have deleted the earlier copy.
         if !ownFiles.contains(where: { $0.content == name.content }) {
             try freeSpace(in: destination, among: &ownFiles)
-            try write(name, to: destination)
+            try destination.write(name.text, copying: source) { bytes in
+                CurrentThread.sleep(for: .microseconds(bytes / (Self.bytesPerSecond / 1_000_000)))
+            }
             ownFiles.append(name)
         }
         let expired = job.plan.retention.expired(ownFiles, at: job.time)
         return .finished(
             base, retentionFailure: retentionFailure ?? Self.remove(expired, from: destination),
             untagged: present.count { $0.tag == nil && $0.node == job.owner.node })
-    }
-
-    private func base() throws -> BackupBase {
-        // Read only the snapshot's first block, which holds the header. 32 KiB is too short to include the
-        // whole second block.
-        var reader = Store.CheckpointReader()
-        try reader.receive(try source.read(at: 0, count: 32 << 10))
-        guard let header = reader.header else { throw CheckpointError.truncated }
-        return BackupBase(id: BaseID(header), bytes: source.checkpoint.bytes)
-    }
-
-    /// Verifies the snapshot while copying it, so that a damaged one never replaces a valid backup.
-    private func write(_ name: BackupFileName, to destination: any BackupDestination) throws {
-        var inspector = CheckpointInspector()
-        try destination.write(name.text) {
-            let chunk = try source.read(at: inspector.count, count: 512 << 10)
-            guard !chunk.isEmpty else {
-                try inspector.finish()
-                return nil
-            }
-            try inspector.receive(chunk)
-            CurrentThread.sleep(for: .microseconds(chunk.count / (Self.bytesPerSecond / 1_000_000)))
-            return chunk
-        }
     }
 
     /// Deletes expired files before a backup, if that frees enough space for it. Retention otherwise runs

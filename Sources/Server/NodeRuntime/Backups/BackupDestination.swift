@@ -1,6 +1,8 @@
 // The destination of scheduled backups: a directory or an S3 bucket.
 import Glibc
 import Platform
+import Store
+import Synchronization
 import WAL
 
 /// A flat set of files that are written atomically. Subdirectories are ignored.
@@ -25,10 +27,40 @@ protocol BackupDestination: AnyObject {
 extension BackupDestination {
     /// Does nothing by default, because only a directory has file permissions.
     func restrictPermissions() {}
+
+    private static var chunkBytes: Int { 512 << 10 }
+
+    func write(_ name: String, bytes: [UInt8]) throws {
+        var rest: ArraySlice<UInt8> = bytes[...]
+        try write(name) {
+            defer { rest = rest.dropFirst(Self.chunkBytes) }
+            return rest.isEmpty ? nil : Array(rest.prefix(Self.chunkBytes))
+        }
+    }
+
+    /// Verifies a snapshot while copying it, so that a damaged one never replaces a valid backup. `throttle`
+    /// receives the size of each chunk.
+    func write<D: Disk>(
+        _ name: String, copying source: borrowing WAL.CheckpointReader<D>, throttle: (Int) -> Void = { _ in }
+    ) throws {
+        var inspector: CheckpointInspector = CheckpointInspector()
+        try write(name) {
+            let chunk: [UInt8] = try source.read(at: inspector.count, count: Self.chunkBytes)
+            guard !chunk.isEmpty else {
+                try inspector.finish()
+                return nil
+            }
+            try inspector.receive(chunk)
+            throttle(chunk.count)
+            return chunk
+        }
+    }
 }
 
 final class BackupDirectory: BackupDestination {
     private static let unfinished = ".part"
+    /// The paths that are being written. A final backup may choose the same name as a scheduled one.
+    private static let writing: Mutex<Set<String>> = Mutex([])
 
     private let path: String
     private let disk = PosixDisk()
@@ -44,7 +76,12 @@ final class BackupDirectory: BackupDestination {
     func list() throws -> [String] { try disk.list(path) }
 
     func write(_ name: String, from next: () throws -> [UInt8]?) throws {
-        var current = "\(path)/\(name)\(Self.unfinished)"
+        let target: String = "\(path)/\(name)"
+        guard Self.writing.withLock({ $0.insert(target).inserted }) else {
+            throw BackupError("\(name) is already being written")
+        }
+        defer { Self.writing.withLock { _ = $0.remove(target) } }
+        var current = target + Self.unfinished
         let file = try disk.create(current)
         defer { disk.close(file) }
         do {
@@ -55,8 +92,8 @@ final class BackupDirectory: BackupDestination {
                 offset += chunk.count
             }
             try disk.sync(file)
-            try disk.rename(current, to: "\(path)/\(name)")
-            current = "\(path)/\(name)"
+            try disk.rename(current, to: target)
+            current = target
             try disk.syncDirectory(path)
         } catch {
             try? disk.remove(current)

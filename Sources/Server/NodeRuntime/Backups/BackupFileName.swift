@@ -3,7 +3,7 @@ import API
 import Primitives
 
 /// A backup's file name: `TIME.TAG.INDEX-TERM.NODE.parley` (full) or `TIME.TAG.FIRST-LAST.NODE.changes`
-/// (incremental).
+/// (incremental; `.tail` if its entries are not known to be committed).
 ///
 /// TAG identifies the owner. Earlier releases wrote no tag and do not recognise tagged names, so they never
 /// delete those files.
@@ -13,6 +13,8 @@ struct BackupFileName: Equatable, Sendable {
         case full(index: UInt64, term: UInt64)
         /// The log entries in this range.
         case changes(first: UInt64, last: UInt64)
+        /// The end of a closed replica's log, which may or may not have been committed.
+        case tail(first: UInt64, last: UInt64)
     }
 
     /// The timestamp in the name, rounded down to whole seconds.
@@ -40,8 +42,11 @@ struct BackupFileName: Equatable, Sendable {
         guard let time = parseTimestamp(Array(clock) + Array("Z".utf8)), numbers.count == 2, !parts.isEmpty
         else { return nil }
         let content: Content =
-            suffix == "parley"
-            ? .full(index: numbers[0], term: numbers[1]) : .changes(first: numbers[0], last: numbers[1])
+            switch suffix {
+            case "parley": .full(index: numbers[0], term: numbers[1])
+            case "tail": .tail(first: numbers[0], last: numbers[1])
+            default: .changes(first: numbers[0], last: numbers[1])
+            }
         self.init(time: time, tag: tag, content, node: parts.joined(separator: "."))
         guard text == name else { return nil }
     }
@@ -52,18 +57,38 @@ struct BackupFileName: Equatable, Sendable {
         switch content {
         case .full(let index, let term): return "\(start).\(index)-\(term).\(node).parley"
         case .changes(let first, let last): return "\(start).\(first)-\(last).\(node).changes"
+        case .tail(let first, let last): return "\(start).\(first)-\(last).\(node).tail"
         }
     }
 
     var isFull: Bool { if case .full = content { true } else { false } }
+    var isCommitted: Bool { if case .tail = content { false } else { true } }
 
     /// The first log entry in the file.
-    var first: UInt64 { if case .changes(let first, _) = content { first } else { 0 } }
+    var first: UInt64 {
+        switch content {
+        case .full: 0
+        case .changes(let first, _), .tail(let first, _): first
+        }
+    }
 
     /// The last log entry in the file.
     var last: UInt64 {
         switch content {
-        case .full(let last, _), .changes(_, let last): last
+        case .full(let last, _), .changes(_, let last), .tail(_, let last): last
         }
+    }
+}
+
+/// The path of a backup, split into its directory and its name.
+struct BackupLocation {
+    let directory: String
+    /// Nil unless the file has the name of a scheduled backup.
+    let name: BackupFileName?
+
+    init(_ path: String) {
+        let start: String.Index = path.lastIndex(of: "/").map(path.index(after:)) ?? path.startIndex
+        directory = start == path.startIndex ? "." : String(path[..<start])
+        name = BackupFileName(String(path[start...]))
     }
 }

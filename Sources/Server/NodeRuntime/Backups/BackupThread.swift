@@ -130,14 +130,20 @@ struct BackupLoop: ~Copyable {
     private static func info(
         of file: borrowing WAL.CheckpointReader<PosixDisk>, checksum: UInt32?
     ) throws -> BackupInfo {
-        // Read only the snapshot's first block, which holds the header. 32 KiB is too short to include the
-        // whole second block.
-        var reader = Store.CheckpointReader()
-        try reader.receive(try file.read(at: 0, count: 32 << 10))
-        guard let header = reader.header else { throw CheckpointError.truncated }
+        let header: CheckpointHeader = try file.header()
         let id = BackupID(index: file.checkpoint.position.index, term: file.checkpoint.position.term)
         return BackupInfo(
             id: id, bytes: file.checkpoint.bytes, revision: header.revision, time: header.lastTime,
             checksum: checksum)
+    }
+}
+
+extension WAL.CheckpointReader {
+    /// Reads only the snapshot's first block. 32 KiB is too short to include the whole second block.
+    func header() throws -> CheckpointHeader {
+        var reader = Store.CheckpointReader()
+        try reader.receive(try read(at: 0, count: 32 << 10))
+        guard let header = reader.header else { throw CheckpointError.truncated }
+        return header
     }
 }

@@ -27,16 +27,13 @@ struct IncrementalCopy: ~Copyable {
     }
 
     func write(to destination: any BackupDestination) throws {
-        var rest = changes.encode()[...]
-        if let free = destination.freeBytes, free < rest.count + reserve {
+        let bytes: [UInt8] = changes.encode()
+        if let free = destination.freeBytes, free < bytes.count + reserve {
             throw BackupError(
-                "no space left: \(free) bytes are free, but the incremental file needs \(rest.count) "
+                "no space left: \(free) bytes are free, but the incremental file needs \(bytes.count) "
                     + "bytes and the next full backup needs \(reserve) bytes")
         }
-        try destination.write(name.text) {
-            defer { rest = rest.dropFirst(512 << 10) }
-            return rest.isEmpty ? nil : Array(rest.prefix(512 << 10))
-        }
+        try destination.write(name.text, bytes: bytes)
     }
 }
 
@@ -77,9 +74,8 @@ struct IncrementalScheduler {
     /// The first entry that has not been read.
     var unread: LogIndex { link == nil ? last : (gathered.last?.index ?? last).next }
 
-    /// Schedules an incremental file immediately after a log compaction. Under load, the next compaction
-    /// could otherwise drop entries before they are backed up.
-    mutating func logWasCompacted(at now: Instant) {
+    /// Schedules an incremental file immediately, or right after the one in progress.
+    mutating func expedite(at now: Instant) {
         if next == .never { isUrgent = true } else { next = now }
     }
 }

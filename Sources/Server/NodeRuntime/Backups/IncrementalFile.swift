@@ -12,6 +12,9 @@ struct BaseID: Equatable, Sendable {
 }
 
 extension BaseID {
+    /// The base of a log that has no checkpoint.
+    static let empty: BaseID = BaseID(position: .origin, revision: .zero, time: WallTime(milliseconds: 0))
+
     init(_ header: CheckpointHeader) {
         self.init(
             position: LogPosition(index: header.index, term: header.term), revision: header.revision,
@@ -136,4 +139,16 @@ extension IncrementalFile.Header {
 extension Entry {
     /// When the command was proposed; nil for other entries.
     var commandTime: WallTime? { kind == .command ? (try? Command(decoding: payload))?.time : nil }
+}
+
+extension Keyspace {
+    /// Applies an entry outside a running replica, where no client waits for notifications.
+    mutating func replay(_ entry: Entry) {
+        switch entry.kind {
+        case .command:
+            _ = apply(encoded: entry.payload, index: entry.index, term: entry.term)
+            _ = takeNotifications()
+        case .noop, .configuration: skip(index: entry.index, term: entry.term)
+        }
+    }
 }

@@ -9,14 +9,17 @@ extension LoadedBackup {
     mutating func rollForward(
         to instant: WallTime, from path: String, in directory: String?, assumesIdle: Bool
     ) throws {
-        let nameStart = path.lastIndex(of: "/").map(path.index(after:)) ?? path.startIndex
-        let beside = nameStart == path.startIndex ? "." : String(path[..<nameStart])
+        let location: BackupLocation = BackupLocation(path)
         var replay = IncrementalReplay(
-            after: header, of: keyspace.historyID, named: BackupFileName(String(path[nameStart...])),
-            in: directory ?? beside,
+            after: header, of: keyspace.historyID, named: location.name, in: directory ?? location.directory,
             until: instant)
         replay.assumesIdle = assumesIdle
         try replay.run(on: &keyspace)
+        if replay.completeUntil < instant {
+            summary.warnings.append(
+                "the files end at \(max(replay.completeUntil, keyspace.lastTime).rfc3339); any later writes "
+                    + "are missing (--assume-idle)")
+        }
         (summary.revision, summary.time, summary.keys) = (
             keyspace.revision, keyspace.lastTime, keyspace.count
         )
@@ -35,7 +38,7 @@ struct IncrementalReplay {
     }
 
     /// A file that ends this many milliseconds before the backup's last change can't follow it, even allowing
-    /// for clock skew.
+    /// for clock skew. This matters only for a backup without a history ID.
     private static let clockSkew: Int64 = 5_000
 
     /// Whether files that end before the restore time mean that nothing was written after them.
@@ -51,7 +54,7 @@ struct IncrementalReplay {
     /// restore time.
     private var fingerprints: [UInt32] = []
     /// The state is known to be complete up to this time.
-    private var completeUntil: WallTime
+    private(set) var completeUntil: WallTime
     private var hasPassedInstant = false
     private var damaged: [BackupFileName] = []
     /// The number of files that were skipped because they come from another cluster, or from another restore
@@ -60,6 +63,9 @@ struct IncrementalReplay {
     /// The full backups written by earlier releases (whose file names have no owner tag), each with its
     /// revision.
     private var untaggedBackups: [(name: BackupFileName, revision: Revision)] = []
+
+    /// The full backups of the same history that are ahead of the base.
+    private var laterBackups: [BackupFileName] = []
 
     init(
         after header: CheckpointHeader, of history: HistoryID?, named name: BackupFileName?,
@@ -70,7 +76,8 @@ struct IncrementalReplay {
     }
 
     mutating func run(on keyspace: inout Keyspace) throws {
-        var pending = try candidates()
+        let all: [Candidate] = try candidates()
+        var pending: [Candidate] = all.filter(\.name.isCommitted)
         while let next = pending.firstIndex(where: { $0.name.first <= keyspace.appliedIndex.rawValue + 1 }) {
             let name = pending.remove(at: next).name
             guard let file = try load(name) else {
@@ -90,13 +97,21 @@ struct IncrementalReplay {
             throw StartError.failure(
                 "\(file.text) is damaged or unreadable; the files before it end at \(completeUntil.rfc3339)")
         }
-        if assumesIdle, pending.isEmpty, !damaged.contains(where: { $0.last >= next }) { return }
+        let tails: [Candidate] = all.filter { !$0.name.isCommitted && $0.name.last >= next }
+        // The entries before a tail were committed, so it can prove a gap.
+        pending += tails.filter { $0.name.first > next }
+        let later: BackupFileName? = laterBackups.first { hasChanges($0, after: keyspace) }
+        if assumesIdle, pending.isEmpty, later == nil, !damaged.contains(where: { $0.last >= next }) {
+            return try applyNewest(of: tails, to: &keyspace)
+        }
         var text =
             """
             the backup and its incremental files end at \(completeUntil.rfc3339): use a later backup, or \
             more incremental files
             """
-        if pending.isEmpty, !assumesIdle {
+        if let later {
+            text += "; \(later.text) has changes that they lack"
+        } else if pending.isEmpty, !assumesIdle {
             text += "; if nothing was written since, pass that time to --at, or add --assume-idle"
         }
         if !pending.isEmpty {
@@ -121,7 +136,7 @@ struct IncrementalReplay {
         var all: [Candidate] = []
         for name in names.sorted(by: { ($0.time, $0.first) < ($1.time, $1.first) }) {
             if name.isFull {
-                if name.tag == nil, let revision = revision(of: name) {
+                if name.tag == nil, let revision = header(of: name)?.revision {
                     untaggedBackups.append((name, revision))
                 }
             } else if name.last >= base.position.index.rawValue {
@@ -137,7 +152,7 @@ struct IncrementalReplay {
         let count = all.count(where: hasLaterEntries)
         all.removeAll {
             $0.header.cluster != cluster
-                || $0.header.until.milliseconds < base.time.milliseconds - Self.clockSkew
+                || (history == nil && $0.header.until.milliseconds < base.time.milliseconds - Self.clockSkew)
         }
         // Select files by the backup's history ID (the cluster's random identity). If the backup has none,
         // use the owner tag in its file name, or else match files by their contents.
@@ -149,6 +164,9 @@ struct IncrementalReplay {
         if history == nil {
             tags.formUnion(origins.filter { tags.contains($0.writer) }.compactMap(\.history?.rawValue))
         }
+        laterBackups = names.filter {
+            $0.isFull && $0.last > base.position.index.rawValue && $0.tag.map(tags.contains) == true
+        }.sorted { $0.last < $1.last }
         // Drop files with no entries after the backup. They were needed only to identify the node that wrote
         // the backup.
         all = all.filter(hasLaterEntries)
@@ -159,6 +177,13 @@ struct IncrementalReplay {
         }
         foreignFileCount = count - all.count
         return all
+    }
+
+    /// Whether a full backup may include commands that `keyspace` lacks. An election alone adds none.
+    private func hasChanges(_ backup: BackupFileName, after keyspace: Keyspace) -> Bool {
+        guard backup.last > keyspace.appliedIndex.rawValue else { return false }
+        guard let header = header(of: backup) else { return true }
+        return header.revision != keyspace.revision || header.lastTime != keyspace.lastTime
     }
 
     private func hasLaterEntries(_ candidate: Candidate) -> Bool {
@@ -235,14 +260,27 @@ struct IncrementalReplay {
                 (completeUntil, hasPassedInstant) = (instant, true)
                 return
             }
-            switch entry.kind {
-            case .command:
-                _ = keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
-                _ = keyspace.takeNotifications()
-            case .noop, .configuration: keyspace.skip(index: entry.index, term: entry.term)
-            }
+            keyspace.replay(entry)
         }
         completeUntil = max(completeUntil, file.header.until)
+    }
+
+    /// Applies the tail that would have won a Raft election, which has the committed entries of all others.
+    private func applyNewest(of tails: [Candidate], to keyspace: inout Keyspace) throws {
+        var newest: [Entry] = []
+        for tail in tails {
+            guard let file = try load(tail.name), let last = file.entries.last else {
+                throw StartError.failure("\(tail.name.text) is damaged or unreadable")
+            }
+            let shared: Entry? = file.entries.first { $0.index == keyspace.appliedIndex }
+            guard shared?.term ?? file.header.origin?.previous.term == keyspace.appliedTerm else { continue }
+            if let best = newest.last, (best.term, best.index) >= (last.term, last.index) { continue }
+            newest = file.entries
+        }
+        for entry in newest where entry.index > keyspace.appliedIndex {
+            if let time = entry.commandTime, time > instant { return }
+            keyspace.replay(entry)
+        }
     }
 
     /// Returns nil if the file is damaged, or its entries do not match its name.
@@ -255,10 +293,10 @@ struct IncrementalReplay {
         return matches ? file : nil
     }
 
-    private func revision(of backup: BackupFileName) -> Revision? {
+    private func header(of backup: BackupFileName) -> CheckpointHeader? {
         var reader = CheckpointReader()
         try? reader.receive(try read(backup, upTo: 32 << 10))
-        return reader.header.flatMap { $0.cluster == cluster ? $0.revision : nil }
+        return reader.header.flatMap { $0.cluster == cluster ? $0 : nil }
     }
 
     private func read(_ name: BackupFileName, upTo count: Int? = nil) throws -> [UInt8] {

@@ -21,6 +21,8 @@ public struct BackupSummary: Sendable {
     public internal(set) var namespaces: [(name: String, keys: Int)] = []
     /// The namespaces that the backup lists, but whose data is in other files.
     public internal(set) var absentNamespaces: [String] = []
+    /// What the result leaves out, or may leave out.
+    public internal(set) var warnings: [String] = []
 }
 
 /// Receives progress: the phase, the bytes processed, and the total if it is known.
@@ -31,7 +33,8 @@ public func verifyBackup(
     _ path: String, progress: BackupProgressHandler = { _, _, _ in }
 ) throws(StartError) -> BackupSummary {
     var reader = try BackupReader(path)
-    let root = try reader.first(progress)
+    var root = try reader.first(progress)
+    root.warnOfLaterFiles(beside: path)
     var summary = root.summary
     summary.absentNamespaces = root.keyspace.namespaces().filter(\.isReady).map(\.name)
     while let (name, backup) = try reader.next(progress) {
@@ -77,6 +80,7 @@ public func restoreBackup(
                 to: point, from: file, changes: changes.map { "\($0)/ns-\(name)" }, completeUntil: until)
         } catch { throw .failure("namespace \(name): \(error.message)") }
         summary.namespaces.append((name, part.summary.keys))
+        summary.warnings += part.summary.warnings.map { "namespace \(name): \($0)" }
         try namespaces.restore(name, from: part, progress)
     }
     do throws(StartError) {
@@ -119,13 +123,29 @@ struct LoadedBackup {
     mutating func move(
         to point: RestorePoint?, from path: String, changes: String?, completeUntil: WallTime?
     ) throws(StartError) {
-        guard let point else { return }
+        guard let point else { return warnOfLaterFiles(beside: path) }
         let instant = point.time
         guard instant > summary.time else { return try rewindKeys(to: instant) }
         if let completeUntil, instant <= completeUntil { return }
         do { try rollForward(to: instant, from: path, in: changes, assumesIdle: point.assumesIdle) } catch {
             throw error as? StartError ?? .failure("\(error)")
         }
+    }
+
+    /// Adds a warning if the backup's directory has later files of the same history.
+    mutating func warnOfLaterFiles(beside path: String) {
+        let location: BackupLocation = BackupLocation(path)
+        guard let tag: UInt64 = keyspace.historyID?.rawValue ?? location.name?.tag else { return }
+        let names: [String] = (try? Files.list(location.directory)) ?? []
+        let later: [BackupFileName] = names.compactMap { BackupFileName($0) }.filter {
+            $0.tag == tag && $0.last > header.index.rawValue
+        }
+        guard let newest = later.max(by: { $0.last < $1.last }) else { return }
+        let remedy: String =
+            newest.isFull ? "restore that backup" : "restore with --at TIME, which replays incremental files"
+        summary.warnings.append(
+            "this backup leaves out the later changes in its directory, up to \(newest.text): to include "
+                + "them, \(remedy)")
     }
 
     /// Writes the state to a new data directory, as the start of a new history.
@@ -159,6 +179,10 @@ struct LoadedBackup {
                     + "\((keyspace.oldestTime ?? summary.time).rfc3339): use an earlier backup")
         }
         summary.keys = keyspace.count
+        guard instant < summary.time else { return }
+        summary.warnings.append(
+            "only keys were rolled back; everything else, such as queues and the list of namespaces, is "
+                + "as of \(summary.time.rfc3339). To roll back all state, use an earlier backup")
     }
 }
 

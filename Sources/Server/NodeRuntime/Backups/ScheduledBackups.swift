@@ -15,6 +15,8 @@ public struct ScheduledBackups: Sendable {
     private(set) var destination: String
     /// The S3 bucket's settings; nil if the destination is a directory.
     private var bucket: S3BucketSettings?
+    /// The directory that contains the destination, if that is a namespace's subdirectory.
+    private var parent: String?
     /// The time between full backups.
     let interval: Instant.TimeAmount
     let retention: BackupRetention
@@ -45,6 +47,7 @@ public struct ScheduledBackups: Sendable {
     /// Returns the same settings for a subdirectory of the destination.
     func inSubdirectory(_ name: String) -> ScheduledBackups {
         var settings = self
+        settings.parent = destination
         settings.destination += destination.hasSuffix("/") ? name : "/\(name)"
         settings.bucket = bucket.map { S3BucketSettings($0, subdirectory: name) }
         return settings
@@ -56,7 +59,10 @@ public struct ScheduledBackups: Sendable {
     }
 
     func open() throws -> any BackupDestination {
-        if let bucket { S3Bucket(bucket) } else { try BackupDirectory(destination) }
+        if let bucket { return S3Bucket(bucket) }
+        // A namespace may be backed up before the root replica has created the parent.
+        if let parent { _ = try BackupDirectory(parent) }
+        return try BackupDirectory(destination)
     }
 }
 
@@ -71,9 +77,9 @@ struct BackupBase: Sendable {
 
 /// The progress of a full backup.
 enum BackupProgress: Sendable {
-    /// The backup has started and the destination was listed. `copied` is the last log entry in this node's
-    /// incremental files; `isFirst` means that the destination has no full backup of this node.
-    case began(BackupBase, copied: LogIndex?, isFirst: Bool)
+    /// The backup has started and the destination was listed. `isFirst` means that the destination has no
+    /// full backup of this node.
+    case began(BackupBase, BackupCoverage, isFirst: Bool)
     /// The backup was written. `untagged` counts the files that earlier releases wrote under this node's
     /// name, without an owner tag.
     case finished(BackupBase, retentionFailure: String?, untagged: Int)

@@ -28,6 +28,7 @@ struct NodeComponents {
             datagrams: process.datagrams, auditFile: process.auditFile, processID: process.processID,
             root: host?.root.services)
         let network = NetworkComponents(services: services, process: process)
+        if let root = host?.root { network.formatLevels.rootLevel = { root.level } }
         let replica = HostedReplica(services: services, network: network, process: process)
         hostedReplica = replica
         let auth = AuthComponents(services: services, replica: replica, process: process)

@@ -66,6 +66,15 @@ final class NodeLoop: EnvironmentAccess {
         }
     }
 
+    /// Copies the last writes to the scheduled backups, after the replicas' threads have ended.
+    func finishBackups() {
+        // As during the drain, a repeated signal counts only after a while.
+        let interruptibleAt: Instant = now + Drain.transferTimeout
+        namespaces.host.finalBackups.finish(root: components.operations.backups.source) {
+            signals.next().map { $0 != .hangUp && now >= interruptibleAt } ?? false
+        }
+    }
+
     /// Initializes the components from the restored state, before the first event loop iteration.
     func prepare() throws(StartError) {
         components.services.permissions.assessAuthState()

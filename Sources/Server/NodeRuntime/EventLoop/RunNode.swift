@@ -309,6 +309,7 @@ private func run(
     discoveryThread?.join()
     exchange.stop()
     auditFile?.stop()
+    if failure == nil, environment.isStopping { loop.finishBackups() }
     _ = directory.path  // Keeps the directory locked until here.
     if let failure { throw failure }
     return search.hasFoundCluster && !environment.isStopping ? nil : .stopped

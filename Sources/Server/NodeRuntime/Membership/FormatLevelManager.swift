@@ -47,6 +47,15 @@ struct MemberLevels {
     var common: FormatLevel? {
         peers.contains(nil) ? nil : peers.compactMap { $0?.level }.reduce(own, min)
     }
+
+    /// Returns the higher level that a group can adopt, if any. `root` is nil for the root group itself.
+    ///
+    /// A namespace follows the root group, whatever its own replicas support: it may move to any member, and
+    /// members may roll back until the root group's level rises.
+    func next(after agreed: FormatLevel, root: FormatLevel?) -> FormatLevel? {
+        guard let level = root ?? (agreed < own ? common : nil), level > agreed else { return nil }
+        return level
+    }
 }
 
 /// Tracks the format level (the version of the disk and peer formats) that each member supports. The leader
@@ -65,6 +74,8 @@ final class FormatLevelManager: LoopComponent {
     /// Whether a peer may run a release without peer authentication (format level 1). A node that started
     /// empty is at level 1 whatever its peers run, so it sets this only after seeing such a peer.
     private(set) var mayHaveUnprovenPeers: Bool
+    /// In a namespace, returns the level of the root group.
+    var rootLevel: (() -> FormatLevel)?
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, submitter: CommandSubmitter,
@@ -105,10 +116,8 @@ final class FormatLevelManager: LoopComponent {
     /// The higher format level that this node, as leader, can propose now; nil if there is none.
     private var nextLevel: FormatLevel? {
         let agreed = core.node.replica.keyspace.agreedLevel
-        guard agreed < configuration.maxFormatLevel, core.node.replica.raft.role == .leader,
-            let common = levels.common, common > agreed
-        else { return nil }
-        return common
+        guard agreed < .newest, core.node.replica.raft.role == .leader else { return nil }
+        return levels.next(after: agreed, root: rootLevel?())
     }
 
     /// When to try next to write the cluster's format level to disk, or to raise it.

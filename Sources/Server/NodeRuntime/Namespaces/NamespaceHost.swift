@@ -19,6 +19,7 @@ final class NamespaceHost: EnvironmentAccess {
     private static let reopenDelay = Instant.TimeAmount.seconds(5)
 
     let environment: NodeEnvironment
+    let finalBackups: FinalBackupQueue
     private let root: RootReplica
     private let peerConnections: PeerConnections
     /// The namespaces by name, as of the root replica's last turn.
@@ -48,6 +49,7 @@ final class NamespaceHost: EnvironmentAccess {
     private var needsTrim = false
     private var untrimmed: Set<GroupID> = []
     private var accessVersion: UInt64 = 0
+    private var rootLevel: FormatLevel = .first
     /// Called when the catalogue has been read again.
     var onCatalogueChanged: () -> Void = {}
     /// Called for the hold of a directly connected client, when its replica moves to another node.
@@ -55,6 +57,7 @@ final class NamespaceHost: EnvironmentAccess {
 
     init(root: RootReplica, peerConnections: PeerConnections) {
         (environment, self.root, self.peerConnections) = (root.environment, root, peerConnections)
+        finalBackups = FinalBackupQueue(environment: root.environment)
     }
 
     func replica(of group: GroupID) -> NamespaceReplica? { byGroup[group] }
@@ -100,6 +103,10 @@ final class NamespaceHost: EnvironmentAccess {
         if isCatalogueStale || nextReconcile <= now { reconcile(on: poller) }
         guard !replicas.isEmpty else { return }
         if environment.isStopping { for replica in replicas { replica.drain() } }
+        if rootLevel != root.level {
+            rootLevel = root.level
+            for replica in replicas { replica.recordActivity() }
+        }
         if accessVersion != root.accessVersion {
             accessVersion = root.accessVersion
             for replica in replicas where !replica.isQuiescent { replica.wake() }
@@ -136,8 +143,22 @@ final class NamespaceHost: EnvironmentAccess {
 
     func close() {
         for replica in replicas { replica.close() }
-        for replica in replicas + closing { replica.join() }
+        for replica in replicas + closing { join(replica) }
         (replicas, closing) = ([], [])
+        backUpUnusedDirectories()
+    }
+
+    private func join(_ replica: NamespaceReplica) {
+        replica.join()
+        finalBackups.replicaClosed(in: replica.directory, replica.components.operations.backups.source)
+        // A restore of the namespace needs the catalogue up to the same time.
+        root.backups.flush()
+    }
+
+    private func backUpUnusedDirectories() {
+        for directory in ReplicaDirectory.all(in: configuration.dataDirectory) where !isInUse(directory) {
+            finalBackups.request(directory, catalogue: catalogue.values)
+        }
     }
 
     // MARK: Reconciliation
@@ -167,7 +188,10 @@ final class NamespaceHost: EnvironmentAccess {
         let hasClosed = updateReplicas(assigned, on: poller)
         failures = failures.filter { assigned[$0.key] != nil }
         retryTimes = retryTimes.filter { now < $0.value }
-        if isTrusted, hasChanged || hasClosed { deleteObsoleteDirectories() }
+        if !isTrusted { backUpUnusedDirectories() }
+        let hasBackedUp: Bool = finalBackups.advance(isDiskFull: root.core.node.replica.isShortOfSpace)
+        if isTrusted, hasChanged || hasClosed || hasBackedUp { deleteObsoleteDirectories() }
+        nextReconcile = min(nextReconcile, finalBackups.deadline)
         // The closed replicas have been released by now.
         if needsTrim { needsTrim = !root.memory.trim() }
         openMissing(assigned, on: poller)
@@ -196,7 +220,7 @@ final class NamespaceHost: EnvironmentAccess {
         }
         if replicas.contains(where: \.isDrained) { replicas.removeAll(where: \.isDrained) }
         let closed = closing.filter { $0.hasClosed() }
-        for replica in closed { replica.join() }
+        for replica in closed { join(replica) }
         closing.removeAll { replica in closed.contains { $0 === replica } }
         if !closed.isEmpty { needsTrim = true }
         if !closing.isEmpty { nextReconcile = now + Self.openInterval }
@@ -214,8 +238,11 @@ final class NamespaceHost: EnvironmentAccess {
             guard directory.isObsolete(in: catalogue.values, lastGroup: lastGroup),
                 !isInUse(directory)
             else { continue }
+            finalBackups.request(directory, catalogue: catalogue.values)
+            guard !finalBackups.isHolding(directory) else { continue }
             do {
                 try directory.delete(of: memberList.cluster)
+                finalBackups.forget(directory)
                 report(.notice("deleted \(directory.path): its namespace was deleted or has moved"))
             } catch {
                 report(.warning("can't delete \(directory.path), which is no longer used: \(error)"))
@@ -267,6 +294,7 @@ final class NamespaceHost: EnvironmentAccess {
                 throw error
             }
             replicas.append(replica)
+            finalBackups.replicaOpened(in: directory, replica.components.operations.backups.source)
             untrimmed.insert(directory.group)
             failures[directory] = nil
             report(.notice("namespace \(namespace.name): this node has a replica in \(directory.path)"))

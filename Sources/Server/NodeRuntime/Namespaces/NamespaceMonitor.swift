@@ -34,7 +34,8 @@ final class NamespaceMonitor: EnvironmentAccess {
                 + host.replicas.count { isLeaderless($0) || failure(of: $0) != nil },
             failedBackups: host.replicas.count {
                 $0.components.operations.backups.schedule.map { $0.failure != nil || $0.isOverdue } ?? false
-            }, quiescent: host.replicas.count { $0.core.node.replica.raft.isQuiescent },
+            } + host.finalBackups.failures.count,
+            quiescent: host.replicas.count { $0.core.node.replica.raft.isQuiescent },
             moving: host.catalogue.values.count(where: \.isMoving), relayed: relay.client.callCount,
             unavailablePorts: ports.checks.count)
     }
@@ -49,7 +50,7 @@ final class NamespaceMonitor: EnvironmentAccess {
         let entries = host.catalogue.values.filter { isLeader || $0.replica(on: memberList.localID) != nil }
         return entries.map { stats(of: $0, live: live) }
             + (isLeader && !entries.isEmpty ? [placementStats(live: live)] : [])
-            + host.replicas.flatMap(\.components.operations.backups.stats)
+            + host.replicas.flatMap(\.components.operations.backups.stats) + host.finalBackups.failures
             + entries.compactMap(healthCheckStats) + ports.checks
     }
 

@@ -155,6 +155,7 @@ final class NamespaceReplica: EnvironmentAccess {
 
     func update(_ namespace: Namespace) {
         if namespace != placement.namespace { recordActivity() }
+        if namespace.version != placement.namespace.version { components.operations.backups.flush() }
         placement.namespace = namespace
         locator.update(namespace)
     }

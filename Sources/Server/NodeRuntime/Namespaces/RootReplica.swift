@@ -28,6 +28,7 @@ final class RootReplica: EnvironmentAccess {
     let services: RequestServices
     let process: ProcessResources
     let authenticator: Authenticator
+    let backups: BackupCoordinator
     let locator: any PeerLocator
     let usedMemory: () -> Int
     let memory = SharedMemoryGauge()
@@ -38,11 +39,13 @@ final class RootReplica: EnvironmentAccess {
     init(components: NodeComponents, process: ProcessResources) {
         (environment, services) = (components.services.environment, components.services)
         (authenticator, locator) = (components.authenticator, components.cluster.locator)
+        backups = components.operations.backups
         self.process = process
         usedMemory = { [resources = components.operations.resources] in resources.usedMemory }
     }
 
     var core: ReplicaCore { services.core }
+    var level: FormatLevel { core.node.replica.keyspace.agreedLevel }
     var accessVersion: UInt64 { core.node.replica.keyspace.access.version }
 
     /// The members that are alive according to gossip, including this node.
