@@ -5,7 +5,7 @@ x-node: &node
     context: ..
     dockerfile: docker/Dockerfile
   restart: unless-stopped
-  stop_grace_period: 15s
+  stop_grace_period: 20s
   mem_limit: 1g
   pids_limit: 2048
   read_only: true

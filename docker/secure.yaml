@@ -15,7 +15,7 @@ x-image: &image
 x-node: &node
   <<: *image
   restart: unless-stopped
-  stop_grace_period: 15s
+  stop_grace_period: 20s
   mem_limit: 1g
   pids_limit: 2048
   cap_drop: [ALL]

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The hosts of docker/hosts.yaml join the cluster that docker/compose.yaml runs, take replicas, and keep them when their
-# containers are recreated.
+# containers are removed and created again.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 ENGINE=${ENGINE:-docker}
@@ -15,10 +15,13 @@ is_healthy() { get "$P/gossip" | jq -e '[.members[] | select(.state == "alive" a
 command -v "$ENGINE-compose" >/dev/null || { skip "needs $ENGINE-compose"; exit; }
 get -X PUT "$P/ns/scaled" --json '{"shards":4}' >/dev/null
 same "a key is written" 201 "$(status -X PUT "$P/ns/scaled/kv/k" -d v)"
-check "three hosts start" compose up -d --no-deps --no-build --scale host=3 host
+check "three hosts start" compose up -d --no-deps --no-build host{1,2,3}
 check "and take half of the replicas" within 90 is_balanced
-check "their containers are recreated" compose up -d --no-deps --no-build --force-recreate --scale host=3 host
+# Like `down`, this keeps only named volumes for the next `up`.
+check "their containers are removed" compose rm --stop --force -v host{1,2,3}
+check "and created again" compose up -d --no-deps --no-build host{1,2,3}
 check "they return as the same members" within 60 is_healthy
 check "with the same replicas" is_balanced
 check "and the data" within 30 has_key
-compose rm --stop --force -v host >/dev/null
+compose rm --stop --force -v host{1,2,3} >/dev/null
+"$ENGINE" volume rm "${PROJECT:-parley}"_host{1,2,3} >/dev/null

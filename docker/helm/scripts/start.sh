@@ -6,6 +6,16 @@ unset PARLEY_TOKEN_FILE
 
 has_data() { [ -e "$PARLEY_DATA_DIR/identity" ]; }
 
+may_restore() { [ -n "${RESTORE_DIR:-}" ] && ! has_data; }
+restore() { env --chdir "$RESTORE_DIR" parley restore "$@"; }
+
+# Whether this member has replicas although it has never run, as after a restore. A running node reports its memory.
+is_awaited() {
+    local node
+    node=$(get /placement 2 | grep -o "{\"name\":\"$PARLEY_NAME\",\"replicas\":[1-9][^}]*") &&
+        [[ $node != *memory_limit_bytes* ]]
+}
+
 # history_id RETRIES [CURL_OPTION...]
 history_id() { get /cluster "$@" | grep -o '"history":"[^"]*"'; }
 
@@ -34,8 +44,11 @@ if is_serving 2; then
         else
             echo "$PARLEY_NAME is not a member at $SERVICE_URL, but the history identities differ or are unknown: keeping its data" >&2
         fi
+    elif may_restore && is_awaited; then
+        # The other pods were faster, but they cannot rebuild a namespace that has no quorum without this one.
+        restore "$@"
     fi
-elif [ -n "${RESTORE_DIR:-}" ] && ! has_data; then
-    env --chdir "$RESTORE_DIR" parley restore "$@"
+elif may_restore; then
+    restore "$@"
 fi
 exec parley serve

@@ -21,7 +21,7 @@ metadata:
     app.kubernetes.io/component: peers
 spec:
   clusterIP: None
-  # Nodes must find each other before they can become ready.
+  # A node becomes ready only after its peers have reached it under its name.
   publishNotReadyAddresses: true
   selector: {{- include "parley.serverSelector" . | nindent 4 }}
   ports:
