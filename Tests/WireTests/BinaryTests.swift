@@ -69,7 +69,7 @@ struct BinaryTests {
         batch.level = .members
         #expect(batch.encode()[4...5] == [3, 0])
         batch.level = .newest
-        #expect(batch.encode()[4...5] == [4, 0])
+        #expect(batch.encode()[4...5] == [5, 0])
         #expect(try Envelope(decoding: batch.encode()) == batch)
     }
 
