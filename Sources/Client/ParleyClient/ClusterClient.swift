@@ -15,6 +15,7 @@ public struct ClusterClient<ClientTransport: Transport> {
     /// The index of the endpoint to try first: the one that responded last.
     private var preferred = 0
     private var throttle: Throttle?
+    private var isRenewing: Bool = false
 
     /// Creates a client without connecting. `endpoints` must not be empty.
     public init(endpoints: [Endpoint], timeout: Instant.TimeAmount, transport: ClientTransport) {
@@ -36,6 +37,20 @@ public struct ClusterClient<ClientTransport: Transport> {
         try retrying(request, as: endpoints[preferred]) { client, request, timeout throws(ClientError) in
             try client.tryEndpoints(request, within: timeout)
         }
+    }
+
+    /// Runs a request that must succeed within the `remaining` time of a lease, which replaces ``timeout``.
+    package mutating func renewing<Output>(
+        within remaining: Instant.TimeAmount, _ request: (inout Self) throws(ClientError) -> Output
+    ) throws(ClientError) -> Output {
+        let usualTimeout: Instant.TimeAmount = timeout
+        timeout = min(max(remaining, .milliseconds(1)), RenewalBudget.maxBlockingCall.span)
+        isRenewing = true
+        defer {
+            timeout = usualTimeout
+            isRenewing = false
+        }
+        return try request(&self)
     }
 
     /// Like ``send(_:to:)``, but retries a 429 and a 401 as ``perform(_:)`` does.
@@ -110,6 +125,10 @@ public struct ClusterClient<ClientTransport: Transport> {
                 throw error
             }
         }
+        if isRenewing, let index = slowEndpoint.flatMap(endpoints.firstIndex) {
+            // A paused node must not use up most of the next renewal's time too.
+            preferred = (index + 1) % endpoints.count
+        }
         guard let slowEndpoint, let cause = quorumFailure(at: slowEndpoint, until: deadline) else {
             throw failover.exhausted
         }
@@ -175,8 +194,9 @@ public struct ClusterClient<ClientTransport: Transport> {
     private mutating func attempt(
         _ request: ParleyRequest, at endpoint: Endpoint, remaining: Instant.TimeAmount, others: Int
     ) -> TransportResult {
-        let share = Instant.TimeAmount(nanoseconds: remaining.nanoseconds / Int64(others + 1))
+        var share = Instant.TimeAmount(nanoseconds: remaining.nanoseconds / Int64(others + 1))
         let connect = min(share, .seconds(others == 0 ? 5 : 1))
+        if isRenewing, others > 0 { share = RenewalBudget.attemptTimeout(remaining: remaining.duration).span }
         guard request.isWrite else {
             return transport.perform(request, at: endpoint, timeout: share, connectTimeout: connect)
         }

@@ -17,6 +17,8 @@ public struct ParleyRequest: Sendable {
     /// Whether a write may be retried after an unknown outcome, because applying it twice has the same effect
     /// as once.
     public var isIdempotent = false
+    /// Whether the async client divides the request's timeout by `RenewalBudget`.
+    var isRenewal: Bool = false
 
     /// Creates a request.
     public init(

@@ -41,6 +41,11 @@ package struct RegistrationRequests: Sendable {
         deregister = .instance("DELETE", instance.service, instance.id)
     }
 
+    /// Returns the time that the TTL leaves a heartbeat. The cap limits how long a failure goes unreported.
+    package static func heartbeatTimeout(ttl: Instant.TimeAmount) -> Instant.TimeAmount {
+        min(max(ttl - heartbeatInterval(ttl: ttl), .seconds(1)), RenewalBudget.maxBlockingCall.span)
+    }
+
     /// The cap limits how long an instance stays away after it was removed.
     package static func heartbeatInterval(ttl: Instant.TimeAmount) -> Instant.TimeAmount {
         min(.milliseconds(Int(ttl.milliseconds / 3)), .seconds(5))

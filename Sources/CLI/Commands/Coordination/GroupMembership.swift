@@ -110,7 +110,10 @@ struct GroupMembership: ~Copyable {
             do throws(ClientError) {
                 let now = Clock.now()
                 if now >= renewedAt + .milliseconds(Int(timeToLive.milliseconds / 3)) {
-                    _ = try client.renew(lease: lease)
+                    let end: Instant = min(renewedAt + timeToLive, polledAt + revocation)
+                    _ = try client.renewing(within: end - now) { [lease] client throws(ClientError) in
+                        try client.renew(lease: lease)
+                    }
                     renewedAt = now
                 }
                 // Keep each long poll short, so that signals are handled promptly. The poll must also end

@@ -35,12 +35,9 @@ struct KeepAlive: ~Copyable {
         self.timeToLive = timeToLive
     }
 
-    /// Starts renewing a lease that was requested at `requestedAt`. Set `isUrgent` if a running command
-    /// depends on the lease: each renewal then times out early enough to try other nodes.
-    mutating func begin(since requestedAt: Instant, isUrgent: Bool = true) {
+    /// Starts renewing a lease that was requested at `requestedAt`.
+    mutating func begin(since requestedAt: Instant) {
         recordRenewal(at: requestedAt)
-        guard isUrgent else { return }
-        client = ClusterClient(endpoints: client.endpoints, timeout: interval, transport: CurlTransport())
     }
 
     private mutating func recordRenewal(at requestedAt: Instant) {
@@ -64,7 +61,7 @@ struct KeepAlive: ~Copyable {
             )
         }
         do throws(ClientError) {
-            try renew(&client)
+            try client.renewing(within: validUntil - requestedAt, renew)
             outage.succeeded()
             lastFailure = nil
             recordRenewal(at: requestedAt)

@@ -67,10 +67,14 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
         let lease = try withClientErrors { () throws(ClientError) in
             try keepAlive.client.grant(options.leaseOptions)
         }
-        keepAlive.begin(since: requestedAt, isUrgent: reaper != nil)
+        keepAlive.begin(since: requestedAt)
         var code: Int32 = 0
         do {
-            for item in items { try create(item, under: lease.id, &keepAlive) }
+            for item in items {
+                try keepAlive.renewIfDue { client throws(ClientError) in _ = try client.renew(lease: lease.id)
+                }
+                try create(item, under: lease.id, &keepAlive)
+            }
             if let reaper {
                 code = try runCommand(lease.id, client.endpoints, &keepAlive, reaper)
             } else {

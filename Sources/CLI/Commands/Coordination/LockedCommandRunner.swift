@@ -120,6 +120,9 @@ struct LockedCommandRunner: ~Copyable {
         let requestedAt = Clock.now()
         let lease = try grantLease()
         keepAlive.begin(since: requestedAt)
+        // The lock takes as long to write as the lease did.
+        let third: Instant.TimeAmount = .milliseconds(Int(options.ttl.span.milliseconds / 3))
+        acquireClient.timeout = max(acquireClient.timeout, min((Clock.now() - requestedAt) * 2, third))
         let token: UInt64
         do {
             switch try acquire(under: lease) {

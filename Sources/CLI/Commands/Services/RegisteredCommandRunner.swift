@@ -10,6 +10,7 @@ struct RegisteredCommandRunner {
     private var client: ClusterClient<CurlTransport>
     private let requests: RegistrationRequests
     private let interval: Instant.TimeAmount
+    private let timeout: Instant.TimeAmount
     /// Nil after the deregistration.
     private var nextHeartbeat: Instant?
     private var outage = OutageReporter()
@@ -17,6 +18,7 @@ struct RegisteredCommandRunner {
     init(_ client: ClusterClient<CurlTransport>, _ requests: RegistrationRequests, ttl: Instant.TimeAmount) {
         (self.client, self.requests) = (client, requests)
         interval = RegistrationRequests.heartbeatInterval(ttl: ttl)
+        timeout = RegistrationRequests.heartbeatTimeout(ttl: ttl)
     }
 
     /// Returns the command's shell exit code.
@@ -24,7 +26,7 @@ struct RegisteredCommandRunner {
         var signals = try SignalWaiter()
         let reaper = try startReaper()
         _ = try withClientErrors { () throws(ClientError) in try client.sendChecked(requests.register) }
-        (nextHeartbeat, client.timeout) = (Clock.now() + interval, max(interval, .seconds(1)))
+        nextHeartbeat = Clock.now() + interval
         defer { deregister() }
         if let signal = signals.next() { return 128 + signal }
         // On a terminal, the command shares the foreground process group, and gets Ctrl-C by itself.
@@ -68,7 +70,9 @@ struct RegisteredCommandRunner {
     /// Returns false if the instance or its check does not exist.
     private mutating func send(_ request: ParleyRequest) throws(ClientError) -> Bool {
         do {
-            _ = try client.sendChecked(request)
+            _ = try client.renewing(within: timeout) { client throws(ClientError) in
+                try client.sendChecked(request)
+            }
             return true
         } catch {
             guard case .refused(let problem) = error, problem.status == 404 else { throw error }

@@ -42,6 +42,7 @@ struct JobRun: ~Copyable {
     private static let connectTimeout = Instant.TimeAmount.seconds(30)
     /// The time between SIGTERM and SIGKILL.
     private static let gracePeriod = Instant.TimeAmount.seconds(5)
+    private static let heartbeatRetryDelay: Instant.TimeAmount = .milliseconds(200)
 
     private let job: String
     private let worker: String
@@ -222,11 +223,12 @@ struct JobRun: ~Copyable {
                 renewAt = Clock.now() + interval
                 // If the heartbeat gets no response, keep the command running: the next heartbeat may succeed
                 // in time.
-                guard let response = try? client.perform(partRequest(part, "/heartbeat")),
-                    response.status == 409
-                else {
-                    continue
+                let heartbeat: ParleyRequest = partRequest(part, "/heartbeat")
+                let response: ParleyResponse? = try? client.renewing(within: part.timeout - interval) {
+                    client throws(ClientError) in try client.perform(heartbeat)
                 }
+                if response == nil { renewAt = min(renewAt, Clock.now() + Self.heartbeatRetryDelay) }
+                guard response?.status == 409 else { continue }
                 isLost = true
             }
             process.command.stop(after: Self.gracePeriod)

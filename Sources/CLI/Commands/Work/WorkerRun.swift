@@ -58,8 +58,6 @@ struct WorkerRun: ~Copyable {
 
     private mutating func run() throws(CommandFailure) -> Int32 {
         guard try acquireName() else { return 128 + (signal ?? SIGTERM) }
-        // A renewal must time out early enough to try other nodes before the registration expires.
-        client.timeout = min(interval, .seconds(2))
         for number in 0..<settings.parallel {
             try withSystemErrors("cannot start a thread") { () throws(SystemError) in
                 try WorkerSlot.start(number, control)
@@ -111,9 +109,13 @@ struct WorkerRun: ~Copyable {
     @discardableResult
     private mutating func register(key: String? = nil) throws(ClientError) -> Bool {
         let requestedAt = Clock.now()
-        let registration = try client.register(
-            worker: settings.name, timeToLive: settings.timeToLive, capacity: settings.parallel,
-            labels: settings.labels, idempotencyKey: key)
+        let remaining: Instant.TimeAmount =
+            lease.isEmpty ? client.timeout : max(control.registeredUntil - requestedAt, interval)
+        let registration = try client.renewing(within: remaining) { [settings] client throws(ClientError) in
+            try client.register(
+                worker: settings.name, timeToLive: settings.timeToLive, capacity: settings.parallel,
+                labels: settings.labels, idempotencyKey: key)
+        }
         if registration.isNew { lease = registration.lease }
         isReplaced = registration.lease != lease
         control.registeredUntil = requestedAt + settings.timeToLive

@@ -117,7 +117,6 @@ struct WorkerSlot: ~Copyable {
     /// completion.
     private mutating func work(on task: TaskClaim, since requestedAt: Instant) -> Int32? {
         var claimState = Claim(task, since: requestedAt)
-        client.timeout = min(max(claimState.interval, .milliseconds(200)), .seconds(5))
         // If the response was delayed, the claim may already have expired.
         if let reason = heartbeatIfDue(&claimState) {
             log("the claim on task \(task.id) was lost: \(reason)")
@@ -213,7 +212,10 @@ struct WorkerSlot: ~Copyable {
         if requestedAt >= claimState.validUntil { return reason }
         if requestedAt >= claimState.renewAt {
             do throws(ClientError) {
-                try client.report(.heartbeat, of: claimState.task, idempotencyKey: "")
+                let end: Instant = min(claimState.validUntil, control.registeredUntil)
+                try client.renewing(within: end - requestedAt) { client throws(ClientError) in
+                    try client.report(.heartbeat, of: claimState.task, idempotencyKey: "")
+                }
                 claimState.validUntil = requestedAt + claimState.task.timeout
                 claimState.renewAt = requestedAt + claimState.interval
             } catch {
@@ -232,7 +234,12 @@ struct WorkerSlot: ~Copyable {
         var end = Instant.never
         while true {
             do throws(ClientError) {
-                try client.report(report, of: task, idempotencyKey: key)
+                // The last heartbeat has left the claim at least this much time.
+                let left: Instant.TimeAmount = .milliseconds(Int(task.timeout.milliseconds * 2 / 3))
+                try client.renewing(within: control.isStopping ? min(left, Self.shutdownTimeout) : left) {
+                    client throws(ClientError) in
+                    try client.report(report, of: task, idempotencyKey: key)
+                }
                 return true
             } catch {
                 if case .refused(let problem) = error, problem.status != 429 {

@@ -19,8 +19,7 @@ extension AsyncParley {
         let requests = RegistrationRequests(instance, checks: [check])
         try await sender.send(requests.register)
         let heartbeats = Task {
-            try? await sendHeartbeats(
-                requests, every: RegistrationRequests.heartbeatInterval(ttl: ttl.span).duration)
+            try? await sendHeartbeats(requests, ttl: ttl.span)
             // A new task is not cancelled. If the request fails, the instance expires.
             _ = await Task { try await sender.send(requests.deregister) }.result
         }
@@ -31,13 +30,15 @@ extension AsyncParley {
         return try result.get()
     }
 
-    private func sendHeartbeats(_ requests: RegistrationRequests, every interval: Duration) async throws {
+    private func sendHeartbeats(_ requests: RegistrationRequests, ttl: Instant.TimeAmount) async throws {
+        let interval: Duration = RegistrationRequests.heartbeatInterval(ttl: ttl).duration
+        let timeout: Duration = RegistrationRequests.heartbeatTimeout(ttl: ttl).duration
         var (next, isFailing) = (ContinuousClock.now + interval, false)
         while true {
             try await Task.sleep(until: next)
             next = .now + interval
             do {
-                let response = try await heartbeat(requests, timeout: max(interval, .seconds(1)))
+                let response = try await heartbeat(requests, timeout: timeout)
                 if isFailing { sender.configuration.onConnectionEvent(.restored(response.endpoint.url)) }
                 isFailing = false
             } catch let error as ClientError {
@@ -50,9 +51,9 @@ extension AsyncParley {
     private func heartbeat(_ requests: RegistrationRequests, timeout: Duration) async throws -> ParleyResponse
     {
         do {
-            return try await sender.send(requests.heartbeat, timeout: timeout)
+            return try await sender.renew(requests.heartbeat, within: timeout)
         } catch ClientError.refused(let problem) where problem.status == 404 {
-            return try await sender.send(requests.register, timeout: timeout)
+            return try await sender.renew(requests.register, within: timeout)
         }
     }
 }

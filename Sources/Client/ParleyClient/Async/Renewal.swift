@@ -78,7 +78,7 @@ final class Renewal: Sendable {
         while true {
             let start = ContinuousClock.now
             do {
-                try await sender.send(request, timeout: max(deadline - start, .milliseconds(1)))
+                try await sender.renew(request, within: deadline - start)
                 return state.withLock { $0.sentAt = start }
             } catch let error as ClientError {
                 // The sender gives up early if a `Retry-After` ends after the deadline. Another attempt

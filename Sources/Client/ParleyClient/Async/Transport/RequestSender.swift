@@ -36,6 +36,14 @@ final class RequestSender: Sendable {
         return response
     }
 
+    /// Sends a request that must succeed within the `remaining` time of a lease.
+    @discardableResult
+    func renew(_ request: ParleyRequest, within remaining: Duration) async throws -> ParleyResponse {
+        var request: ParleyRequest = request
+        request.isRenewal = true
+        return try await send(request, timeout: max(remaining, .milliseconds(1)))
+    }
+
     /// Returns the first response that a retry would not change. `wait` makes the request a long poll.
     ///
     /// Without `attemptTimeout`, the first attempts are short, so that a paused node costs little time. They
@@ -63,7 +71,11 @@ final class RequestSender: Sendable {
                     request.headers.append(("Idempotency-Key", attempts.idempotencyKey))
                 }
                 let token = endpoint.token
-                let share = min(attemptTimeout ?? limit, deadline - .now)
+                let remaining: Duration = deadline - .now
+                let share: Duration =
+                    request.isRenewal
+                    ? RenewalBudget.attemptTimeout(remaining: remaining)
+                    : min(attemptTimeout ?? limit, remaining)
                 let result = try await attempt(
                     request, at: endpoint.with(token: token), share, wait, deadline)
                 if let response = try attempts.record(result, at: endpoint, token: token) {
@@ -99,8 +111,9 @@ final class RequestSender: Sendable {
         _ deadline: ContinuousClock.Instant
     ) async throws -> TransportResult {
         var request = request
-        // The node gives up first, so that it can report the cause and whether a write was applied.
-        request.add("timeout", max(limit * 0.8, .milliseconds(1)).parameter)
+        // The node gives up first, so that it can report the cause and whether a write was applied. A
+        // renewal needs the time more than the report.
+        request.add("timeout", max(request.isRenewal ? limit : limit * 0.8, .milliseconds(1)).parameter)
         do {
             let exchange = try HTTPExchange(request, to: endpoint, files: configuration.tlsFiles)
             return .answered(try await exchange.readAll(idleTimeout: limit + wait, until: deadline + wait))

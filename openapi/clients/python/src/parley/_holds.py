@@ -132,7 +132,7 @@ async def _confirm(transport: Transport, hold: Hold, request: Request) -> None:
             break
         sent_at = now()
         try:
-            await transport.send(request)
+            await transport.send(request, timeout=min(hold._ttl * _TRUSTED_SHARE, transport.timeout))
         except APIError as error:
             if error.status not in (404, 409):
                 raise
@@ -149,7 +149,7 @@ async def _renew(transport: Transport, hold: Hold, request: Request, on_loss: Ca
         if hold.lost:
             break
         try:
-            await transport.send(request, timeout=min(hold._remaining, transport.timeout))
+            await transport.send(request, timeout=hold._remaining)
         except UnavailableError:
             continue
         except ParleyError as error:

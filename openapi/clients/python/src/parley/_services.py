@@ -16,6 +16,8 @@ from ._transport import POLL_SECONDS, Request, Transport
 logger = logging.getLogger("parley")
 # Limits how long an instance stays away after it was removed.
 _MAX_HEARTBEAT_INTERVAL = 5.0
+# Limits how long a failure goes unreported.
+_MAX_HEARTBEAT_TIMEOUT = 15.0
 
 
 def tag_list(tags: str | Sequence[str]) -> list[str]:
@@ -77,12 +79,13 @@ async def registered(transport: Transport, path: str, body: bytes, ttl: float) -
 
 async def _send_heartbeats(transport: Transport, path: str, body: bytes, ttl: float) -> None:
     interval = min(ttl / 3, _MAX_HEARTBEAT_INTERVAL)
+    timeout = min(max(ttl - interval, 1), _MAX_HEARTBEAT_TIMEOUT)
     sent_at = time.monotonic()
     while True:
         await asyncio.sleep(sent_at + interval - time.monotonic())
         sent_at = time.monotonic()
         try:
-            await _heartbeat(transport, path, body, timeout=max(interval, 1))
+            await _heartbeat(transport, path, body, timeout)
         except ClosedError:
             return
         except ParleyError as error:

@@ -20,6 +20,10 @@ from ._tokens import TokenSource
 # A paused node looks like one that has nothing to report, so long waits are split into short polls.
 POLL_SECONDS = 3.0
 _FIRST_ATTEMPT_SECONDS = 2.0
+# A paused node looks like a slow cluster. Short attempts would all fail on slow disks, so each attempt of a
+# renewal gets most of the time that the TTL leaves, and the rest is enough for a healthy node.
+_RENEWAL_SHARE = 2 / 3
+_MAX_RENEWAL_ATTEMPT_SECONDS = 10.0
 # httpx's work for each request grows with its connections, so an unlimited burst would starve renewals.
 _MAX_SHORT_REQUESTS = 16
 
@@ -122,7 +126,10 @@ class Transport:
         while True:
             async with self._slot(attempts) if needs_slot else nullcontext():
                 endpoint = self.endpoint
-                limit = min(first_limit * attempts.backoff_factor, attempts.remaining * 0.9)
+                if request.is_renewal:
+                    limit = min(attempts.remaining * _RENEWAL_SHARE, _MAX_RENEWAL_ATTEMPT_SECONDS)
+                else:
+                    limit = min(first_limit * attempts.backoff_factor, attempts.remaining * 0.9)
                 failure: Failure
                 try:
                     async with (
@@ -181,7 +188,8 @@ class Transport:
         if request.idempotency_key:
             headers["Idempotency-Key"] = request.idempotency_key
         # The node gives up first, so that it can report whether the write was applied.
-        url = endpoint + request.target(timeout=limit * 0.75)
+        # A renewal needs the time more than the report.
+        url = endpoint + request.target(timeout=limit if request.is_renewal else limit * 0.75)
         timeout = httpx.Timeout(limit, read=limit + request.wait)
         http = self._renewal_http if request.is_renewal else self._http
         try:
