@@ -53,7 +53,7 @@ struct LeaderTimerTests {
         var owner = ReplicaHarness.alone()
         owner.grant("early", seconds: 3)
         owner.grant("late", seconds: 3)
-        owner.now = owner.now + .milliseconds(2_999)
+        _ = owner.live(.milliseconds(2_999))
         // The renewal is not yet durable, and so not applied, when the lease expires.
         owner.turn(owner.lease(1, RenewLease(id: "early", timeToLive: nil)))
         owner.now = owner.now + .milliseconds(1)
@@ -153,7 +153,8 @@ struct LeaderTimerTests {
         owner.turn(events)
         owner.settle()
         #expect(owner.replica.keyspace.coordination.timerCount == 10_000)
-        owner.now = owner.now + .seconds(70)
+        _ = owner.live(.seconds(59))
+        owner.now = owner.now + .seconds(1)
         var firings: [[UInt64]] = []
         var answered = 0
         for token in 0..<400 as Range<UInt64> where owner.replica.keyspace.coordination.timerCount > 0 {
@@ -389,22 +390,26 @@ struct ClusterTimerTests {
         #expect(end >= renewed + .seconds(10) && end <= renewed + .milliseconds(10_500))
     }
 
-    @Test func `after a cluster restart a lease keeps its recorded time, regardless of downtime`()
+    @Test func `after a cluster restart a lease gets its TTL once more, regardless of downtime`()
         throws
     {
-        let fixture = Fixture()
+        var limits = Replica.Limits()
+        limits.minLevel = .outageGrace
+        let fixture = Fixture(limits: limits)
         fixture.grant("a", seconds: 30)
         fixture.cluster.run(for: .seconds(20))
         let recorded = try #require(fixture.remaining(of: "a", on: fixture.leader))
         #expect(recorded <= .seconds(13) && recorded >= .seconds(10))
         for node in fixture.cluster.nodes { fixture.cluster.crash(node.id) }
         fixture.cluster.run(for: .seconds(600))
-        let begin = fixture.cluster.now
         for node in fixture.cluster.nodes { fixture.cluster.restart(node.id) }
         fixture.awaitLeader()
+        let ready: Instant = fixture.cluster.now
+        // The next leader neither forgets the grace period nor repeats it.
+        fixture.cluster.run(for: .seconds(3))
+        fixture.cluster.crash(fixture.leader.id)
         let end = try #require(fixture.awaitEnd(of: "a", upTo: .seconds(60)))
-        #expect(end >= begin + recorded, "not shortened")
-        #expect(end <= begin + recorded + .seconds(20), "nor begun anew")
+        #expect(end >= ready + .seconds(30) && end <= ready + .milliseconds(30_500))
     }
 
     @Test func `timers are restored from a snapshot and keep running`() throws {

@@ -6,6 +6,8 @@ public struct Proposal: Sendable, Equatable {
     public var kind: Entry.Kind
     /// The entry's content.
     public var payload: [UInt8]
+    /// Whether the caller has found room for the entry, so that the limits on uncommitted ones don't apply.
+    package var isAdmitted: Bool = false
 
     /// Creates a proposal.
     public init(kind: Entry.Kind = .command, payload: [UInt8]) {

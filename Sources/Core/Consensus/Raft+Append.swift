@@ -60,7 +60,7 @@ extension Raft {
         if isPlanted(.proposesDuringTransfer) { isTransferring = false }
         if isTransferring { return .transferring }
         let uncommitted = Int(log.lastIndex - commit)
-        if uncommitted > 0 {
+        if uncommitted > 0, !proposals.allSatisfy(\.isAdmitted) {
             let bytes = proposals.reduce(sizes.bytes(after: commit)) { $0 + $1.payload.count }
             guard uncommitted + proposals.count <= options.maxUncommittedEntries,
                 bytes <= options.maxUncommittedBytes

@@ -54,6 +54,8 @@ extension Raft {
     /// peer has all committed entries. A cooldown prevents flapping when all links are slow.
     mutating func handleLinkSaturated(at now: Instant, into effects: inout [Effect]) {
         guard let leadership, leadership.transfer == nil, now >= saturationCooldownEnd else { return }
+        // With slow disks, the election would interrupt service for longer than the link does.
+        guard syncLatency.allowance < options.electionTimeout.lowerBound else { return }
         let peersFormQuorum = configuration.quorum.isReached { node in
             leadership.peerIndex(of: node).map { hasRecentContact(leadership.peers[$0], at: now) } ?? false
         }

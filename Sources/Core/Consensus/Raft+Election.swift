@@ -48,7 +48,7 @@ extension Raft {
         because reason: Transition.Reason, at now: Instant, into effects: inout [Effect]
     ) {
         enter(.preCandidate, term, nil, because: reason, at: now, into: &effects)
-        electionDeadline = now + generator.next(in: options.campaignTimeout)
+        electionDeadline = now + generator.next(in: options.campaignTimeout) + syncLatency.allowance
         candidacy = Candidacy(isPreVote: true)
         requestVotes(isPreVote: true, isTransfer: false, into: &effects)
         countVote(true, from: id, at: now, into: &effects)
@@ -64,7 +64,7 @@ extension Raft {
         predecessor = isTransfer ? leader : nil
         enter(.candidate, term.next, nil, because: reason, at: now, into: &effects)
         vote = id
-        electionDeadline = now + generator.next(in: options.campaignTimeout)
+        electionDeadline = now + generator.next(in: options.campaignTimeout) + syncLatency.allowance * 2
         candidacy = Candidacy(isPreVote: false)
         requestVotes(isPreVote: false, isTransfer: isTransfer, into: &effects)
     }
@@ -127,7 +127,7 @@ extension Raft {
             && (request.last != log.last || message.from > id)
         {
             enter(.follower, term, nil, because: .preVoteLost, at: now, into: &effects)
-            electionDeadline = now + generator.next(in: options.campaignTimeout)
+            electionDeadline = now + generator.next(in: options.campaignTimeout) + syncLatency.allowance
         }
         // A follower delays its own campaign after it grants a pre-vote.
         if role == .follower {
@@ -165,7 +165,7 @@ extension Raft {
             vote = candidate
             durability.markHardStateDirty()
         }
-        electionDeadline = now + generator.next(in: options.electionTimeout)
+        electionDeadline = now + generator.next(in: options.electionTimeout) + syncLatency.allowance
         // Thesis, figure 3.1: currentTerm and votedFor are "updated on stable storage before responding to
         // RPCs".
         let grant = Message.Body.voteResponse(VoteResponse(granted: true, isPreVote: false))

@@ -7,7 +7,7 @@ public import Primitives
 /// iteration the caller steps all pending events, flushes once, and performs the effects in order.
 /// `Consensus.docc/Consensus.md` lists the differences from the thesis.
 public struct Raft: Sendable {
-    let options: Options
+    package let options: Options
     var generator: SeededRandom
     private let addressOnly = AddressOnlyMarker()
 
@@ -41,6 +41,7 @@ public struct Raft: Sendable {
     /// The time of the last contact with the leader, which makes this node reject vote requests for a while.
     /// Nil if there is no such contact to consider.
     var leaderContact: Instant?
+    var syncLatency: SyncLatency = SyncLatency()
     /// Whether the node may have lost votes or acknowledged entries; see ``Restored/abstains``.
     public internal(set) var abstains: Bool
     /// Whether the disk is full or unresponsive; see ``Event/storageDegraded(_:)``.

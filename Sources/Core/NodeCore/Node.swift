@@ -233,6 +233,7 @@ public struct Node: Sendable {
         switch report {
         case .persisted(let sequence, let messages):
             durable = max(durable, sequence)
+            if persisting.since < now { replica.recordSync(taking: now - persisting.since) }
             persisting.since = durable == persisting.sequence ? .never : now
             for message in messages { send(.consensus(message), to: message.to, at: now, wall: wall) }
             step(.persisted(sequence: sequence), now, wall)

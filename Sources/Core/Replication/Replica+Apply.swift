@@ -104,6 +104,12 @@ extension Replica {
             ? raft.isReady && keyspace.appliedIndex >= raft.commit
             : keyspace.appliedIndex >= leaderCommit && keyspace.appliedTerm == raft.term
         if isCurrent, let time = raft.role == .leader ? now : leaderContactAt { currentAsOf = time }
+        if isCurrent, raft.role == .follower, leaderContactAt != nil {
+            outages.recordFollowing(
+                in: raft.term, hasVoted: raft.vote != nil, at: now, isQuiescent: raft.isQuiescent)
+            // An earlier outage can't have affected timers that start later.
+            if timing.queue.count == 0 { outages.endSuspicion() }
+        }
         leaderContactAt = nil
     }
 

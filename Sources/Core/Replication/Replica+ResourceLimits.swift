@@ -1,5 +1,5 @@
 import Consensus
-import Primitives
+package import Primitives
 package import Store
 
 // Memory and disk limits. The node that accepts a write enforces them, never the replicated state machine,
@@ -25,6 +25,11 @@ extension Replica {
         var isDegraded = isStalled || isShortOfSpace && !areOthersShortOfSpace
         if isPlanted(.fullDiskLeads) { isDegraded = false }
         stepRaft(.storageDegraded(isDegraded), at: now, into: &effects)
+    }
+
+    /// Tells Raft how long the disk took for a write.
+    package mutating func recordSync(taking duration: Instant.TimeAmount) {
+        raft.recordSync(taking: duration)
     }
 
     /// Whether an operation must be rejected for lack of memory or disk space. If not, its size is deducted
@@ -62,7 +67,7 @@ extension Replica {
     package var memoryUsage: MemoryUsage {
         var usage = keyspace.memoryUsage
         usage[.entryCache] = cache.bytes
-        usage[.pendingWrites] = writes.bytes
+        usage[.pendingWrites] = writes.bytes + scheduler.backlogLoad.bytes
         for proposal in proposals where proposal.origin != nil {
             usage[.pendingWrites] += proposal.payload.count
         }

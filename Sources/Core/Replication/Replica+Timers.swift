@@ -16,6 +16,8 @@ import Store
 // is at most that of the fastest clock, because each leader measures only part of the time, so no safety
 // margin is added. A leader that has not restarted since the timer started is late only by the entry's
 // replication delay, however many leaders came before it.
+//
+// After an outage (`OutageDetector`), the leader restarts the renewable timers before it fires any.
 
 extension Replica {
     /// The scheduling state of the replicated timers.
@@ -40,6 +42,17 @@ extension Replica {
         /// The wall clock's initial offset from the monotonic clock. Used only by a bug that test builds
         /// inject.
         var wallAhead: Int64?
+        var grace: GraceProgress?
+    }
+
+    /// How far a leader has got with restarting the renewable timers after an outage.
+    struct GraceProgress: Sendable {
+        /// Timers with higher numbers started after the outage.
+        let lastTimer: UInt64
+        /// The next batch begins after this timer; nil once all batches are proposed.
+        var cursor: UInt64? = 0
+        /// The expected log index of the latest batch.
+        var index: LogIndex = .zero
     }
 
     /// The running timers, by this node's clock.
@@ -92,6 +105,7 @@ extension Replica {
     /// On the leader, proposes to fire expired timers, and to record the remaining time of long timers in the
     /// log for future leaders.
     mutating func driveTimers(at now: Instant, wall: WallTime) {
+        if raft.isReady, outages.recordContact(at: now, isQuiescent: raft.isQuiescent) { timing.grace = nil }
         // Fire timers only after an entry of this term is applied, so that all renewals from earlier terms
         // have taken effect.
         guard raft.role == .leader, keyspace.appliedTerm == raft.term, raft.transferTarget == nil else {
@@ -105,6 +119,8 @@ extension Replica {
             now = now + .milliseconds(Int(ahead - (timing.wallAhead ?? ahead)))
         }
         if timing.term != raft.term { beginTerm(at: now) }
+        if outages.suspectsOutage { grantGrace(at: now, wall: wall) }
+        if outages.suspectsOutage { return }
         for number in timing.dates.takeDue(at: wall) {
             if isPlanted(.outageDelaysDates) { continue }
             timing.queue.shorten(number, to: now)
@@ -141,7 +157,36 @@ extension Replica {
         }
     }
 
+    private var isGraceInFlight: Bool {
+        keyspace.appliedIndex < min(timing.grace?.index ?? .zero, raft.lastIndex)
+    }
+
+    /// Restarts the next batch of renewable timers, and ends the outage when all batches are applied.
+    private mutating func grantGrace(at now: Instant, wall: WallTime) {
+        guard !isGraceInFlight else { return }
+        var progress: GraceProgress =
+            timing.grace ?? GraceProgress(lastTimer: keyspace.coordination.lastNumber)
+        guard timing.queue.count > 0, let cursor = progress.cursor, cursor < progress.lastTimer else {
+            timing.grace = nil
+            return outages.endSuspicion()
+        }
+        let action = GrantGrace { $0.after = cursor }
+        let batch = action.batch(in: keyspace.coordination)
+        // This leader keeps the grace period even if older members can't read the entry.
+        for timer in batch.timers {
+            let remaining: Instant.TimeAmount = .milliseconds(Int(timer.milliseconds))
+            timing.queue.arm(timer.number, at: now + remaining, duration: remaining, now: now)
+        }
+        if !batch.timers.isEmpty, max(keyspace.agreedLevel, limits.minLevel) >= GrantGrace.minLevel {
+            propose(.act(AnyAction(action)), wall: wall)
+            progress.index = raft.lastIndex + UInt64(proposals.count)
+        }
+        progress.cursor = batch.next
+        timing.grace = progress
+    }
+
     private mutating func beginTerm(at now: Instant) {
+        timing.grace = nil
         timing.term = raft.term
         timing.firing = []
         timing.retryAt = now
@@ -160,6 +205,10 @@ extension Replica {
             let isReady = raft.role == .leader && keyspace.appliedTerm == raft.term
             nextTimer =
                 isReady && raft.transferTarget == nil && timing.queue.count > 0 ? now : .never
+            return
+        }
+        if outages.suspectsOutage {
+            nextTimer = isGraceInFlight ? .never : now
             return
         }
         var next = max(timing.queue.nextRecording(), timing.nextRecording)

@@ -12,6 +12,7 @@ struct PendingWrites: Sendable {
         var trace: TraceContext?
         /// Whether the node itself issued the write.
         var isInternal: Bool
+        var isLeaseTraffic: Bool
         /// The deadline for finding a leader.
         var leaderDeadline: Instant
         /// The term in which the write was proposed or forwarded; nil while it is definitely not in any log.
@@ -34,6 +35,8 @@ struct PendingWrites: Sendable {
     private(set) var bytes = 0
     /// The number of pending writes that the node itself issued, rather than a client.
     private var internalCount = 0
+    /// The pending renewals, heartbeats and releases.
+    private(set) var leaseTraffic: ProposalScheduler.Load = ProposalScheduler.Load()
     /// The writes not yet sent, in the order in which they arrived or were requeued.
     var waiting: [RequestID] = []
     /// The writes to forward at the end of this loop iteration, in order of arrival.
@@ -53,6 +56,7 @@ struct PendingWrites: Sendable {
         byRequest[id] = pending
         bytes += pending.payload.count
         if pending.isInternal { internalCount += 1 }
+        if pending.isLeaseTraffic { leaseTraffic.add(bytes: pending.payload.count) }
         waiting.append(id)
         earliestDeadline = min(earliestDeadline, pending.expiry)
     }
@@ -61,6 +65,7 @@ struct PendingWrites: Sendable {
         guard let pending = byRequest.removeValue(forKey: id) else { return nil }
         bytes -= pending.payload.count
         if pending.isInternal { internalCount -= 1 }
+        if pending.isLeaseTraffic { leaseTraffic.remove(bytes: pending.payload.count) }
         return pending
     }
 
@@ -141,7 +146,9 @@ extension Replica {
         if raft.role != .leader && !write.mayForward { return reject(.notLeader) }
         if exceedsAllowance(for: write.operation) { return reject(.storageFull) }
         let isFull = writes.clientCount >= limits.pendingWrites || writes.bytes >= limits.pendingBytes
-        if isFull && !write.isInternal { return reject(.overloaded) }
+        var isLeaseTraffic: Bool = LeaseTraffic.includes(write.operation, in: keyspace)
+        let needsReserve: Bool = isFull && !write.isInternal
+        if needsReserve, !isLeaseTraffic { return reject(.overloaded) }
         var operation = write.operation
         if isAhead(of: wall) { operation = operation.withRelativeStart(from: wall) }
         if keyspace.agreedLevel < .contentTypes { operation = operation.withoutContentTypes }
@@ -157,10 +164,17 @@ extension Replica {
         let command = Command(
             requestID: write.requestID, time: wall, operation: operation, principal: write.principal,
             idempotencyKey: write.idempotencyKey)
+        let payload: [UInt8] = command.encode()
+        if payload.count > LeaseTraffic.maxBytes { isLeaseTraffic = false }
+        if needsReserve {
+            let load: ProposalScheduler.Load = writes.leaseTraffic + .init(count: 1, bytes: payload.count)
+            guard isLeaseTraffic, load.fits(limits.reserve) else { return reject(.overloaded) }
+        }
         writes.insert(
             PendingWrites.Pending(
-                token: write.token, payload: command.encode(), deadline: write.deadline,
+                token: write.token, payload: payload, deadline: write.deadline,
                 mayForward: write.mayForward, trace: write.trace, isInternal: write.isInternal,
+                isLeaseTraffic: isLeaseTraffic,
                 leaderDeadline: now + limits.leaderWait),
             as: write.requestID)
     }
@@ -202,20 +216,55 @@ extension Replica {
     /// Passes the queued proposals to Raft, unless they wait for the previous batch.
     mutating func propose(at now: Instant, into effects: inout [ReplicaEffect]) {
         defer { proposeMembers(at: now, into: &effects) }
-        guard !proposals.isEmpty else { return }
+        guard !proposals.isEmpty || scheduler.hasBacklog else { return }
         let isLeader = raft.role == .leader && raft.transferTarget == nil
         if isLeader, nextConfiguration == nil, batching.holdsWrites(at: now) { return }
+        if isLeader {
+            admitProposals(at: now, into: &effects)
+        } else {
+            // Raft rejects these, which returns them to their nodes for the next leader.
+            proposals = scheduler.takeBacklog(bytes: .max) + proposals
+        }
+        guard !proposals.isEmpty else { return }
         // A leader's queued proposals all belong to its current term. A node can't start and win an election
         // within one event loop iteration, because its own vote counts only once it is durable.
         assert(raft.role != .leader || proposals.allSatisfy { $0.term == raft.term })
-        stepRaft(
-            .propose(proposals.map { Proposal(kind: .command, payload: $0.payload) }), at: now, into: &effects
-        )
+        let entries: [Proposal] = proposals.map {
+            var entry = Proposal(kind: .command, payload: $0.payload)
+            entry.isAdmitted = true
+            return entry
+        }
+        stepRaft(.propose(entries), at: now, into: &effects)
         proposals.removeAll(keepingCapacity: true)
         // A sole voter needs no batching beyond the group commit of its disk.
         if isLeader, configuration.voters.count > 1 {
             batching.recordBatch(endingAt: raft.lastIndex, at: now)
         }
+    }
+
+    /// Leaves in `proposals` those that may enter the log now. The others wait or are rejected.
+    private mutating func admitProposals(at now: Instant, into effects: inout [ReplicaEffect]) {
+        let uncommitted = ProposalScheduler.Load(
+            count: Int(raft.lastIndex - raft.commit), bytes: raft.uncommittedBytes)
+        var load: ProposalScheduler.Load = uncommitted
+        for index in proposals.indices { load.add(bytes: proposals[index].payload.count) }
+        guard scheduler.isCongested(by: load) else { return }
+        var urgent: [QueuedProposal] = []
+        var ordinary: [QueuedProposal] = []
+        for proposal in proposals {
+            // The leader's own commands are urgent too, so that a dead client's lease expires under load.
+            if proposal.requestID == .none || LeaseTraffic.includes(encoded: proposal.payload, in: keyspace) {
+                urgent.append(proposal)
+            } else {
+                ordinary.append(proposal)
+            }
+        }
+        scheduler.recordCommit(raft.commit)
+        let result = scheduler.schedule(
+            urgent: urgent, ordinary: ordinary, uncommitted: uncommitted, lastIndex: raft.lastIndex)
+        proposals = result.rejected
+        rejectProposals(proposals.count, .tooMuchUncommitted, at: now, into: &effects)
+        proposals = result.admitted
     }
 
     /// Proposes the pending membership change separately from client writes, so that its rejection does not
@@ -238,6 +287,15 @@ extension Replica {
             preconditionFailure(
                 "writes are queued for forwarding, but no other node is leader; Raft state: \(raft)")
         }
+        guard writes.leaseTraffic.count > 0 else { return forward(ids, to: leader, into: &effects) }
+        // In a small message of their own, renewals overtake bulk data on the link to the leader.
+        forward(ids.filter { writes[$0]?.isLeaseTraffic == true }, to: leader, into: &effects)
+        forward(ids.filter { writes[$0]?.isLeaseTraffic == false }, to: leader, into: &effects)
+    }
+
+    /// Mutating only because a nonmutating call would copy the replica.
+    private mutating func forward(_ ids: [RequestID], to leader: NodeID, into effects: inout [ReplicaEffect])
+    {
         var forward = Forward(term: raft.term, commands: [])
         var size = 0
         for id in ids {

@@ -16,6 +16,12 @@ public struct Replica: Sendable {
         public var pendingWrites = 32_768
         /// The maximum bytes of pending writes. More are rejected as overloaded.
         public var pendingBytes = 64 << 20
+        /// How many renewals, heartbeats and releases a full queue still accepts.
+        public var reservedWrites: Int = 16_384
+        /// The maximum bytes of those writes.
+        public var reservedBytes: Int = 2 << 20
+        /// The uncommitted bytes beyond which ordinary writes wait outside the log.
+        public var logWindowBytes: Int = 16 << 20
         /// The maximum number of pending reads. More are rejected as overloaded.
         public var pendingReads = 65_536
         /// The most bytes of applied entries kept in memory for followers that lag.
@@ -74,6 +80,10 @@ public struct Replica: Sendable {
         /// How long the group must be idle before it quiesces; nil if it never does.
         public var quiescenceDelay: Instant.TimeAmount?
 
+        var reserve: ProposalScheduler.Load {
+            ProposalScheduler.Load(count: reservedWrites, bytes: reservedBytes)
+        }
+
         /// Creates the default limits.
         public init() {}
     }
@@ -107,6 +117,7 @@ public struct Replica: Sendable {
     var writes = PendingWrites()
     var reads = PendingReads()
     var proposals: [QueuedProposal] = []
+    var scheduler: ProposalScheduler
     var batching: Batching
     /// The configuration to propose at the end of the loop iteration, after the writes.
     var nextConfiguration: Configuration?
@@ -134,6 +145,7 @@ public struct Replica: Sendable {
     /// When to add the next chunk of a large command's changes to the revision history.
     var nextHistory = Instant.zero
     var timing = Timing()
+    var outages: OutageDetector
     /// When the timers are next checked.
     var nextTimer = Instant.never
     var allowance = WriteAllowance()
@@ -180,6 +192,11 @@ public struct Replica: Sendable {
         self.keyspace = keyspace
         self.limits = limits
         self.batching = Batching(delay: limits.batchDelay)
+        self.scheduler = ProposalScheduler(
+            capacity: .init(
+                count: raft.options.maxUncommittedEntries, bytes: raft.options.maxUncommittedBytes),
+            windowBytes: limits.logWindowBytes, reserve: limits.reserve)
+        self.outages = OutageDetector(raft.options, term: raft.term)
         self.checkpoint = checkpoint
         self.configuration = configuration
         self.appliedTerm = keyspace.appliedTerm
@@ -382,6 +399,7 @@ public struct Replica: Sendable {
             case .fetchSnapshot(let reference, let source):
                 effects.append(.fetchSnapshot(reference, from: source))
             case .transition(let transition):
+                if transition.reason == .quorumLost { outages.suspectOutage() }
                 if transition.leader != nil {
                     writes.retryAt = .zero
                     reads.retryAt = .zero

@@ -163,7 +163,7 @@ enum ActionTable {
         [ApplyKeyOperations.self, CreateSession.self],
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
-        ServiceActions.all,
+        ServiceActions.all, [GrantGrace.self],
         NamespaceActions.all, [IdentifyHistory.self, SetCacheBudget.self, FreeHistory.self],
         [
             ApplyRangeTransaction.self, CompactBelow.self, EditAccess.self, PublishEtcdURL.self,

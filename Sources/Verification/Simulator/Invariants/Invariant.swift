@@ -56,7 +56,8 @@ func allInvariants(seed: UInt64) -> [any Invariant] {
         TasksMatchModel(), NoEarlyWorkExpiry(), MessagesInOneOrder(),
         PartitionsHaveOneWorker(), JobsMatchModel(), SchedulesKeepTime(), HoldersStopInTime(),
         LogTimeRecovers(), AbstainAfterStateLoss(), OldMembersReadAll(),
-        WatchesDeliverAll(seed: seed), HealthyReplicasServe(),
+        WatchesDeliverAll(seed: seed), HealthyReplicasServe(), OutagesGrantGrace(),
+        LeaderChangesExtendNothing(),
     ]
 }
 

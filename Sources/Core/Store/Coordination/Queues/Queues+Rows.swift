@@ -56,7 +56,7 @@ extension Coordination {
 
     /// Returns the queue whose message rows are keyed by the storage number `batch`, or nil if that queue was
     /// purged or deleted.
-    private func queue(ofBatch batch: UInt64) -> Queue? {
+    func queue(ofBatch batch: UInt64) -> Queue? {
         bytes(RowKey(.queueBatch, batch)).flatMap { queue(String(decoding: $0, as: UTF8.self)) }
     }
 

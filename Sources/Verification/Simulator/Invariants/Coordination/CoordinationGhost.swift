@@ -41,6 +41,9 @@ struct CoordinationGhost: Sendable {
     /// remaining time.
     var isFiring: Bool { if case .coordinate(.timers) = command.operation { true } else { false } }
 
+    /// Whether the entry restarts timers after an outage.
+    var grantsGrace: Bool { command.operation.action is GrantGrace }
+
     /// Whether the entry moves back the wall-clock time recorded in the log.
     var rewindsTime: Bool {
         if case .coordinate(.timers(.rewind)) = command.operation { true } else { false }

@@ -1,8 +1,8 @@
 import Primitives
 
 /// While any member runs Parley's first release, the log must contain nothing that this release cannot read.
-/// The only such entry that a replica might propose on its own is the command that moves back the wall-clock
-/// time recorded in the log.
+/// The only such entries that a replica might propose on its own grant a grace period, or move back the
+/// wall-clock time recorded in the log.
 final class OldMembersReadAll: Invariant {
     static let name = "I62"
     static let summary = "No entry is committed that a member running an older release can't read."
@@ -21,6 +21,9 @@ final class OldMembersReadAll: Invariant {
                     release, which can't read such an entry
                     """
                 )
+                try require(
+                    observations.store.applied(at: index)?.coordination?.grantsGrace != true,
+                    "entry \(index) grants a grace period, which Parley's first release can't read")
                 index = index.next
             }
         default: break
