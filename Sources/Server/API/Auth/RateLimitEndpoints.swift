@@ -40,14 +40,14 @@ extension RouteEntry {
         .errors(.noAdministrator),
     ]
 
-    /// Whether a request is exempt from rate limits: renewals, releases, cluster and auth administration, and
-    /// health probes.
+    /// Whether all requests of a route are exempt from rate limits, whatever their size: renewals, releases,
+    /// administration and health probes. On other routes, `LeaseTraffic` decides for each request.
     static func isExemptFromRateLimits(
         _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization
     ) -> Bool {
         let exemptSuffixes = [
             "renew", "heartbeat", "extend", "sync", "hold", "release", "resign", "leave", "ack", "nack",
-            "complete", "fail", "cancel",
+            "complete", "fail", "cancel", "assignment",
         ]
         let probes = ["/livez", "/readyz", "/startupz", "/health"]
         if exemptSuffixes.contains(where: { pattern.hasSuffix("}/\($0)") }) { return true }

@@ -21,10 +21,24 @@ package final class ConsulServer {
         }
         // Without authentication the identity is optional, but owners of sessions and the audit log use it.
         if executor.backend.isAuthEnabled || call.token != nil { executor.backend.identify(call) }
-        guard executor.backend.admit(call) else { return call.fail(.rateLimited) }
+        guard executor.backend.admit(call) || isLeaseTraffic(call, route) else {
+            return call.fail(.rateLimited)
+        }
         // Health probes ask for the leader without a token.
         guard executor.backend.isAuthEnabled, route != .leader else { return serve(call, route) }
         executor.authorize(call, []) { [self] in serve(call, route) }
+    }
+
+    /// Whether the call's operation will be `LeaseTraffic`, which no rate limit rejects.
+    private func isLeaseTraffic(_ call: ConsulCall, _ route: ConsulRoute) -> Bool {
+        guard call.request.body.count <= LeaseTraffic.maxBytes else { return false }
+        switch route {
+        case .renewSession, .destroySession, .passCheck, .warnCheck, .failCheck, .updateCheck,
+            .deregisterService:
+            return true
+        case .key: return call.request.method == .put && !call.texts("release").isEmpty
+        default: return false
+        }
     }
 
     private func serve(_ call: ConsulCall, _ route: ConsulRoute) {

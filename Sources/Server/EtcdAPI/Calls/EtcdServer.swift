@@ -41,7 +41,10 @@ package final class EtcdServer {
     }
 
     private func dispatch(_ call: EtcdCall) {
-        guard executor.authority.admitRequest(of: call) else { return call.finish(.tooManyRequests) }
+        let isAdmitted: Bool = executor.authority.admitRequest(of: call)
+        guard isAdmitted || Self.leaseMethods.contains(call.method) else {
+            return call.finish(.tooManyRequests)
+        }
         if call.method.streamsResponses || call.method == .lock || call.method == .campaign { track(call) }
         if call.method == .watch { return watches.begin(call) }
         if call.method == .leaseKeepAlive { return leases.keepAlive(call) }
@@ -49,6 +52,7 @@ package final class EtcdServer {
             guard let request = try call.nextRequest() else {
                 throw .badProtobuf("the request has no message")
             }
+            if !isAdmitted, try !isLeaseTraffic(call, request) { throw .tooManyRequests }
             switch call.method.route.service {
             case .kv: try kv.serve(call, request)
             case .lease: try leases.serve(call, request)
@@ -60,6 +64,25 @@ package final class EtcdServer {
             case .watch: break
             }
         } catch { call.finish(error) }
+    }
+
+    /// The methods whose requests may renew or release something, which no rate limit rejects.
+    private static let leaseMethods: Set<EtcdMethod> = [
+        .leaseKeepAlive, .leaseRevoke, .unlock, .resign, .deleteRange, .txn,
+    ]
+
+    private func isLeaseTraffic(_ call: EtcdCall, _ request: MessageReader) throws(EtcdError) -> Bool {
+        guard call.receivedBytes <= LeaseTraffic.maxBytes else { return false }
+        let transaction: RangeTransaction
+        switch call.method {
+        case .txn: transaction = try TxnRequest(request).transaction
+        case .deleteRange:
+            transaction = RangeTransaction(then: [
+                .delete(try DeleteRangeRequest(request).range, returnsPrevious: false)
+            ])
+        default: return true
+        }
+        return LeaseTraffic.includes(.act(ApplyRangeTransaction(transaction)), in: executor.replica.keyspace)
     }
 
     private func track(_ call: EtcdCall) {

@@ -81,6 +81,15 @@ final class HTTPTransport: EnvironmentAccess {
 
     func setOrigin(_ origin: RelayOrigin) { origins.insert(origin) }
 
+    /// Records that a relaying node is running. Below `level` 4, it may be one that sends no heartbeats.
+    func recordRelayMessage(_ id: RelayMessage.ID, level: FormatLevel) {
+        guard
+            level >= .outageGrace || id.number == RelayMessage.heartbeatNumber
+                || origins.expectsHeartbeats(of: id.process)
+        else { return }
+        origins.recordHeartbeat(of: id.process, at: now)
+    }
+
     /// Treats a relayed request as if its client had been connected to this node and had disconnected.
     func closeRelayed(_ id: RelayMessage.ID) {
         guard let origin = origins[id], isWaiting(origin.handle),
@@ -213,7 +222,7 @@ extension HTTPTransport: ClientTransport {
 
     func silence(of handle: RequestHandle) -> Instant.TimeAmount {
         guard let connection = handles.connection(of: handle) else { return .zero }
-        return server.silence(of: connection)
+        return max(server.silence(of: connection), origins.silence(of: handle, at: now))
     }
 }
 

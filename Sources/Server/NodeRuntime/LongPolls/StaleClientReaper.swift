@@ -75,7 +75,9 @@ final class StaleClientReaper: LoopComponent {
         guard let outage = staleness.outage(maxLag: nil) else { return }
         // End the requests that keep a lease alive, but do not revoke the leases, so that their clients can
         // renew them at another node.
-        for handle in holds.handles { holds.end(handle, outage.code, outage.detail) }
+        for handle in holds.handles where staleness.permanentOutage != nil || !holds.canAwaitLeader(handle) {
+            holds.end(handle, outage.code, outage.detail)
+        }
     }
 
     private func endStream(_ handle: RequestHandle, _ format: WatchFormat, _ outage: StalenessPolicy.Outage) {

@@ -76,6 +76,7 @@ final class NamespaceRouter: EnvironmentAccess {
             return root.services.responder.rejectPeer(
                 handle, .misdirectedHost, "the request is for another node")
         }
+        http.recordRelayMessage(message.id, level: root.core.node.replica.keyspace.agreedLevel)
         guard let content = message.content else {
             http.closeRelayed(message.id)
             return http.respond(to: handle, Response(status: 204))

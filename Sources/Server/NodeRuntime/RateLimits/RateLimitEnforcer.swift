@@ -49,7 +49,7 @@ final class RateLimitEnforcer: EnvironmentAccess {
         let (api, route) = (responder.nativeAPI, responder.nativeAPI.route(of: request))
         let consumer: RateLimitKey =
             user.map { .user($0) } ?? .address(transport.connectionInfo(of: handle).address)
-        guard admit(request, on: route, as: consumer, handle) else { return false }
+        guard admit(request, on: route, as: consumer, handle, isRelayed: true) else { return false }
         guard api.isWatch(request) || api.longestWait(of: request) > .zero else { return true }
         return mayBegin(
             api.isWatch(request) ? .watch : .waiter, as: consumer, on: handle, api.traits(of: request))
@@ -74,7 +74,8 @@ final class RateLimitEnforcer: EnvironmentAccess {
     }
 
     private func admit(
-        _ request: Request, on route: RouteIndex?, as consumer: RateLimitKey, _ handle: RequestHandle
+        _ request: Request, on route: RouteIndex?, as consumer: RateLimitKey, _ handle: RequestHandle,
+        isRelayed: Bool = false
     ) -> Bool {
         guard let connection = accounting.connection(of: handle) else { return true }
         guard let limits = limits(of: consumer) else {
@@ -88,6 +89,12 @@ final class RateLimitEnforcer: EnvironmentAccess {
             on: connection, number, accounting.account(number), size: request.body.count, isCounted: isOwn,
             limits, at: now)
         guard let exceeded, route?.entry.isRateLimitExempt != true else { return true }
+        // A denied request has no route, and is never exempt.
+        if route != nil,
+            responder.nativeAPI.isLeaseTraffic(request, in: isRelayed ? nil : core.node.replica.keyspace)
+        {
+            return true
+        }
         reject(handle, exceeded, consumer, responder.api.traits(of: request))
         return false
     }

@@ -32,7 +32,8 @@ final class RelayCall {
     private let waits: Bool, isLongLived: Bool
     private let startedAt: Instant, retryUntil: Instant, deadline: Instant
     /// The current transfer. Between two rounds of attempts it has no node.
-    private var number: UInt64 = 0, node: NodeID?
+    private var number: UInt64 = 0
+    private(set) var node: NodeID?
     private var (sentAt, wasAlive, hasHead) = (Instant.zero, false, false)
     private var untried: [NodeID] = []
     private var failures: [String] = []
@@ -59,8 +60,11 @@ final class RelayCall {
 
     /// Sends the request. The handler may be called before this returns.
     func start(_ handler: @escaping (Event) -> Void) {
+        let hasRoom: Bool = client.hasRoom(forLongLived: isLongLived) {
+            client.root.services.responder.nativeAPI.isLeaseTraffic(content.request, in: nil)
+        }
         // An existing hold must not be lost to other clients' requests.
-        guard content.hold != nil || client.hasRoom(forLongLived: isLongLived) else {
+        guard content.hold != nil || hasRoom else {
             return handler(
                 .failed(Problem(.overloaded, "this node relays \(client.callCount) requests already")))
         }

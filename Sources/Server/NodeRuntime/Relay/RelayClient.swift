@@ -12,6 +12,7 @@ final class RelayClient: EnvironmentAccess {
     /// How long a replica that has failed is tried last.
     private static let avoidance = Instant.TimeAmount.seconds(5)
     private static let noticeTimeout = Instant.TimeAmount.seconds(2)
+    private static let heartbeatInterval: Instant.TimeAmount = .seconds(1)
 
     let environment: NodeEnvironment
     let root: RootReplica
@@ -29,21 +30,25 @@ final class RelayClient: EnvironmentAccess {
     private var lastNumber: UInt64 = 0
     private var calls: [UInt64: RelayCall] = [:]
     /// For each notice that a client has disconnected, the transfer to cancel once it has been delivered.
-    private var notices: [UInt64: (transfer: UInt64, deadline: Instant)] = [:]
+    /// A heartbeat has none.
+    private var notices: [UInt64: (transfer: UInt64?, deadline: Instant)] = [:]
     private var avoided: [Route: Instant] = [:]
+    private var nextHeartbeat: Instant = .zero
 
     init(root: RootReplica, host: NamespaceHost) {
         (environment, self.root, self.host) = (root.environment, root, host)
         capacity = max(512, min(root.configuration.httpMaxConnections, environment.memoryBudget.limit >> 17))
     }
 
-    /// Whether another call may start. Streams and long polls leave a quarter of the calls to other requests.
-    func hasRoom(forLongLived isLongLived: Bool) -> Bool {
+    /// Whether another call may start. Streams and long polls leave a quarter of the calls to other requests,
+    /// and the last sixteenth is reserved for renewals, heartbeats and releases.
+    func hasRoom(forLongLived isLongLived: Bool, isLeaseTraffic: () -> Bool) -> Bool {
         let free = DescriptorBudget.relayConnections(
             descriptors: descriptorLimit, inbound: root.process.http.openConnections,
             replicas: host.replicas.count)
         let limit = min(capacity, free)
-        return calls.count < (isLongLived ? limit * 3 / 4 : limit)
+        if isLongLived { return calls.count < limit * 3 / 4 }
+        return calls.count < limit - limit / 16 || calls.count < limit && isLeaseTraffic()
     }
 
     var callCount: Int { calls.count }
@@ -66,7 +71,20 @@ final class RelayClient: EnvironmentAccess {
         avoided = avoided.filter { now < $0.value }
         for (number, notice) in notices where notice.deadline <= now { finishNotice(number) }
         for call in Array(calls.values) { call.checkTimeouts() }
+        if nextHeartbeat <= now { sendHeartbeats() }
         return calls.values.contains { $0.isUrgent }
+    }
+
+    /// Tells the replicas' nodes that this process still watches the clients that hold or wait for something.
+    private func sendHeartbeats() {
+        nextHeartbeat = now + Self.heartbeatInterval
+        for node in Set(calls.values.compactMap(\.node)) where !isPartitioned(from: node) {
+            lastNumber += 1
+            guard send(nil, to: node, as: lastNumber, about: RelayMessage.heartbeatNumber) == nil else {
+                continue
+            }
+            notices[lastNumber] = (nil, now + Self.noticeTimeout)
+        }
     }
 
     func flush(on poller: borrowing Poller) {
@@ -181,7 +199,8 @@ final class RelayClient: EnvironmentAccess {
 
     private func finishNotice(_ number: UInt64) {
         guard let notice = notices.removeValue(forKey: number) else { return }
-        commands += [.cancel(id: notice.transfer), .cancel(id: number)]
+        if let transfer = notice.transfer { commands.append(.cancel(id: transfer)) }
+        commands.append(.cancel(id: number))
     }
 
     private func isPartitioned(from node: NodeID) -> Bool {

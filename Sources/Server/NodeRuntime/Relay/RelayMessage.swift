@@ -10,6 +10,9 @@ struct RelayMessage {
     /// Marks the response of a replica. A response without it means that the request was not executed.
     static let servedHeader: StaticString = "Parley-Relayed"
 
+    /// A notice about this number, which no request has, is a heartbeat of the relaying process.
+    static let heartbeatNumber: UInt64 = 0
+
     /// Identifies one attempt to relay a request.
     struct ID: Hashable { let process: UInt64, number: UInt64 }
 

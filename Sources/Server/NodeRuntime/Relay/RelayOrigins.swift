@@ -1,4 +1,5 @@
 import HTTPServer
+import Primitives
 
 /// What a replica knows about the client of a request that another node has relayed.
 final class RelayOrigin {
@@ -19,6 +20,8 @@ final class RelayOrigin {
 /// The origins of the relayed requests, at most one for each connection slot.
 struct RelayOrigins {
     private var bySlot: [RelayOrigin?] = []
+    /// When each relaying process that sends heartbeats was last heard from.
+    private var lastHeard: [UInt64: Instant] = [:]
 
     subscript(handle: RequestHandle) -> RelayOrigin? {
         guard handle.slot < bySlot.count, let origin = bySlot[Int(handle.slot)] else { return nil }
@@ -26,6 +29,20 @@ struct RelayOrigins {
     }
 
     subscript(id: RelayMessage.ID) -> RelayOrigin? { bySlot.first { $0?.id == id } ?? nil }
+
+    func expectsHeartbeats(of process: UInt64) -> Bool { lastHeard[process] != nil }
+
+    mutating func recordHeartbeat(of process: UInt64, at now: Instant) {
+        guard lastHeard.updateValue(now, forKey: process) == nil else { return }
+        let known: Set<UInt64> = Set(bySlot.compactMap { $0?.id.process })
+        lastHeard = lastHeard.filter { $0.key == process || known.contains($0.key) }
+    }
+
+    /// Returns for how long the process that relays a request has been silent. TCP can't tell, because the
+    /// kernel of a hung process still acknowledges data.
+    func silence(of handle: RequestHandle, at now: Instant) -> Instant.TimeAmount {
+        self[handle].flatMap { lastHeard[$0.id.process] }.map { now - $0 } ?? .zero
+    }
 
     mutating func insert(_ origin: RelayOrigin) {
         while bySlot.count <= origin.handle.slot { bySlot.append(nil) }

@@ -104,7 +104,10 @@ final class RelayedHold: RelayedWork {
             isClientSilent = writer.transport.silence(of: writer.handle) > LongPollManager.maxSilence
         }
         let patience = Instant.TimeAmount.milliseconds(Int(min(hold.timeToLive.milliseconds / 6, 1_000)))
-        let isOverdue = service.now - lastHeard > HoldManager.renewalInterval(hold.timeToLive) + patience
+        // A new attempt needs two writes to extend the validity, so a slow replica gets half of the time
+        // that is left. Gossip reports a frozen one sooner.
+        let due: Instant = lastHeard + HoldManager.renewalInterval(hold.timeToLive)
+        let isOverdue: Bool = service.now - due > max(patience, validUntil - service.now)
         if isOverdue { call?.avoidReplica() }
         // The lease must not outlive a vanished client by more than its time to live.
         if isClientSilent || isOverdue { call.take()?.cancel() }

@@ -8,6 +8,8 @@ import Store
 
 /// Renews leases for as long as their clients stay connected (`?hold`), and releases them afterwards.
 final class HoldManager: LoopComponent {
+    private static let retryDelay: Instant.TimeAmount = .milliseconds(250)
+
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -133,6 +135,23 @@ final class HoldManager: LoopComponent {
         min(.milliseconds(Int(timeToLive.milliseconds / 3)), .seconds(10))
     }
 
+    /// Repeats a failed renewal soon, since the next regular one may be too late.
+    func retryRenewal(of handle: RequestHandle) {
+        guard var hold = table[handle] else { return }
+        hold.renewAt = min(hold.renewAt, now + Self.retryDelay)
+        table[handle] = hold
+        deadline = table.nextDue()
+    }
+
+    /// Whether a hold should wait for this node to find a leader again. It leaves its client a third of the
+    /// TTL to renew elsewhere. A group member needs current assignments, and a relay fails over itself.
+    func canAwaitLeader(_ handle: RequestHandle) -> Bool {
+        guard let hold = table[handle], hold.member == nil, transport.origin(of: handle) == nil else {
+            return false
+        }
+        return (hold.validUntil - now) * 3 > hold.timeToLive
+    }
+
     func finishRenewal(of handle: RequestHandle, since start: Instant, _ outcome: Outcome) {
         guard var hold = table[handle] else { return }
         guard case .coordinated(.lease(.renewed(let lease))) = outcome else {
@@ -219,10 +238,11 @@ final class HoldManager: LoopComponent {
         submitter.submitInternal(command)
     }
 
-    /// Ends all streams that keep a lease alive, at shutdown.
+    /// Ends all streams that keep a lease alive, at shutdown. Their clients are still running, so the
+    /// leases stay, and can be renewed through another node.
     func endAll() {
         for handle in table.handles {
-            remove(handle)
+            table[handle] = nil
             if transport.origin(of: handle) != nil { transport.close(handle) }
             transport.endStream(handle, responder.nativeAPI.shutdownLine())
         }

@@ -205,8 +205,8 @@ final class HostedReplica: LoopComponent {
         case .importing(let importing): imports.advance(importing, after: .failed(code))
         case .removingMessages(let removal): delegate.finishRemoval(removal, count: 0, failure: code)
         case .proposal(let completion): completion(.failure(Problem(code, detail)))
-        // A failed lease renewal needs no action here: it is retried until the lease expires.
-        case .renewal, .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret,
+        case .renewal(let handle, _): holds.retryRenewal(of: handle)
+        case .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret,
             .continuation, .hashing, .background, nil:
             break
         }
