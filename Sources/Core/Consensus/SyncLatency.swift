@@ -7,7 +7,7 @@ package import Primitives
 struct SyncLatency: Sendable {
     /// The usual timeouts allow for syncs up to this long.
     private static let minimum: Instant.TimeAmount = .milliseconds(100)
-    private static let maximum: Instant.TimeAmount = .seconds(2)
+    private static let maximum: Instant.TimeAmount = .seconds(1)
 
     private var lastSample: Instant.TimeAmount = .zero
     /// The time for one vote, which may wait for a sync in progress. Zero if the disk is fast.

@@ -21,7 +21,7 @@ public struct Replica: Sendable {
         /// The maximum bytes of those writes.
         public var reservedBytes: Int = 2 << 20
         /// The uncommitted bytes beyond which ordinary writes wait outside the log.
-        public var logWindowBytes: Int = 16 << 20
+        public var logWindowBytes: Int = 8 << 20
         /// The maximum number of pending reads. More are rejected as overloaded.
         public var pendingReads = 65_536
         /// The most bytes of applied entries kept in memory for followers that lag.

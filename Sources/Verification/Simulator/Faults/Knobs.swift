@@ -147,7 +147,7 @@ public struct Knobs: Sendable {
         shrink("pendingWrites", &replica.pendingWrites, 1...8, &self)
         shrink("pendingBytes", &replica.pendingBytes, 100...1000, &self)
         // The same ratio as in production, so that a small log also has a backlog.
-        replica.logWindowBytes = raft.maxUncommittedBytes / 4
+        replica.logWindowBytes = raft.maxUncommittedBytes / 8
         shrink("pendingReads", &replica.pendingReads, 1...8, &self)
         shrink("forwardBytes", &replica.forwardBytes, 1...200, &self)
         shrink("appliesPerTurn", &replica.appliesPerTurn, 1...8, &self)

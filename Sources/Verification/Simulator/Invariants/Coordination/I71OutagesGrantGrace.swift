@@ -8,10 +8,14 @@ final class OutagesGrantGrace: Invariant {
     static let name: String = "I71"
     static let summary: String =
         "After three election timeouts without a leader, no lease expires before its grace period has passed."
-    let eventKinds: SimulationEventKinds = [.firstCommitted, .turnEnded, .fault]
+    let eventKinds: SimulationEventKinds = [
+        .firstCommitted, .turnEnded, .fault, .receivedLog, .receivedHeartbeat,
+    ]
 
     /// When a ready leader last ran.
     private var lastLed: Instant?
+    /// When each node last received a leader's message. One that the network has delayed hides an outage.
+    private var lastHeard: [Int: Instant] = [:]
     /// The latest outage's end, and the term of the leader that ended it.
     private var recovery: (at: Instant, term: Term)?
     /// The grace periods in the log, by timer number.
@@ -23,9 +27,16 @@ final class OutagesGrantGrace: Invariant {
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
         switch event {
         case .fault(.oldRelease, _): hasOldMember = true
+        case .received(let index, let message):
+            switch message.body {
+            case .append, .heartbeat, .installSnapshot: lastHeard[index] = observations.time
+            default: break
+            }
         case .turnEnded(let index) where observations.nodes[index].now.isReady:
             minOutage = minOutage ?? observations.maxElectionTimeout(of: index) * 3
-            if let lastLed, let minOutage, observations.time - lastLed > minOutage, !hasOldMember {
+            if let lastLed, let minOutage,
+                observations.time - max(lastLed, lastHeard[index] ?? lastLed) > minOutage, !hasOldMember
+            {
                 recovery = (observations.time, observations.nodes[index].now.term)
             }
             lastLed = observations.time

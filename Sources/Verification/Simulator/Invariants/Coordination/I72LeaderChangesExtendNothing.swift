@@ -17,21 +17,30 @@ final class LeaderChangesExtendNothing: Invariant {
     private static let checkedCommits: Int = 8
 
     private struct Streak {
-        let since: Instant
+        var since: Instant
         let timeout: Instant.TimeAmount
         var last: Instant
         var deadlines: [(lease: Lease, deadline: Instant)] = []
         var term: Term = .zero
+        var appliedAtElection: LogIndex = .zero
         var checksLeft: Int = 0
     }
 
     private var streaks: [Int: Streak] = [:]
     private var commit: LogIndex = .zero
+    /// The entries that granted a grace period.
+    private var graces: [LogPosition] = []
 
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
         switch event {
         case .started(let index): streaks[index] = nil
-        case .firstCommitted(_, _, let upTo): commit = upTo
+        case .firstCommitted(_, let from, let upTo):
+            commit = upTo
+            try observations.forEachCoordination(from: from, upTo: upTo) {
+                index, _, ghost throws(Violation) in
+                guard ghost.grantsGrace, let term = observations.committedLog.term(at: index) else { return }
+                graces.append(LogPosition(index: index, term: term))
+            }
         case .elected(let index): recordDeadlines(of: observations.nodes[index], observations)
         case .applied(let index): try check(observations.nodes[index], observations)
         default: break
@@ -46,6 +55,7 @@ final class LeaderChangesExtendNothing: Invariant {
         streak.deadlines = keyspace.leases(limit: .max).compactMap { lease in
             timers.deadline(of: lease.timer).map { (lease, $0) }
         }
+        streak.appliedAtElection = node.before.applied
         streak.term = node.now.term
         streak.checksLeft = Self.checkedCommits
         streaks[node.index] = streak
@@ -61,11 +71,15 @@ final class LeaderChangesExtendNothing: Invariant {
             return
         }
         streak.last = now
+        // A leader that is elected again may have lost its quorum in between.
+        if node.now.role == .leader { streak.since = now }
         defer { streaks[node.index] = streak }
         guard streak.checksLeft > 0, node.now.role == .leader, node.now.term == streak.term,
             let timers = observations.source?.timers(of: node.index)
         else { return }
         streak.checksLeft -= 1
+        // An earlier leader's grace period may take effect only now.
+        if graces.contains(where: { $0.index > streak.appliedAtElection && $0.term < streak.term }) { return }
         for (lease, deadline) in streak.deadlines {
             guard let left = timers.timeLeft(on: lease.timer, at: deadline) else { continue }
             try require(
