@@ -46,6 +46,7 @@ before=$(now)
 parley ns delete deleted --confirm deleted
 parley ns set moved --nodes n1
 within 30 has_directories 3
+check "a replica that has moved starts its backups at once" within 5 compgen -G "$backups/ns-moved/*.n1.parley"
 same "the writes before a deletion are backed up" 10 "$(keys deleted)"
 same "the writes before a move are backed up" 10 "$(keys moved)"
 write moved later
@@ -69,8 +70,9 @@ write drained later
 parley members remove n2
 end TERM 2
 same "the writes before a crash and before a member's removal are backed up" 20 "$(keys drained)"
-write drained last
+within 20 compgen -G "$backups/ns-drained/*.n1.parley" >/dev/null
 block ns-drained
+write drained last
 end TERM 1
 same "an unavailable destination does not prevent a shutdown" 0 "$STATUS"
 check "the log names it" grep -q 'ns-drained may lack the last writes.*keep the directory' "$WORK/n1.log"

@@ -22,6 +22,9 @@ final class BackupCoordinator: LoopComponent {
     private(set) var schedule: BackupScheduler?
     /// The progress of incremental backups; nil until a full backup has started.
     private var incremental: IncrementalScheduler?
+    /// Whether the first backup is due as soon as the replica has caught up. A replica that joins a busy
+    /// group could otherwise compact entries that its predecessor never received.
+    var startsWhenCurrent: Bool = false
     private var wasRemoved: Bool = false
 
     init(
@@ -51,6 +54,10 @@ final class BackupCoordinator: LoopComponent {
             if core.node.isRemoved, !wasRemoved {
                 wasRemoved = true
                 flush()
+            }
+            if startsWhenCurrent, core.node.replica.currentAsOf != nil {
+                startsWhenCurrent = false
+                schedule?.skipInitialDelay(at: now)
             }
             advanceFullBackup()
             advanceIncremental()

@@ -120,6 +120,13 @@ struct BackupScheduler {
 
     init(plan: ScheduledBackups, next: Instant) { (self.plan, self.next, due) = (plan, next, next) }
 
+    /// Brings the first backup forward. It has no effect once that has begun.
+    mutating func skipInitialDelay(at now: Instant) {
+        guard base == nil, !isCopying else { return }
+        next = min(next, now)
+        due = min(due, now)
+    }
+
     /// Why the backups can't be relied on; nil if they can.
     var failure: String? { staleFailure ?? copyFailure ?? incrementalFailure }
 

@@ -84,6 +84,7 @@ final class NamespaceReplica: EnvironmentAccess {
         let placement = PlacementFollower(
             services: components.services, root: root, namespace: namespace)
         components.authenticator.authority = mirror
+        components.operations.backups.startsWhenCurrent = namespace.isReady
         mirror.register(with: scheduler)
         placement.register(with: scheduler)
         components.services.permissions.assessAuthState()
