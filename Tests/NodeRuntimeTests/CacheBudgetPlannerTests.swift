@@ -75,4 +75,28 @@ import Testing
             Array("short=memory,n3,\(120 << 20),\(128 << 20)".utf8), from: NodeID(3), at: .zero)
         #expect(watch.memoryReserve == 0)
     }
+
+    @Test func `a group's caches shrink with its share`() {
+        var leader: Leader = Leader()
+        leader.apply(.coordinate(.agree(.cacheBudget)))
+        #expect(leader.look() == 512)
+        let budget: CacheBudget? = leader.planner.proposal(
+            for: leader.state, peers: [], isMemoryFull: false, divisor: 16, at: leader.now + .seconds(1))
+        #expect(budget?.idempotencyRecords == 4 << 20 && budget?.memoryLimit == 512 << 20)
+    }
+
+    @Test func `request outcomes are trimmed to the group's share from level 4 on`() throws {
+        var leader: Leader = Leader()
+        leader.state = keyspace(3_000)
+        leader.apply(.coordinate(.agree(.cacheBudget)))
+        #expect(leader.look() == 512)
+        let early: TrimRequestOutcomes? = leader.planner.outcomeTrim(
+            for: leader.state, divisor: 512, at: .zero)
+        #expect(early == nil)
+        leader.apply(.coordinate(.agree(.namespaceLimits)))
+        let trim: TrimRequestOutcomes? = leader.planner.outcomeTrim(
+            for: leader.state, divisor: 512, at: .zero)
+        leader.apply(.act(try #require(trim)))
+        #expect(leader.state.requestOutcomeCount == CacheBudgetPlanner.minOutcomes)
+    }
 }

@@ -260,4 +260,14 @@ import WAL
         try PosixDisk().rename(blocked, to: "\(runner.directory.path)/away")
         #expect(try write(keyspace(10), with: runner).bytes > 0)
     }
+
+    @Test func `a full disk drops the older checkpoint and its log, but only once`() throws {
+        let runner: CheckpointRunner = try CheckpointRunner()
+        _ = try write(keyspace(5), with: runner)
+        runner.post(.dropFallback(newest: reference(5).position))
+        #expect(try write(keyspace(8), with: runner).cutBelow == LogIndex(9))
+        #expect(try runner.store.list().count == 1)
+        #expect(try write(keyspace(12), with: runner).cutBelow == LogIndex(9))
+        #expect(try runner.store.list().count == 2)
+    }
 }

@@ -32,7 +32,8 @@ import Testing
     @Test func `writes are blocked by any node's memory or by the leader's or a majority's disks`() {
         var room = watch()
         func obstacle(_ leader: UInt64) -> ResourcePressure? {
-            room.findClusterPressure(leader: NodeID(leader), localID: own, members: 3)
+            room.findClusterPressure(
+                leader: NodeID(leader), localID: own, voters: [own, NodeID(2), NodeID(3)])
         }
         room.recordReport(query(pressure(.disk, "n2")), from: NodeID(2), at: .zero)
         #expect(obstacle(1) == nil)
@@ -45,5 +46,13 @@ import Testing
         room.recordReport([], from: NodeID(3), at: .zero)
         room.expireReports(at: .zero + .seconds(3))
         #expect(obstacle(1) == nil)
+    }
+
+    @Test func `the disks of hosts without a vote do not block writes`() {
+        var monitor: ResourceMonitor = watch()
+        for host: UInt64 in 2...5 {
+            monitor.recordReport(query(pressure(.disk, "host")), from: NodeID(host), at: .zero)
+        }
+        #expect(monitor.findClusterPressure(leader: own, localID: own, voters: [own]) == nil)
     }
 }

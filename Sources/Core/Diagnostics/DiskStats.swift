@@ -7,6 +7,7 @@ package struct DiskStats: DiagnosticCheck {
 
     /// The data directory.
     package var directory: String
+    package var namespaces: NamespaceSizes = NamespaceSizes()
     /// The free and required bytes, if free space is low.
     package var shortage: (free: Int, needed: Int)?
     /// Whether the node is low on disk space but has not yet used up the space that it reserved for that
@@ -43,12 +44,14 @@ package struct DiskStats: DiagnosticCheck {
         return Finding(
             .diskFull, rejectsWrites ? .critical : .warning,
             "The disk of \(reporter.node) is full: \(formatBytes(shortage.free)) are free, and "
-                + "\(formatBytes(shortage.needed)) are needed.",
+                + "\(formatBytes(shortage.needed)) are needed." + namespaces.sentence,
             on: [reporter.node],
-            [Evidence("free_bytes", shortage.free), Evidence("needed_bytes", shortage.needed)],
+            [Evidence("free_bytes", shortage.free), Evidence("needed_bytes", shortage.needed)]
+                + namespaces.evidence,
             effect: rejectsWrites
                 ? """
-                The cluster rejects writes that consume space (storage_full); reads and deletes still work.
+                \(namespaces.rejection) writes that consume space (storage_full); reads and deletes \
+                still work.
                 """
                 : effect,
             next: "df -h \(shellQuoted(directory))  # on \(reporter.node)")

@@ -5,6 +5,7 @@ package struct MemoryStats: DiagnosticCheck {
     private let isFull: Bool
     /// The estimated bytes by category, the largest first.
     private let categories: [(name: String, bytes: Int)]
+    package var namespaces: NamespaceSizes = NamespaceSizes()
 
     /// `warning` is the memory use, in bytes, at which a low-memory finding is reported.
     package init(
@@ -19,16 +20,16 @@ package struct MemoryStats: DiagnosticCheck {
         let largest = formatList(categories.prefix(3).map { "\($0.name) (\(formatBytes($0.bytes)))" })
         let detail =
             "\(reporter.node) uses \(formatBytes(used)) of its \(formatBytes(limit)) memory limit"
-            + (categories.isEmpty ? "." : ", mostly for \(largest).")
+            + (categories.isEmpty ? "." : ", mostly for \(largest).") + namespaces.sentence
         return [
             Finding(
                 isFull ? .memoryFull : .memoryLow, isFull ? .critical : .warning, detail, on: [reporter.node],
-                [Evidence("used_bytes", used), Evidence("limit_bytes", limit)]
+                [Evidence("used_bytes", used), Evidence("limit_bytes", limit)] + namespaces.evidence
                     + categories.map { Evidence("\($0.name)_bytes", $0.bytes) },
                 effect: isFull
                     ? """
-                    The cluster rejects writes that consume memory (memory_full); reads and deletes still \
-                    work.
+                    \(namespaces.rejection) writes that consume memory (memory_full); reads and deletes \
+                    still work.
                     """
                     : """
                     Old revisions are compacted early. If memory use keeps growing, writes that \

@@ -11,6 +11,8 @@ public enum CheckpointCommand: Sendable {
     indirect case write(Keyspace, SnapshotReference)
     /// Abort the checkpoint being written, because much of its data has since been deleted.
     case abort
+    /// The disk is full: remove the checkpoints before this one, and keep only the next one that is written.
+    case dropFallback(newest: LogPosition)
     /// Read a part of a checkpoint for a peer.
     case serve(PeerRequestID, LogPosition, offset: UInt64, count: UInt64)
     /// Prepare to receive the leader's snapshot.
@@ -53,6 +55,8 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
     private var writing: Writing?
     private var receiving: Receiving?
     private var served = ServedCheckpoints()
+    /// Whether the previous checkpoint and its log stay after the next checkpoint, in case that is damaged.
+    private var keepsFallback: Bool = true
 
     /// A checkpoint being written.
     private struct Writing: ~Copyable {
@@ -96,6 +100,10 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
             case .abort:
                 abortWriting(
                     "most of the data in the unfinished checkpoint has since been deleted", into: &reports)
+            case .dropFallback(let newest):
+                keepsFallback = false
+                // After a failure, the next checkpoint removes them or reports the error.
+                if !served.isDamaged(newest) { try? removeCheckpoints(before: newest) }
             case .serve(let request, let position, let offset, let count):
                 let isServed = serve(request, position, offset, count, into: &reports)
                 if !isServed, let reason = served.report(position, at: now) {
@@ -136,9 +144,12 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
                 let written = try current.file.finish()
                 try removeDamaged(besides: written.position)
                 try store.prune()
+                if !keepsFallback { try removeCheckpoints(before: written.position) }
+                let below: LogIndex = keepsFallback ? try compactBelow() : written.position.index.next
+                keepsFallback = true
                 reports.append(
                     .written(
-                        current.reference, compactBelow: try compactBelow(), bytes: written.bytes,
+                        current.reference, compactBelow: below, bytes: written.bytes,
                         duration: now - current.started))
                 return
             }
@@ -158,6 +169,12 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
             try store.remove(old.position)
         }
         served.replaced()
+    }
+
+    private func removeCheckpoints(before position: LogPosition) throws(DiskError) {
+        for old in try store.list() where old.position.index < position.index {
+            try store.remove(old.position)
+        }
     }
 
     /// Returns the index below which the log may be compacted. This is the position of the oldest checkpoint,

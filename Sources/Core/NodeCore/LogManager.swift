@@ -14,6 +14,8 @@ public enum LogCommand: Sendable {
     case inspect(token: UInt64, Range<LogIndex>)
     /// A checkpoint is durable, so the entries below `below` are no longer needed.
     case compact(below: LogIndex, SnapshotReference)
+    /// Use segments of this size from now on, and free the space that larger ones have preallocated.
+    case resize(segmentBytes: Int)
     /// Finish the pending writes, then shut down.
     case stop
 }
@@ -86,6 +88,7 @@ public struct LogManager<D: Disk>: ~Copyable {
             }
             if now < retryAt { return true }
             self.retryAt = nil
+            try freeSpace()
         }
         if batch.isEmpty { swap(&batch, &backlog) }
         guard !batch.isEmpty, !isWritten else { return true }
@@ -167,9 +170,10 @@ public struct LogManager<D: Disk>: ~Copyable {
             case .inspect(let token, let range):
                 reports.append(.inspected(token: token, try entries(range, maxBytes: 1 << 20)))
             case .compact(let below, let reference):
-                try compact(below: below)
+                try Self.toleratingFullDisk { () throws(WALError) in try log.compact(below: below) }
                 reportSpace(into: &reports)
                 reports.append(.compact(reference, firstIndex: log.terms.firstIndex))
+            case .resize(let bytes): try resize(to: bytes)
             case .stop: shouldContinue = false
             }
         }
@@ -185,9 +189,27 @@ public struct LogManager<D: Disk>: ~Copyable {
         reports.append(.size(bytesOnDisk))
     }
 
-    private mutating func compact(below index: LogIndex) throws(WALError) {
+    /// Executes early the commands that free space, because they are queued behind a write that needs it.
+    private mutating func freeSpace() throws(WALError) {
+        for command in batch + backlog {
+            switch command {
+            case .compact(let below, _):
+                try Self.toleratingFullDisk { () throws(WALError) in try log.compactWhileFull(below: below) }
+            case .resize(let bytes): try resize(to: bytes)
+            case .persist, .read, .inspect, .stop: break
+            }
+        }
+    }
+
+    private mutating func resize(to bytes: Int) throws(WALError) {
+        isSpareReady = false
+        spareAt = .zero
+        try Self.toleratingFullDisk { () throws(WALError) in try log.resizeSegments(to: bytes) }
+    }
+
+    private static func toleratingFullDisk(_ body: () throws(WALError) -> Void) throws(WALError) {
         do throws(WALError) {
-            try log.compact(below: index)
+            try body()
         } catch {
             guard case .noSpace = error else { throw error }
         }

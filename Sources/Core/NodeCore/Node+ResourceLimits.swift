@@ -22,4 +22,16 @@ extension Node {
     public mutating func requestCheckpoint(at now: Instant, wall: WallTime) {
         step(.checkpointRequested, now, wall)
     }
+
+    /// See `Replica.forceCheckpoint()`.
+    package mutating func forceCheckpoint() { replica.forceCheckpoint() }
+
+    /// See `Replica.shareAllowance(spent:pendingBytes:)`.
+    package mutating func shareAllowance(spent: Int, pendingBytes: Int) {
+        replica.shareAllowance(spent: spent, pendingBytes: pendingBytes)
+    }
+
+    package mutating func limitEntryCache(to bytes: Int) { replica.limitEntryCache(to: bytes) }
+
+    package var isFetchingSnapshot: Bool { fetching != nil }
 }

@@ -49,8 +49,25 @@ public struct RestoreSettings: Sendable {
 public struct RestoreError: Error, Sendable, Equatable, CustomStringConvertible {
     /// The message for the operator.
     public let description: String
+    /// Whether data is lost or unreadable, so that neither a retry nor other settings can help.
+    public let isDamage: Bool
 
-    init(_ description: String) { self.description = description }
+    init(_ description: String, isDamage: Bool = false) {
+        self.description = description
+        self.isDamage = isDamage
+    }
+
+    init(cause: any Error) { self.init("\(cause)", isDamage: Self.isDamage(cause)) }
+
+    private static func isDamage(_ cause: any Error) -> Bool {
+        switch cause {
+        case DataDirectoryError.damaged, DataDirectoryError.unidentified, WALError.corrupt, WALError.absent:
+            true
+        case DataDirectoryError.disk(let error), WALError.disk(let error): isDamage(error)
+        case let error as DiskError: [DiskError.noEntry, DiskError.inputOutput].contains(error.code)
+        default: false
+        }
+    }
 }
 
 /// The state recovered from a data directory. Frozen, so that the caller can consume its fields separately.
@@ -109,7 +126,7 @@ public func restore<D: Disk>(
         identity = known
         directory = opened
     } catch {
-        throw RestoreError("\(error)")
+        throw RestoreError(cause: error)
     }
     let checkpoints = CheckpointStore(disk: disk, directory: directory.checkpointDirectory)
     var notes: [String] = []
@@ -138,7 +155,7 @@ public func restore<D: Disk>(
             throw RestoreError(
                 "the log in \(directory.logDirectory) begins at entry \(log.terms.firstIndex), but the "
                     + "newest valid checkpoint ends at \(base.keyspace.appliedIndex): a checkpoint is "
-                    + "missing or damaged")
+                    + "missing or damaged", isDamage: true)
         }
         // Remove the damaged checkpoints, so that they are not mistaken for valid ones later. An older
         // checkpoint and the log contain the same data.
@@ -158,7 +175,7 @@ public func restore<D: Disk>(
     } catch let error as RestoreError {
         throw error
     } catch {
-        throw RestoreError("\(error)")
+        throw RestoreError(cause: error)
     }
 }
 

@@ -63,6 +63,23 @@ extension Replica {
     /// Sets the byte budget, until the next call, for writes that finish work already in progress.
     public mutating func allowReserve(bytes: Int) { allowance.reserve = bytes }
 
+    /// The bytes of writes that may still be accepted.
+    package var remainingAllowance: Int { allowance.bytes }
+    /// The bytes of this node's writes that have no outcome yet.
+    package var pendingWriteBytes: Int { writes.bytes }
+
+    /// Deducts the writes that the node's other replicas have accepted, and limits the pending writes to
+    /// what those replicas leave.
+    package mutating func shareAllowance(spent: Int, pendingBytes: Int) {
+        allowance.bytes = max(0, allowance.bytes - spent)
+        limits.pendingBytes = pendingBytes
+    }
+
+    package mutating func limitEntryCache(to bytes: Int) { limits.entryCacheBytes = bytes }
+
+    /// Starts a checkpoint at the end of the turn, even if nothing was applied since the last one.
+    package mutating func forceCheckpoint() { needsCheckpoint = !isCheckpointing }
+
     /// The memory that the state, the entry cache and pending writes use.
     package var memoryUsage: MemoryUsage {
         var usage = keyspace.memoryUsage

@@ -93,7 +93,7 @@ public struct Replica: Sendable {
     /// The state as of the last applied entry.
     public internal(set) var keyspace: Keyspace
     /// The limits and timeouts.
-    public let limits: Limits
+    public internal(set) var limits: Limits
     /// Whether the disk is nearly full. The node then leads only if no other node does, and as leader rejects
     /// writes that consume space.
     public internal(set) var isShortOfSpace = false
@@ -132,11 +132,11 @@ public struct Replica: Sendable {
     var deferredIndex: LogIndex?
     /// The log index at which to take an immutable copy of the state, for the consistency check.
     var freezeAt: LogIndex?
-    var isCheckpointing = false
+    package internal(set) var isCheckpointing = false
     /// Whether a checkpoint is due regardless of the log's size, for example because the newest one is
     /// corrupt.
     var needsCheckpoint = false
-    var logBytesSinceCheckpoint = 0
+    package internal(set) var logBytesSinceCheckpoint = 0
     /// The highest commit index reported by any leader.
     var leaderCommit = LogIndex.zero
     /// When a message from the leader arrived, if one has since entries were last applied.

@@ -113,6 +113,10 @@ struct Batch {
         precondition(last == nil)
         isNew = false
         offset += bytes.count
-        if bytes.capacity > 1 << 20 { bytes = [] } else { bytes.removeAll(keepingCapacity: true) }
+        if bytes.capacity > min(1 << 20, max(capacity / 16, 16 << 10)) {
+            bytes = []
+        } else {
+            bytes.removeAll(keepingCapacity: true)
+        }
     }
 }

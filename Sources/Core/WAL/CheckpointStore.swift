@@ -68,11 +68,19 @@ public struct CheckpointStore<D: Disk> {
     public func write(_ position: LogPosition, from origin: CheckpointOrigin) throws(DiskError)
         -> CheckpointWriter<D>
     {
-        let temporary = directory + "/" + origin.rawValue + ".tmp"
-        return CheckpointWriter(
+        CheckpointWriter(
             disk: disk, directory: directory, position: position, target: path(position),
-            file: try disk.create(temporary))
+            file: try disk.create(temporaryPath(origin)))
     }
+
+    /// Returns how much of a checkpoint in progress has been written; zero if that is unknown.
+    public func unfinishedBytes(from origin: CheckpointOrigin) -> Int {
+        guard let file = try? disk.open(temporaryPath(origin)) else { return 0 }
+        defer { disk.close(file) }
+        return (try? disk.size(of: file)) ?? 0
+    }
+
+    private func temporaryPath(_ origin: CheckpointOrigin) -> String { "\(directory)/\(origin.rawValue).tmp" }
 
     /// Opens a checkpoint. It can be read to the end even if it is removed meanwhile.
     public func read(_ position: LogPosition) throws(DiskError) -> CheckpointReader<D> {

@@ -57,7 +57,11 @@ struct LogRecovery<D: Disk> {
             }
             try openSegments()
             try dropObsolete()
-            for position in segments.indices { try scan(position) }
+            for position in segments.indices {
+                try withWALError { () throws(DiskError) in try segments[position].open(on: disk) }
+                try scan(position)
+                if position < segments.count - 1 { segments[position].close(on: disk) }
+            }
             try validate()
         } catch {
             close()
@@ -74,7 +78,7 @@ struct LogRecovery<D: Disk> {
 
     /// Closes all files.
     func close() {
-        for segment in segments + obsolete { disk.close(segment.file) }
+        for segment in segments + obsolete where segment.isOpen { disk.close(segment.file) }
     }
 
     private mutating func openSegments() throws(WALError) {
@@ -100,6 +104,7 @@ struct LogRecovery<D: Disk> {
                 }
                 headers.append(found)
                 segments.append(Segment(sequence: sequence, file: file, size: size, base: found.header.base))
+                if sequence != newest { segments[segments.count - 1].close(on: disk) }
             } catch {
                 disk.close(file)
                 throw error

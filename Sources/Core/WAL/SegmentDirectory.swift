@@ -7,11 +7,24 @@ import Primitives
 /// A segment that is on disk.
 struct Segment {
     let sequence: UInt64
-    let file: DiskFile
+    /// Only the newest segment stays open, so that a long log needs no more descriptors than a short one.
+    private(set) var file: DiskFile
     /// The file's length.
     let size: Int
     /// The log's last position when this segment was started.
     let base: LogPosition
+    private(set) var isOpen: Bool = true
+
+    mutating func open(on disk: some Disk) throws(DiskError) {
+        guard !isOpen else { return }
+        file = try disk.open(file.path)
+        isOpen = true
+    }
+
+    mutating func close(on disk: some Disk) {
+        if isOpen { disk.close(file) }
+        isOpen = false
+    }
 }
 
 /// Creates, names and recycles segment files.
@@ -24,7 +37,7 @@ struct SegmentDirectory<D: Disk> {
 
     let disk: D
     let directory: String
-    let limits: Limits
+    private(set) var limits: Limits
     /// Paths of files of the right size that are ready to become segments.
     private(set) var spares: [String] = []
     private(set) var preparing: Preparing?
@@ -111,7 +124,7 @@ struct SegmentDirectory<D: Disk> {
     /// Keeps an unneeded segment's file for reuse as a spare, or removes it. The caller must then sync the
     /// directory.
     mutating func recycle(_ segment: Segment) throws(DiskError) {
-        disk.close(segment.file)
+        if segment.isOpen { disk.close(segment.file) }
         if segment.size == limits.segmentBytes && spares.count < limits.spareSegments {
             let spare = path(hexadecimal(nextSpare, digits: 16) + ".spare")
             nextSpare += 1
@@ -163,6 +176,14 @@ struct SegmentDirectory<D: Disk> {
             throw error
         }
         preparing = Preparing(file: file)
+    }
+
+    /// Changes the size of future segments, and removes the spares of the previous size.
+    mutating func setSegmentBytes(_ bytes: Int) throws(DiskError) {
+        guard bytes != limits.segmentBytes else { return }
+        try abandonPreparing()
+        while let spare = spares.popLast() { try disk.remove(spare) }
+        limits.segmentBytes = bytes
     }
 
     /// Discards a partly preallocated spare segment file and frees its space.

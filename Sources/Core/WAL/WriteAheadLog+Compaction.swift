@@ -10,6 +10,17 @@ extension WriteAheadLog {
     /// the log usually still begins before `index`.
     public mutating func compact(below index: LogIndex) throws(WALError) {
         try sync()
+        try removeSegments(below: index)
+    }
+
+    /// Compacts without a sync, for a log whose pending data waits for the space that this frees.
+    public mutating func compactWhileFull(below index: LogIndex) throws(WALError) {
+        try checkUsable()
+        // Later appends may still replace uncommitted entries.
+        try removeSegments(below: min(index, hardState.commit.next))
+    }
+
+    private mutating func removeSegments(below index: LogIndex) throws(WALError) {
         let firstRetained = segments.indices.last {
             $0 > 0 && segments[$0].base.index < index && containsBase(of: $0)
         }

@@ -15,11 +15,13 @@ extension WriteAheadLog {
         guard from < end, var markIndex = metadata.mark(before: from) else { return [] }
         var result: [Entry] = []
         var budget = maxBytes
-        var scanner = scanner(at: metadata.marks[markIndex])
+        var reopened: Segment?
+        defer { reopened?.close(on: segmentDirectory.disk) }
+        var scanner = try scanner(at: metadata.marks[markIndex], reopened: &reopened)
         var next = from
         while next < end {
             let mark = metadata.marks[markIndex]
-            if mark.sequence != scanner.sequence { scanner = self.scanner(at: mark) }
+            if mark.sequence != scanner.sequence { scanner = try self.scanner(at: mark, reopened: &reopened) }
             scanner.seek(to: mark.offset, chain: mark.chain)
             let limit =
                 markIndex + 1 < metadata.marks.count ? min(end, metadata.marks[markIndex + 1].index) : end
@@ -68,13 +70,21 @@ extension WriteAheadLog {
         return unwritten.first { $0.sequence == sequence }
     }
 
-    private func scanner(at mark: LogMetadata.Mark) -> SegmentScanner {
+    /// `reopened` holds an older segment while it is read. The caller must close it.
+    private func scanner(at mark: LogMetadata.Mark, reopened: inout Segment?) throws(WALError)
+        -> SegmentScanner
+    {
+        reopened?.close(on: segmentDirectory.disk)
         let window: FileWindow
         if let batch = pendingBatch(mark.sequence), mark.offset >= batch.offset {
             window = FileWindow(pending: batch)
         } else {
             // Segments are numbered without gaps, so the difference in sequence numbers is the array index.
-            let segment = segments[Int(mark.sequence - segments[0].sequence)]
+            var segment: Segment = segments[Int(mark.sequence - segments[0].sequence)]
+            if !segment.isOpen {
+                try withWALError { () throws(DiskError) in try segment.open(on: segmentDirectory.disk) }
+                reopened = segment
+            }
             window = FileWindow(
                 segment.file, size: segment.size,
                 chunk: min(limits.readBytes, 64 << 10))

@@ -13,7 +13,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     public private(set) var isShortOfSpace = false
 
     let identity: DirectoryIdentity
-    let limits: Limits
+    var limits: Limits { segmentDirectory.limits }
     var segmentDirectory: SegmentDirectory<D>
     /// The segments on disk, oldest first; never empty.
     var segments: [Segment]
@@ -73,11 +73,10 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
             for segment in recovery.obsolete { try segmentDirectory.recycle(segment) }
             if !recovery.obsolete.isEmpty { try disk.syncDirectory(directory) }
         } catch {
-            for segment in recovery.segments { disk.close(segment.file) }
+            for segment in recovery.segments where segment.isOpen { disk.close(segment.file) }
             throw error.isNoSpace ? .noSpace(error) : .disk(error)
         }
         self.identity = identity
-        self.limits = limits
         self.segmentDirectory = segmentDirectory
         self.tail = tail
         segments = recovery.segments
@@ -95,6 +94,9 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         // If the segment's file was truncated, start a new segment. Otherwise every later startup would
         // detect the same truncation again.
         guard start + RecordHeader.byteCount <= newest.size, !recovery.isTruncated else {
+            // A small segment shows that the disk had no space for one of the usual size.
+            var limits: Limits = limits
+            if !recovery.isTruncated { limits.segmentBytes = min(limits.segmentBytes, newest.size) }
             return successor(
                 of: newest.sequence, end: recovery.end, chain: recovery.chain, metadata: recovery.metadata,
                 needing: 0,
@@ -108,7 +110,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     }
 
     deinit {
-        for segment in segments { segmentDirectory.disk.close(segment.file) }
+        for segment in segments where segment.isOpen { segmentDirectory.disk.close(segment.file) }
         if let work = segmentDirectory.preparing { segmentDirectory.disk.close(work.file) }
     }
 
@@ -166,7 +168,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
             }
             guard !tail.bytes.isEmpty else { return }
             if tail.isNew {
-                segments.append(try segmentDirectory.createSegment(tail))
+                try addSegment(tail)
             } else {
                 let file = segments[segments.count - 1].file
                 try segmentDirectory.disk.write(tail.bytes, to: file, at: tail.offset)
@@ -186,7 +188,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     }
 
     private mutating func write(_ batch: Batch) throws(DiskError) {
-        if batch.isNew { return segments.append(try segmentDirectory.createSegment(batch)) }
+        if batch.isNew { return try addSegment(batch) }
         let file = segments[segments.count - 1].file
         try segmentDirectory.disk.write(batch.bytes, to: file, at: batch.offset)
         try segmentDirectory.disk.sync(file)
@@ -212,6 +214,28 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     }
 
     // MARK: - Segments
+
+    /// Changes the size of future segments, which frees the spares. A larger current segment ends early if
+    /// there is space for the next one, so that compaction can free it too.
+    public mutating func resizeSegments(to bytes: Int) throws(WALError) {
+        try checkUsable()
+        do {
+            try segmentDirectory.setSegmentBytes(bytes)
+        } catch {
+            throw failed(error)
+        }
+        guard tail.capacity > bytes, bytesPending == 0 else { return }
+        while try prepareSpare() {}
+        guard !segmentDirectory.spares.isEmpty else { return }
+        rollOver(needing: 0)
+        try sync()
+    }
+
+    private mutating func addSegment(_ batch: Batch) throws(DiskError) {
+        let segment: Segment = try segmentDirectory.createSegment(batch)
+        segments[segments.count - 1].close(on: segmentDirectory.disk)
+        segments.append(segment)
+    }
 
     private mutating func rollOver(needing size: Int) {
         tail.close()

@@ -57,7 +57,7 @@ public struct HTTPServer: ~Copyable {
     public typealias Admission = @Sendable (Request, ConnectionInfo) -> Response?
 
     /// The maximum number of open connections, not counting the ``Reserve``.
-    public let maxConnections: Int
+    public var maxConnections: Int
     /// The counters since the server was created.
     public internal(set) var counters = Counters()
 

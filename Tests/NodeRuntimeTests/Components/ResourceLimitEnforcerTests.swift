@@ -28,7 +28,8 @@ import Testing
             checkpointQueue: try Mailbox(capacity: 4), buffers: services.buffers,
             submitter: services.submitter,
             diskSpace: DiskSpaceMonitor(
-                environment: environment, core: harness.core, metrics: services.metrics),
+                environment: environment, core: harness.core, metrics: services.metrics,
+                queues: try ReplicaQueues()),
             publish: { [probe] shortage, _ in probe.published = shortage },
             measureMemory: { [probe] in probe.usedMemory + probe.freedMemory },
             trimMemory: { [probe] in probe.freedMemory = 0 })

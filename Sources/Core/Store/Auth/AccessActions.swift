@@ -66,7 +66,8 @@ package struct NewToken: FieldCodable, Equatable {
 
 /// Creates the first administrator, with a token that never expires.
 package struct BootstrapAccess: AccessAction {
-    package static let code = ActionCode(53, 1), consumesSpace = true
+    package static let code = ActionCode(53, 1)
+    package func usesReserve(in _: Keyspace) -> Bool { true }
     package var user = "", password: Redacted?, token = NewToken()
     package init() {}
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -104,7 +105,8 @@ package struct SetAccessEnabled: AccessAction, AuthorizedAction {
 
 /// Creates or updates a user. Omitted fields keep their values.
 package struct PutUser: AccessAction {
-    package static let code = ActionCode(53, 3), consumesSpace = true
+    package static let code = ActionCode(53, 3)
+    package func usesReserve(in _: Keyspace) -> Bool { true }
     package var user = "", password: Redacted?, roles: [String]?
     /// Whether to remove the user's password.
     package var removesPassword = false
@@ -163,7 +165,8 @@ package struct DeleteUser: AccessAction, AuthorizedAction {
 
 /// Creates a role or replaces its grants.
 package struct PutRole: AccessAction, AuthorizedAction {
-    package static let code = ActionCode(53, 5), consumesSpace = true
+    package static let code = ActionCode(53, 5)
+    package func usesReserve(in _: Keyspace) -> Bool { true }
     package var role = "", grants: [Grant] = []
     package init() {}
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -213,7 +216,9 @@ package struct DeleteRole: AccessAction, AuthorizedAction {
 }
 
 package struct CreateToken: AccessAction {
-    package static let code = ActionCode(53, 7), consumesSpace = true
+    package static let code = ActionCode(53, 7)
+    /// An operator must be able to log in to delete data. The number of tokens is limited.
+    package func usesReserve(in _: Keyspace) -> Bool { !token.isLogin }
     package var user = "", token = NewToken()
     package init() {}
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {

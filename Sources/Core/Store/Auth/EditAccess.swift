@@ -38,7 +38,9 @@ package struct EditAccess: Action {
         try f.hidden(&grant)
     }
 
-    package var consumesSpace: Bool { [.addUser, .addRole, .grantPermission].contains(kind) }
+    package func usesReserve(in _: Keyspace) -> Bool {
+        [.addUser, .addRole, .grantPermission].contains(kind)
+    }
 
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         [RequiredPermission(.admin, .auth)]

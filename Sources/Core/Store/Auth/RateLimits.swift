@@ -55,7 +55,8 @@ extension Keyspace {
 
 /// Sets a user's limits or the default limits. Omitted fields become unlimited.
 package struct PutRateLimits: AccessAction, AuthorizedAction {
-    package static let code = ActionCode(53, 9), consumesSpace = true
+    package static let code = ActionCode(53, 9)
+    package func usesReserve(in _: Keyspace) -> Bool { true }
     package var limits = RateLimits()
     package init() {}
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try limits.fields(&f) }

@@ -39,7 +39,8 @@ extension Limits {
 
 /// Sets the quota of a prefix.
 package struct PutQuota: AccessAction, AuthorizedAction {
-    package static let code = ActionCode(53, 11), consumesSpace = true
+    package static let code = ActionCode(53, 11)
+    package func usesReserve(in _: Keyspace) -> Bool { true }
     package var quota = Quota()
     package init() {}
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try quota.fields(&f) }

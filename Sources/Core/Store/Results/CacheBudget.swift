@@ -18,13 +18,14 @@ package struct CacheBudget: FieldCodable, Equatable {
 
     package init() {}
 
-    /// The budget for nodes with this memory limit.
-    package init(memoryLimit: Int) {
+    /// The budget for nodes with this memory limit, of which the group gets one part in `divisor`.
+    package init(memoryLimit: Int, divisor: Int = 1) {
         self.memoryLimit = memoryLimit
-        idempotencyRecords = memoryLimit / 8
-        finishedTasks = memoryLimit / 16
-        finishedJobs = memoryLimit / 16
-        evictedKeys = min(memoryLimit / 32, EvictedKeys.maxBytes)
+        idempotencyRecords = memoryLimit / 8 / divisor
+        finishedTasks = memoryLimit / 16 / divisor
+        finishedJobs = memoryLimit / 16 / divisor
+        let keyBytes: Int = min(memoryLimit / 32, EvictedKeys.maxBytes)
+        evictedKeys = max(keyBytes / divisor, min(keyBytes, EvictedKeys.minBytes))
     }
 
     package var isSet: Bool { memoryLimit > 0 }

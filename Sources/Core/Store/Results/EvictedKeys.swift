@@ -10,6 +10,8 @@ enum EvictedKeys {
     static let bucketCount = 4_096
     /// The maximum total size of the hashes in bytes, which is enough for a million keys.
     static let maxBytes = 16 << 20
+    /// The smallest share of a group: two hashes per bucket.
+    static let minBytes: Int = 2 * bucketCount * entryBytes
 
     /// The row prefix of the hash buckets for evicted cancellations. They are kept apart from those of
     /// idempotency keys, so that a write without such a key can skip the lookup unless some cancellation was

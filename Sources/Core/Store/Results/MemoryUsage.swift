@@ -82,7 +82,7 @@ extension Keyspace {
     package var stateBytes: Int { logicalBytes + historyBytes + coordination.byteCount }
 
     /// The approximate size of a checkpoint.
-    package var checkpointBytes: Int { stateBytes + 24 * count }
+    package var checkpointBytes: Int { stateBytes + 24 * (count + requests.count) }
 
     /// The memory that the replicated state uses. Takes constant time. The history's share can differ between
     /// replicas.

@@ -80,6 +80,11 @@ struct RequestLog: Sendable {
         if count > Self.limit { removeFirst() }
     }
 
+    /// Removes the oldest records until at most `limit` are left.
+    mutating func trim(to limit: Int) {
+        while count > limit { removeFirst() }
+    }
+
     private mutating func removeFirst() {
         evictedUpTo = max(evictedUpTo, chunks[0][removedCount].id.time)
         removedCount += 1

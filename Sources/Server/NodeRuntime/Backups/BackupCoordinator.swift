@@ -71,6 +71,9 @@ final class BackupCoordinator: LoopComponent {
     /// Under load, the next compaction could drop entries before they are due to be backed up.
     func logWasTruncated() { flush() }
 
+    /// The last entry in the incremental backups; nil if there are none.
+    var copiedIndex: LogIndex? { incremental?.last }
+
     /// Starts the next incremental file without waiting for its interval.
     func flush() { incremental?.expedite(at: now) }
 

@@ -110,7 +110,10 @@ final class HTTPTransport: EnvironmentAccess {
     var boundAddress: SocketAddress { server.boundAddress }
     var counters: HTTPServer.Counters { server.counters }
     var openConnections: Int { server.openConnections }
-    var maxConnections: Int { server.maxConnections }
+    var maxConnections: Int {
+        get { server.maxConnections }
+        set { server.maxConnections = newValue }
+    }
     var isQuiet: Bool { server.isDrained }
 
     func finishConnections() { server.finishConnections(at: now) }

@@ -25,24 +25,28 @@ final class ResponseBuffers: LoopComponent {
     func register(with scheduler: TurnScheduler) {
         scheduler.addDeadline { [self] in hasReadyBody ? .zero : .never }
         scheduler.on(.deliver) { [self] in sendNextParts() }
-        scheduler.onRequestClosed { [self] in bodies[$0] = nil }
+        scheduler.onRequestClosed { [self] in
+            if bodies.removeValue(forKey: $0) != nil { updateAccount() }
+        }
     }
 
     var isEmpty: Bool { bodies.isEmpty }
 
-    func add(_ body: ChunkedBody.Source, for handle: RequestHandle) { bodies[handle] = ChunkedBody(body) }
+    func add(_ body: ChunkedBody.Source, for handle: RequestHandle) {
+        bodies[handle] = ChunkedBody(body)
+        updateAccount()
+    }
 
-    /// The memory of responses that clients have not read yet.
-    var byteCount: Int { bodies.values.reduce(transport.bufferedOutput) { $0 + $1.byteCount } }
+    private func updateAccount() { account.responseBytes = bodies.values.reduce(0) { $0 + $1.byteCount } }
+
+    /// The memory of responses that clients have not read yet, in all replicas of the node.
+    var byteCount: Int { transport.bufferedOutput + account.ledger.responseBytes }
 
     /// Whether there is memory for output that could be postponed. The last quarter of the limit is reserved
     /// for responses that cannot be postponed and would otherwise be rejected.
     var hasSpareMemory: Bool { fits(limit / 4 * 3) }
 
-    private func fits(_ limit: Int) -> Bool {
-        // Test `bufferedOutput` first because it is cheap; `byteCount` sums over all large bodies.
-        transport.bufferedOutput < limit && byteCount < limit
-    }
+    private func fits(_ limit: Int) -> Bool { byteCount < limit }
 
     static var smallOutput: Int { 4 << 10 }
 
@@ -56,6 +60,8 @@ final class ResponseBuffers: LoopComponent {
     private func sendNextParts() {
         guard !bodies.isEmpty else { return }
         for handle in bodies.keys.sorted(by: { $0.slot < $1.slot }) where isReady(handle) {
+            let before: Int = bodies[handle]?.byteCount ?? 0
+            defer { account.responseBytes += (bodies[handle]?.byteCount ?? 0) - before }
             guard let part = bodies[handle]?.next() else {
                 bodies[handle] = nil
                 transport.endStream(handle)

@@ -25,7 +25,8 @@ struct OperationsComponents {
         process: ProcessResources, memory: SharedMemoryGauge?
     ) {
         diskSpace = DiskSpaceMonitor(
-            environment: services.environment, core: services.core, metrics: services.metrics)
+            environment: services.environment, core: services.core, metrics: services.metrics,
+            queues: process.queues)
         resources = ResourceLimitEnforcer(
             environment: services.environment, core: services.core, transport: services.transport,
             doctor: services.doctor, inboxes: services.inboxes, checkpointQueue: process.queues.checkpoints,
@@ -51,6 +52,7 @@ struct OperationsComponents {
             environment: services.environment, core: services.core, mailbox: process.queues.mailbox,
             diskQueue: process.queues.disk, backupQueue: process.queues.backups, writer: process.backupWriter,
             reasonNotCurrent: { [statusReporter] in statusReporter.reasonNotCurrent })
+        diskSpace.backedUpIndex = { [unowned backups] in backups.copiedIndex }
         downloads = BackupDownloads(
             environment: services.environment, core: services.core, transport: services.transport,
             backupQueue: process.queues.backups, responder: services.responder, longPolls: replica.longPolls)

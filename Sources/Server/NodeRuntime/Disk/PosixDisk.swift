@@ -2,12 +2,25 @@
 
 import Glibc
 import Platform
+import Primitives
 public import WAL
 
 /// The operating system's ``Disk``. It is stateless, so any number may be created, on any thread.
 public struct PosixDisk: Disk, Sendable {
+    private static let descriptorRetryDelay: Instant.TimeAmount = .milliseconds(50)
+
+    /// How long opening a file waits while the process has no free descriptor.
+    private var descriptorTimeout: Instant.TimeAmount = .zero
+
     /// Creates a handle to the real file system.
     public init() {}
+
+    /// The disk for the root replica's threads, whose failure would end the process.
+    static var waitingForDescriptors: PosixDisk {
+        var disk: PosixDisk = PosixDisk()
+        disk.descriptorTimeout = .seconds(60)
+        return disk
+    }
 
     /// Creates or empties a file (`open`) that other users cannot read.
     public func create(_ path: String) throws(DiskError) -> DiskFile {
@@ -162,10 +175,16 @@ public struct PosixDisk: Disk, Sendable {
         _ operation: DiskError.Operation, _ path: String, _ flags: Int32
     ) throws(DiskError) -> DiskFile {
         let mode = flags & O_CREAT == 0 ? 0 : FilePermissions.forFile(at: path)
+        var waited: Instant.TimeAmount = .zero
         while true {
             let number = Glibc.open(path, flags | O_CLOEXEC, mode)
             if number >= 0 { return DiskFile(number: number, path: path) }
-            if errno != EINTR { throw DiskError(operation, path, code: errno) }
+            if errno == EINTR { continue }
+            guard errno == EMFILE || errno == ENFILE, waited < descriptorTimeout else {
+                throw DiskError(operation, path, code: errno)
+            }
+            CurrentThread.sleep(for: Self.descriptorRetryDelay)
+            waited = waited + Self.descriptorRetryDelay
         }
     }
 

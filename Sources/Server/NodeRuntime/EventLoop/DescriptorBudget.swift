@@ -6,6 +6,7 @@ import HTTPServer
 import PeerTransport
 import Platform
 import Primitives
+import Store
 import TLS
 
 /// The number of descriptors reserved for each purpose.
@@ -14,8 +15,8 @@ struct DescriptorBudget: Equatable {
     static let peerConnections = 128
     /// Files and outbound peer connections.
     static let internalUse = 96
-    /// The files, pollers and outbound connections of a namespace's replica.
-    static let replicaUse = 20
+    /// The files, pollers and peer connections of a namespace's replica.
+    static let replicaUse = 28
     /// The most connections that one peer opens to another, without the streams of a small cluster. Those
     /// are at most 18, and fit in the fixed reserves.
     static let connectionsPerPeer = PeerTransport.Limits().inFlightPerPeer
@@ -69,7 +70,7 @@ func makeServer(
     let handshakeDescriptors = handshakes == nil ? 0 : HandshakeWorker.descriptors * ports
     let descriptors = ProcessLimits.raiseDescriptorLimit(
         DescriptorBudget.descriptors(for: wanted) + HandshakeWorker.descriptors * ports
-            + DescriptorBudget.largeClusterUse)
+            + DescriptorBudget.largeClusterUse + Store.Limits.replicasPerNode * DescriptorBudget.replicaUse)
     // Each connection has at most one TLS handshake, so handshakes never need more than half of the
     // descriptors.
     let available = max(descriptors - handshakeDescriptors, descriptors / 2)
@@ -99,7 +100,7 @@ func peerLimits(_ configuration: NodeConfiguration) -> PeerTransport.Limits {
 }
 
 extension NodeConfiguration {
-    fileprivate var dnsConnections: Int { dnsPort == nil ? 0 : DNSConnections.maxCount }
+    var dnsConnections: Int { dnsPort == nil ? 0 : DNSConnections.maxCount }
 
     /// How many further peer connections the process's descriptor limit allows, in each direction.
     var sparePeerConnections: Int {

@@ -80,7 +80,7 @@ final class EffectRouter: LoopComponent {
             }
             diskQueue.deliver(command)
         case .checkpoint(let command):
-            if case .write = command { resources.checkpointBegan() }
+            if case .write = command { return resources.beginCheckpoint(command) }
             if case .receive = command { snapshots.adjustQueuedParts(1) }
             checkpointQueue.deliver(command)
         case .post(let envelope): peerSender.post(envelope)

@@ -17,6 +17,8 @@ final class NodeEnvironment {
     /// The memory budget. It is stored here because `configuration.memory` reads the container's limits on
     /// every access.
     let memoryBudget: MemoryBudget
+    /// What this replica uses of the node's budgets.
+    let account: ResourceAccount
     let startedAt: Instant
     /// The start time of the current event loop iteration. The times are plain numbers that are only read
     /// or assigned whole, so their frequent accesses need no exclusivity checks.
@@ -31,15 +33,22 @@ final class NodeEnvironment {
     /// The number of replicas in the process, which share its memory.
     var replicaCount = 1
     var runState = RunState.running
-    /// A fatal error. Setting it ends the event loop after the current iteration.
+    /// A fatal error. In the root replica it ends the event loop after the current iteration. A namespace's
+    /// replica is closed and opened again.
     var failure: String?
+    /// Whether the failure has left the replica without its state, so that it can't finish its requests.
+    var hasLostState: Bool = false
 
     init(
-        configuration: NodeConfiguration, memberList: MemberList,
+        configuration: NodeConfiguration, memberList: MemberList, account: ResourceAccount? = nil,
         report: @escaping @Sendable (NodeLogEvent) -> Void
     ) {
         self.configuration = configuration
         memoryBudget = configuration.memory
+        self.account =
+            account
+            ?? ResourceAccount(
+                namespace: "default", in: ResourceLedger(directory: configuration.dataDirectory))
         isRoot = configuration.namespace == nil
         self.memberList = memberList
         self.report = report
@@ -71,6 +80,7 @@ extension EnvironmentAccess {
     var logTime: WallTime { environment.logTime }
     var configuration: NodeConfiguration { environment.configuration }
     var memberList: MemberList { environment.memberList }
+    var account: ResourceAccount { environment.account }
 
     func report(_ event: NodeLogEvent) { environment.report(event) }
     func name(of node: NodeID) -> String { environment.memberList.name(of: node) }

@@ -73,8 +73,13 @@ final class ReplicaThreads {
     func haveEnded() -> Bool {
         var reports: [NodeInput] = []
         queues.mailbox.drain(into: &reports)
-        for case .threadEnded in reports { running -= 1 }
+        recordEnds(in: reports)
         return running == 0
+    }
+
+    /// Counts the threads that have ended. One that fails does so before it is asked to stop.
+    func recordEnds(in reports: [NodeInput]) {
+        for case .threadEnded in reports { running -= 1 }
     }
 
     /// Asks the threads to stop. One that is loading or verifying a snapshot takes a while.

@@ -99,7 +99,8 @@ private func start(
         try poller.add(socket.descriptor, token: NodeLoop.Token.datagrams, for: .read)
     }
     let seed = Entropy.seed()
-    let opened = try openDataDirectory(configuration, disk: PosixDisk(), seed: seed, now: Clock.now())
+    let opened = try openDataDirectory(
+        configuration, disk: PosixDisk.waitingForDescriptors, seed: seed, now: Clock.now())
     let memberList = opened.memberList
     let restored = opened.restored
     // Release the memory used during recovery.

@@ -17,11 +17,18 @@ final class NamespaceHost: EnvironmentAccess {
     /// The interval at which a replica that waits for the root replica checks again.
     private static let waitInterval = Instant.TimeAmount.milliseconds(100)
     private static let reopenDelay = Instant.TimeAmount.seconds(5)
+    /// The delay before a replica that failed while joining copies its data again.
+    private static let rejoinDelay: Instant.TimeAmount = .seconds(30)
 
     let environment: NodeEnvironment
     let finalBackups: FinalBackupQueue
     private let root: RootReplica
     private let peerConnections: PeerConnections
+    private let admission: ReplicaAdmission
+    private var shares: BudgetShares = BudgetShares()
+    /// The replicas that are being rebuilt, and whose damaged files are still kept.
+    private var rebuilding: Set<ReplicaDirectory> = []
+    private var nextPressureTurn: Instant = .zero
     /// The namespaces by name, as of the root replica's last turn.
     private(set) var catalogue: [String: Namespace] = [:]
     /// The entries of the catalogue that have a replica on this node.
@@ -41,7 +48,7 @@ final class NamespaceHost: EnvironmentAccess {
     private var byGroup: [GroupID: NamespaceReplica] = [:]
     /// The closed replicas whose threads have not ended yet.
     private var closing: [NamespaceReplica] = []
-    /// Why replicas that are assigned to this node could not be opened.
+    /// Why replicas that are assigned to this node have failed or could not be opened.
     private(set) var failures: [ReplicaDirectory: String] = [:]
     private var retryTimes: [ReplicaDirectory: Instant] = [:]
     private var nextReconcile = Instant.zero
@@ -58,6 +65,7 @@ final class NamespaceHost: EnvironmentAccess {
     init(root: RootReplica, peerConnections: PeerConnections) {
         (environment, self.root, self.peerConnections) = (root.environment, root, peerConnections)
         finalBackups = FinalBackupQueue(environment: root.environment)
+        admission = ReplicaAdmission(environment: root.environment, process: root.process)
     }
 
     func replica(of group: GroupID) -> NamespaceReplica? { byGroup[group] }
@@ -107,6 +115,11 @@ final class NamespaceHost: EnvironmentAccess {
             rootLevel = root.level
             for replica in replicas { replica.recordActivity() }
         }
+        if !account.ledger.conditions.isEmpty, now >= nextPressureTurn {
+            // Quiescent replicas must free space too, and notice when a shortage ends.
+            nextPressureTurn = now + ResourceMonitor.idleCheckInterval
+            for replica in replicas { replica.wake() }
+        }
         if accessVersion != root.accessVersion {
             accessVersion = root.accessVersion
             for replica in replicas where !replica.isQuiescent { replica.wake() }
@@ -123,12 +136,27 @@ final class NamespaceHost: EnvironmentAccess {
             sleepsUntil[index] = replica.isQuiescent ? replica.deadline : .zero
             // Opening a replica leaves freed buffers behind.
             if replica.isQuiescent, untrimmed.remove(replica.directory.group) != nil { needsTrim = true }
-            if let failure = replica.environment.failure {
-                environment.failure = "namespace \(replica.namespace.name): \(failure)"
-            }
+            checkHealth(of: replica)
             // While the node shuts down, a drained replica stays open, because its peers need its vote.
             if replica.isDrained, !environment.isStopping { nextReconcile = .zero }
         }
+    }
+
+    /// Stops a replica that has failed or does not fit. It acknowledges nothing that is not durable, so it
+    /// can hand over its leadership and its clients while the node serves the others.
+    private func checkHealth(of replica: NamespaceReplica) {
+        if let obstacle = admission.obstacle(toJoining: replica.account.condition), replica.isJoining {
+            replica.environment.failure = obstacle
+        }
+        guard let failure = replica.environment.failure else { return }
+        if replica.environment.hasLostState {
+            environment.failure = "namespace \(replica.namespace.name): \(failure)"
+        }
+        guard !replica.environment.isStopping else { return }
+        failures[replica.directory] = failure
+        replica.report(.warning("closing this node's replica: \(failure)"))
+        detachHolds(of: replica)
+        replica.drain()
     }
 
     /// A node that stops ends the holds of its own clients instead.
@@ -171,9 +199,12 @@ final class NamespaceHost: EnvironmentAccess {
             catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
             if catalogue != previous { root.persistCommitIndex() }
             assigned = [:]
+            shares = BudgetShares()
             for namespace in namespaces {
+                shares.addGroup(of: namespace.baseName, on: namespace.replicas.map(\.node))
                 if let directory = directory(of: namespace) { assigned[directory] = namespace }
             }
+            account.divisor = shares.rootDivisor
             isCatalogueStale = false
             onCatalogueChanged()
         }
@@ -189,13 +220,14 @@ final class NamespaceHost: EnvironmentAccess {
         failures = failures.filter { assigned[$0.key] != nil }
         retryTimes = retryTimes.filter { now < $0.value }
         if !isTrusted { backUpUnusedDirectories() }
-        let hasBackedUp: Bool = finalBackups.advance(isDiskFull: root.core.node.replica.isShortOfSpace)
+        let hasBackedUp: Bool = finalBackups.advance(isDiskFull: account.ledger.diskLevel == .critical)
         if isTrusted, hasChanged || hasClosed || hasBackedUp { deleteObsoleteDirectories() }
         nextReconcile = min(nextReconcile, finalBackups.deadline)
         // The closed replicas have been released by now.
         if needsTrim { needsTrim = !root.memory.trim() }
         openMissing(assigned, on: poller)
         environment.replicaCount = 1 + replicas.count
+        admission.limitClients(beside: replicas + closing)
         peerConnections.setNamespaceLinks(replicas.reduce(0) { $0 + $1.memberList.peers.count })
     }
 
@@ -207,6 +239,14 @@ final class NamespaceHost: EnvironmentAccess {
         for replica in replicas {
             if let namespace = assigned[replica.directory] {
                 replica.update(namespace)
+                replica.account.divisor = divisor(of: namespace)
+                if rebuilding.contains(replica.directory), replica.acceptsClients,
+                    !replica.core.node.replica.raft.abstains
+                {
+                    rebuilding.remove(replica.directory)
+                    replica.directory.deleteDamagedCopy()
+                    replica.report(.notice("this node's replica has been rebuilt"))
+                }
             } else {
                 detachHolds(of: replica)
                 replica.drain()
@@ -216,15 +256,27 @@ final class NamespaceHost: EnvironmentAccess {
             poller.remove(number: replica.mailbox.wakeup.descriptor.number)
             replica.close()
             untrimmed.remove(replica.directory.group)
+            rebuilding.remove(replica.directory)
             closing.append(replica)
         }
         if replicas.contains(where: \.isDrained) { replicas.removeAll(where: \.isDrained) }
         let closed = closing.filter { $0.hasClosed() }
         for replica in closed { join(replica) }
+        for replica in closed where replica.environment.failure != nil {
+            retryTimes[replica.directory] = now + (replica.isJoining ? Self.rejoinDelay : Self.reopenDelay)
+            // An incomplete copy only takes space from the other replicas.
+            guard replica.isJoining else { continue }
+            try? replica.directory.delete(of: memberList.cluster)
+            finalBackups.forget(replica.directory)
+        }
         closing.removeAll { replica in closed.contains { $0 === replica } }
         if !closed.isEmpty { needsTrim = true }
         if !closing.isEmpty { nextReconcile = now + Self.openInterval }
         return !closed.isEmpty
+    }
+
+    private func divisor(of namespace: Namespace) -> Int {
+        shares.divisor(of: namespace.baseName, on: namespace.replicas.map(\.node))
     }
 
     private func isInUse(_ directory: ReplicaDirectory) -> Bool {
@@ -283,8 +335,13 @@ final class NamespaceHost: EnvironmentAccess {
     }
 
     private func open(_ directory: ReplicaDirectory, _ namespace: Namespace, on poller: borrowing Poller) {
+        let obstacle: String? = admission.obstacle(
+            toOpening: directory, beside: replicas + closing,
+            isJoining: namespace.isJoining(directory.replica))
+        if let obstacle { return fail(directory, namespace, obstacle) }
         do {
-            let replica = try NamespaceReplica(namespace, in: directory, root: root)
+            let replica = try NamespaceReplica(
+                namespace, in: directory, root: root, divisor: divisor(of: namespace))
             do {
                 let token = Self.firstToken + directory.group.rawValue
                 try poller.add(replica.mailbox.wakeup.descriptor, token: token, for: .read)
@@ -297,9 +354,28 @@ final class NamespaceHost: EnvironmentAccess {
             finalBackups.replicaOpened(in: directory, replica.components.operations.backups.source)
             untrimmed.insert(directory.group)
             failures[directory] = nil
+            if directory.hasDamagedCopy { rebuilding.insert(directory) }
             report(.notice("namespace \(namespace.name): this node has a replica in \(directory.path)"))
         } catch {
             fail(directory, namespace, (error as? StartError)?.message ?? "\(error)")
+            if (error as? RestoreError)?.isDamage == true { rebuild(directory, namespace) }
+        }
+    }
+
+    /// Lets a damaged replica start empty, as after a lost disk, if the other voters are a majority.
+    private func rebuild(_ directory: ReplicaDirectory, _ namespace: Namespace) {
+        let others: Int = namespace.voters.count { $0.id != directory.replica }
+        guard namespace.isReady, others * 2 > namespace.voters.count else { return }
+        let isRepeated: Bool = directory.hasDamagedCopy
+        do {
+            try directory.setAside()
+            if !isRepeated { retryTimes[directory] = nil }
+            report(
+                .warning(
+                    "namespace \(namespace.name): rebuilding this node's replica from its peers; until then "
+                        + "its files are kept in \(directory.damagedPath)"))
+        } catch {
+            report(.warning("can't move the damaged \(directory.path) aside: \(error)"))
         }
     }
 

@@ -43,14 +43,14 @@ final class NamespaceReplica: EnvironmentAccess {
     private var detachedHolds: Set<RequestHandle> = []
 
     /// Opens the replica's data directory, or creates it, and starts its threads.
-    init(_ namespace: Namespace, in directory: ReplicaDirectory, root: RootReplica) throws {
+    init(_ namespace: Namespace, in directory: ReplicaDirectory, root: RootReplica, divisor: Int) throws {
         let configuration = root.configuration.forReplica(of: namespace.name, in: directory)
         let cluster = Namespace.clusterID(of: namespace.group, in: root.memberList.cluster)
         var settings = RestoreSettings(
             configuration, cluster: cluster, localID: directory.replica, voters: namespace.founders)
         (settings.newDisk, settings.hasPeers) = (Entropy.seed(), namespace.replicas.count > 1)
-        settings.replicaLimits.entryCacheBytes = min(
-            settings.replicaLimits.entryCacheBytes, root.environment.memoryBudget.limit / 256)
+        settings.options.maxBytesInFlight = root.environment.memoryBudget.share(
+            of: settings.options.maxBytesInFlight, divisor: divisor)
         settings.replicaLimits.quiescenceDelay = configuration.heartbeat * 50
         try Files.createDirectory(ReplicaDirectory.parent(in: root.configuration.dataDirectory))
         try Files.syncDirectory(root.configuration.dataDirectory)
@@ -61,7 +61,9 @@ final class NamespaceReplica: EnvironmentAccess {
             cluster: cluster, localID: directory.replica, members: Self.members(of: namespace, replica))
         let environment = NodeEnvironment(
             configuration: configuration, memberList: members,
+            account: ResourceAccount(namespace: namespace.baseName, in: root.account.ledger),
             report: Self.logger(for: namespace.name, root.environment.report))
+        environment.account.divisor = divisor
         for note in restored.notes { environment.report(.warning(note)) }
         let eligibility = VoteEligibility(
             localID: members.localID, peers: members.peers.map(\.id), voterState: restored.voterState,
@@ -69,6 +71,8 @@ final class NamespaceReplica: EnvironmentAccess {
         let queues = try ReplicaQueues()
         let locator = try ReplicaLocator(
             environment: environment, namespace: namespace, root: root, reports: queues.mailbox)
+        var isOpen: Bool = false
+        defer { if !isOpen { locator.stop() } }
         let core = ReplicaCore(
             environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
         if namespace.isReady { core.assumeBootstrapped() }
@@ -105,6 +109,7 @@ final class NamespaceReplica: EnvironmentAccess {
         (self.mirror, self.root, self.locator, self.placement) = (mirror, root, locator, placement)
         (mailbox, self.threads) = (queues.mailbox, threads)
         self.lock = lock
+        isOpen = true
     }
 
     /// Returns the group's members according to its own state and the catalogue, either of which may be
@@ -139,6 +144,12 @@ final class NamespaceReplica: EnvironmentAccess {
     var acceptsClients: Bool {
         let isVoter = core.node.replica.raft.configuration.isVoter(memberList.localID)
         return isVoter && !core.node.isRemoved && !environment.isStopping && core.outOfService == nil
+    }
+
+    /// Whether the replica is still copying its data, so that its group does not depend on it.
+    var isJoining: Bool {
+        namespace.isJoining(directory.replica)
+            && !core.node.replica.raft.configuration.isVoter(directory.replica)
     }
 
     var servesRequests: Bool { acceptsClients && placement.namespace.isReady }
@@ -185,6 +196,7 @@ final class NamespaceReplica: EnvironmentAccess {
             hasOutput || !replica.isIdle || !replica.holds.isEmpty || environment.isStopping
                 || !placement.namespace.isSettled || replica.health.isActive)
         for phase in Self.closingPhases { scheduler.run(phase) }
+        core.sharedAllowance?.finishTurn(&core.node)
         (isInTurn, isWaking) = (false, core.isUnconfirmed)
         hasOutput =
             components.hostedReplica.hasOutput || !components.services.buffers.isEmpty
@@ -196,6 +208,7 @@ final class NamespaceReplica: EnvironmentAccess {
         wake()
         mailbox.drain(into: &inputs)
         for index in inputs.indices { components.inputRouter.route(inputs[index]) }
+        if environment.failure != nil { threads.recordEnds(in: inputs) }
         inputs.removeAll(keepingCapacity: true)
     }
 
@@ -250,6 +263,7 @@ final class NamespaceReplica: EnvironmentAccess {
         }
         onWake = {}
         mirror.cancel()
+        account.close()
         locator.stop()
         threads.requestStop()
     }
@@ -258,4 +272,9 @@ final class NamespaceReplica: EnvironmentAccess {
 
     /// Waits for the threads after ``close()``.
     func join() { threads.stop() }
+}
+
+extension Namespace {
+    /// Returns whether the group runs without this replica's vote, according to the catalogue.
+    func isJoining(_ replica: NodeID) -> Bool { isReady && !voters.contains { $0.id == replica } }
 }

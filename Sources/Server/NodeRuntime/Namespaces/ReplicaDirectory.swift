@@ -8,6 +8,9 @@ struct ReplicaDirectory: Hashable {
     /// The suffix of a directory whose files are being removed.
     private static let deletedSuffix = ".deleted"
 
+    /// The suffix of the directory that keeps a damaged replica's files until it has been rebuilt.
+    private static let damagedSuffix: String = ".damaged"
+
     let path: String
     let group: GroupID
     let replica: NodeID
@@ -40,10 +43,32 @@ struct ReplicaDirectory: Hashable {
 
     /// Deletes the directory in the background, unless it has data of another cluster than `cluster`.
     func delete(of cluster: ClusterID) throws {
-        let owner = try DataDirectory.owner(of: path, on: PosixDisk())
+        var owner: DirectoryIdentity?
+        do throws(DataDirectoryError) {
+            owner = try DataDirectory.owner(of: path, on: PosixDisk())
+        } catch {
+            guard case .damaged = error else { throw error }
+        }
         guard owner == nil || owner?.cluster == Namespace.clusterID(of: group, in: cluster) else {
             throw DataDirectoryError.foreign(path: path, reason: "it has data of another cluster")
         }
+        deleteDamagedCopy()
+        try Self.discard(path)
+    }
+
+    var damagedPath: String { path + Self.damagedSuffix }
+    var hasDamagedCopy: Bool { (try? Files.list(damagedPath)) != nil }
+
+    /// Moves the files aside, so that the replica starts empty. An earlier copy takes precedence, because the
+    /// replica has not been complete since.
+    func setAside() throws {
+        if hasDamagedCopy { try Self.discard(path) } else { try Files.rename(path, to: damagedPath) }
+        try Files.createDirectory(path)
+    }
+
+    func deleteDamagedCopy() { try? Self.discard(damagedPath) }
+
+    private static func discard(_ path: String) throws {
         // Rename it first, so that a crash can't leave half a replica.
         try Files.rename(path, to: path + Self.deletedSuffix)
         try Self.removeInBackground(path + Self.deletedSuffix)
@@ -75,7 +100,8 @@ extension NodeConfiguration {
         // The cluster has agreed on this level, whatever `--max-level` says.
         configuration.maxFormatLevel = max(maxFormatLevel, .namespaces)
         // A node may host hundreds of replicas, and each preallocates two segments.
-        configuration.logLimits = WAL.Limits(segmentBytes: 2 << 20, spareSliceBytes: 1 << 20)
+        configuration.logLimits = WAL.Limits(
+            segmentBytes: 2 << 20, spareSegments: 1, spareSliceBytes: 1 << 20)
         return configuration
     }
 }

@@ -31,6 +31,8 @@ final class PeerConnections: LoopComponent {
         scheduler.onRequestClosed { [self] in remove($0) }
     }
 
+    var count: Int { byLink.reduce(0) { $0 + $1.count } }
+
     func isConnected(link index: Int) -> Bool { !byLink[index].isEmpty }
 
     /// Records the connection of a peer's request. Returns whether the connection is new.

@@ -9,6 +9,7 @@ import Platform
 import Primitives
 import Replication
 import Store
+import WAL
 import Watches
 
 /// Serves checkpoints to peers, and fetches the leader's snapshot no faster than the disk can store it.
@@ -45,12 +46,15 @@ final class SnapshotTransfer: EnvironmentAccess {
     func fetch(_ id: UInt64, _ reference: SnapshotReference, from source: NodeID) {
         if let injector, !injector.allowsFetch(source, in: id) { return }
         let url = memberList.member(source).map { $0.url + "/peer/snapshots/" }
-        guard let url,
-            peerChannel.post(
-                .fetch(
-                    id: id, peer: source, url: url + Self.snapshotName(reference.position), offset: 0,
-                    limit: 1 << 40))
-        else { return core.step(.fetchFailed(id: id)) }
+        guard let url else { return core.step(.fetchFailed(id: id)) }
+        let command: PeerCommand = .fetch(
+            id: id, peer: source, url: url + Self.snapshotName(reference.position), offset: 0, limit: 1 << 40)
+        if environment.isRoot {
+            if !peerChannel.post(command) { core.step(.fetchFailed(id: id)) }
+        } else {
+            // Each fetch buffers several chunks. One that waits for too long times out, and is repeated.
+            account.ledger.fetches.enqueue(for: account) { [peerChannel] in _ = peerChannel.post(command) }
+        }
     }
 
     /// Serves a byte range of a checkpoint to a peer.
@@ -106,12 +110,20 @@ final class SnapshotTransfer: EnvironmentAccess {
         guard reference.position.index > core.node.replica.keyspace.appliedIndex else {
             return core.step(.checkpoint(.snapshotFailed(reference, "the node's state is already newer")))
         }
+        if !environment.isRoot, !core.node.replica.raft.configuration.isVoter(memberList.localID) {
+            let bytes: Int = (try? configuration.checkpointStore.list())?.first?.bytes ?? 0
+            if Memory.used() - account.usage.state + bytes > environment.memoryBudget.critical {
+                environment.failure = "its snapshot of \(mebibytes(bytes)) does not fit in the node's memory"
+                return
+            }
+        }
         core.node.dropState()
         Memory.trim()
         do {
             let (keyspace, _) = try configuration.checkpointStore.load(reference.position)
             core.step(.checkpoint(.snapshotLoaded(keyspace, reference)))
         } catch {
+            environment.hasLostState = true
             // The next start recovers from the previous checkpoint.
             environment.failure = "the leader's snapshot \(reference.position) can't be loaded: \(error)"
         }

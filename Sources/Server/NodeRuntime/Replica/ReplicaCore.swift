@@ -22,12 +22,17 @@ final class ReplicaCore: EnvironmentAccess {
     /// Why client requests are rejected; nil while the node is in service. Updated from `node.outOfService`
     /// at the end of each event loop iteration.
     var outOfService: OutOfService?
+    /// Nil for the root replica, which has an allowance of its own.
+    let sharedAllowance: SharedAllowance?
     private var requestIDs: RequestIDGenerator
 
     init(environment: NodeEnvironment, replica: consuming Replica, eligibility: VoteEligibility, seed: UInt64)
     {
         self.environment = environment
         self.eligibility = eligibility
+        sharedAllowance =
+            environment.isRoot
+            ? nil : SharedAllowance(account: environment.account, pendingLimit: replica.limits.pendingBytes)
         node = Node(
             cluster: environment.memberList.cluster, peers: environment.memberList.peers.map(\.id),
             replica: replica,
@@ -37,7 +42,10 @@ final class ReplicaCore: EnvironmentAccess {
 
     /// Passes an event to the node. The resulting effects are performed at the end of the event loop
     /// iteration.
-    func step(_ event: NodeEvent) { node.step(event, at: now, wall: logTime) }
+    func step(_ event: NodeEvent) {
+        guard let sharedAllowance else { return node.step(event, at: now, wall: logTime) }
+        sharedAllowance.meter(&node) { $0.step(event, at: now, wall: logTime) }
+    }
 
     /// Rules out a bootstrap, because the replica's group is known to exist.
     func assumeBootstrapped() { eligibility.assumeBootstrapped(&node) }

@@ -9,9 +9,15 @@ struct CacheBudgetPlanner {
     /// The minimum time between proposals. It is usually long enough for the previous proposal to be applied.
     static let interval = Instant.TimeAmount.milliseconds(200)
 
+    /// The fewest request outcomes that a group keeps.
+    static let minOutcomes: Int = 2_048
+    /// The size of idempotency records below which full disks evict none.
+    private static let minRecordBytes: Int = 512 << 10
+
     private let ownLimit: Int
     private var peerLimits: [NodeID: Int] = [:]
     private var nextProposal = Instant.zero
+    private var nextTrim: Instant = .zero
 
     init(ownLimit: Int) { self.ownLimit = ownLimit }
 
@@ -22,7 +28,8 @@ struct CacheBudgetPlanner {
 
     /// Returns the cache budget to propose now, or nil if no proposal is needed.
     mutating func proposal(
-        for state: borrowing Keyspace, peers: [NodeID], isMemoryFull: Bool, at now: Instant
+        for state: borrowing Keyspace, peers: [NodeID], isMemoryFull: Bool, areDisksFull: Bool = false,
+        divisor: Int = 1, at now: Instant
     ) -> CacheBudget? {
         guard now >= nextProposal, state.agreedLevel >= .cacheBudget else { return nil }
         let current = state.coordination.budget
@@ -30,11 +37,33 @@ struct CacheBudgetPlanner {
         // budget, because that member may be the one that determined it.
         let assumed = current.isSet ? current.memoryLimit : .max
         let limit = peers.map { peerLimits[$0] ?? assumed }.reduce(ownLimit, min)
-        let isChanged = limit != current.memoryLimit || isMemoryFull != current.isMemoryFull
+        var budget: CacheBudget = CacheBudget(memoryLimit: limit, divisor: divisor)
+        // Idempotency records outlive deleted keys, and could keep the disks full for a day.
+        let records: Int = areDisksFull ? state.memoryUsage[.idempotencyRecords] : 0
+        if records > max(Self.minRecordBytes, state.stateBytes / 2) {
+            budget.idempotencyRecords = min(budget.idempotencyRecords, records / 2)
+        }
+        let hasOtherShare: Bool =
+            isMemoryFull ? current.idempotencyRecords > budget.idempotencyRecords : current != budget
+        let isChanged = limit != current.memoryLimit || isMemoryFull != current.isMemoryFull || hasOtherShare
         guard isChanged || state.coordination.hasExcessOutcomes else { return nil }
         nextProposal = now + Self.interval
         guard isChanged else { return current }
-        let budget = CacheBudget(memoryLimit: limit)
         return isMemoryFull ? budget.frozen(at: state.memoryUsage) : budget
+    }
+
+    /// Returns the command to propose if a group's request outcomes exceed its share of a sixteenth of the
+    /// memory limit.
+    mutating func outcomeTrim(for state: borrowing Keyspace, divisor: Int, at now: Instant)
+        -> TrimRequestOutcomes?
+    {
+        guard divisor > 1, now >= nextTrim, state.agreedLevel >= TrimRequestOutcomes.minLevel,
+            state.coordination.budget.isSet
+        else { return nil }
+        let bytes: Int = state.coordination.budget.memoryLimit / 16 / divisor
+        let count: Int = max(Self.minOutcomes, bytes / MemoryLayout<RequestRecord>.stride)
+        guard state.requestOutcomeCount > count + count / 4 else { return nil }
+        nextTrim = now + Self.interval
+        return TrimRequestOutcomes { $0.count = UInt64(count) }
     }
 }

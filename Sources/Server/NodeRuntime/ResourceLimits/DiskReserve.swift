@@ -6,7 +6,7 @@ struct DiskReserve {
     static let bytes = 4 << 20
 
     let directory: String
-    private(set) var isAllocated = false
+    private var isAllocated = false
 
     init(in directory: String) { self.directory = directory }
 
@@ -26,7 +26,7 @@ struct DiskReserve {
     }
 
     /// Deletes the reserve. Returns false if there was none.
-    mutating func release() -> Bool {
+    @discardableResult mutating func release() -> Bool {
         isAllocated = false
         do throws(DiskError) {
             try PosixDisk().remove(path)

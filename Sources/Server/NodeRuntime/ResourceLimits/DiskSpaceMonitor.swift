@@ -7,89 +7,158 @@ import Replication
 import Store
 import WAL
 
-/// Monitors the free disk space of the data directory. When space is low, it requests checkpoints so that the
-/// log can be compacted.
+/// Applies a replica's ``DiskBudget``. When any replica of the node is low on space, it frees what this one
+/// has preallocated or no longer needs.
 final class DiskSpaceMonitor: EnvironmentAccess {
+    private static let minReclaimInterval: Instant.TimeAmount = .milliseconds(300)
+    private static let maxReclaimInterval: Instant.TimeAmount = .seconds(5)
+
+    /// What the result of reclaiming depends on.
+    private struct Attempt: Equatable {
+        let index: LogIndex
+        let logBytes: Int
+        let level: DiskBudget.Level
+    }
+
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let metrics: NodeMetrics
+    private let queues: ReplicaQueues
     /// Whether the log failed to allocate its next segment.
-    var isLogShort = false
-    /// Set while the disk has too little free space.
-    private(set) var shortage: ResourcePressure?
-    /// The free and the required disk space. Set only while the disk is so full that the node relies on its
-    /// preallocated files (the reserve and the spare log segment).
+    var isLogShort: Bool = false
+    /// Returns the last entry in the incremental backups; nil if there are none.
+    var backedUpIndex: () -> LogIndex? = { nil }
+    /// The free and the desired disk space, while the node relies on the space that it had preallocated.
     private(set) var reserveUse: (free: Int, needed: Int)?
-    /// When to request the next checkpoint to free disk space, and the backoff after that.
-    private var nextReclaim = Instant.zero
-    private var reclaimInterval = DiskSpaceMonitor.minReclaimInterval
-    private static let minReclaimInterval = Instant.TimeAmount.milliseconds(300)
-    private var reserve: DiskReserve
+    /// Since when the log uses small segments.
+    private var shrunkAt: Instant?
+    private var lastAttempt: Attempt?
+    private var hasCheckpointFailed: Bool = false
+    private var nextReclaim: Instant = .zero
+    private var reclaimInterval: Instant.TimeAmount = DiskSpaceMonitor.minReclaimInterval
 
-    init(environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics) {
+    init(environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, queues: ReplicaQueues) {
         self.environment = environment
         self.core = core
         self.metrics = metrics
-        reserve = DiskReserve(in: environment.configuration.dataDirectory)
+        self.queues = queues
     }
 
-    /// Deletes the reserve file if the disk is full. Returns whether that freed space.
-    func releaseReserve() -> Bool { shortage != nil && reserve.release() }
+    /// Set while the disk has too little free space for this replica's writes.
+    var shortage: ResourcePressure? { account.condition.diskShortage }
+    private var ledger: ResourceLedger { account.ledger }
+    private var segment: Int { configuration.logLimits.segmentBytes }
 
-    /// The approximate size of the next checkpoint.
-    private var checkpointBytes: Int { core.node.replica.keyspace.checkpointBytes }
+    func checkpointEnded(hasFailed: Bool) {
+        hasCheckpointFailed = hasFailed
+        reclaimInterval =
+            hasFailed ? min(reclaimInterval * 2, Self.maxReclaimInterval) : Self.minReclaimInterval
+        guard hasFailed else { return }
+        lastAttempt = nil
+        if shortage != nil { ledger.reserve.release() }
+    }
 
-    /// Checks the free disk space. There must always be space for the log's next segment and for a
-    /// checkpoint, because the log can't be compacted without a checkpoint.
     func check() {
-        let segment = configuration.logLimits.segmentBytes
-        guard var disk = FileSystemSpace(of: configuration.dataDirectory) else { return }
-        let needed = checkpointBytes + segment
-        let free = disk.free
-        if disk.free < needed + segment {
-            // Count the node's preallocated files as free space. They are looked up only when space is low.
-            disk.free += (reserve.isAllocated ? DiskReserve.bytes : 0) + (hasSpareSegment ? segment : 0)
-        } else if environment.isRoot {
-            reserve.allocate()
+        guard let disk = FileSystemSpace(of: configuration.dataDirectory) else { return }
+        let budget: DiskBudget = DiskBudget(
+            checkpoint: core.node.replica.keyspace.checkpointBytes, largestNamespace: ledger.largest(\.state),
+            relativeSize: account.relativeSize(\.state))
+        assess(budget, free: disk.free)
+        let level: DiskBudget.Level = ledger.diskLevel
+        ledger.checkpoints.capacity = level == .ample ? ResourceLedger.concurrentCheckpoints : 1
+        if level > .ample {
+            // Only a replica's own shortage justifies a gap in its backups.
+            let mayDropLog: Bool = shortage != nil || isBackedUp(core.node.replica.keyspace.appliedIndex)
+            if now >= nextReclaim { reclaim(budget, free: disk.free, at: mayDropLog ? level : .low) }
+        } else if shrunkAt != nil, budget.allowsPreallocation(of: ledger.total.preallocation, free: disk.free)
+        {
+            shrunkAt = nil
+            queues.disk.deliver(.resize(segmentBytes: segment))
         }
-        // Hysteresis: once writes are rejected, extra space must be free before they resume.
-        let margin = shortage == nil ? 0 : segment / 8
-        let isShort = isLogShort || disk.free < needed + margin
-        let wasShort = shortage != nil
-        reserveUse = free < needed && !isShort ? (free, needed) : nil
-        shortage =
+        if environment.isRoot {
+            if disk.free > budget.needed + 2 * DiskReserve.bytes { ledger.reserve.allocate() }
+        } else if disk.free > budget.checkpoint {
+            let limit: Int = budget.logLimit(
+                usual: configuration.checkpointLogBytes, volume: disk.total,
+                replicas: ledger.total.replicas - 1)
+            if core.node.replica.logBytesSinceCheckpoint > limit, canAdvanceLog {
+                core.node.forceCheckpoint()
+            }
+        }
+    }
+
+    /// Whether an ordinary checkpoint would advance the log, without removing entries that backups need.
+    private var canAdvanceLog: Bool {
+        let newest: LogIndex = core.node.replica.checkpoint.position.index
+        return core.node.replica.keyspace.appliedIndex > newest && isBackedUp(newest)
+    }
+
+    private func isBackedUp(_ index: LogIndex) -> Bool { backedUpIndex().map { $0 >= index } ?? true }
+
+    private func assess(_ budget: DiskBudget, free: Int) {
+        let usable: Int = budget.level(free: free) == .ample ? free : free + heldBytes()
+        // A log that lacks space for a large segment first gets time to try a small one.
+        let isLogFull: Bool = isLogShort && shrunkAt.map { now >= $0 + Self.minReclaimInterval } ?? false
+        let wasShort: Bool = shortage != nil
+        let isShort: Bool = isLogFull || budget.isShort(free: usable, wasShort: wasShort)
+        let desired: Int = budget.needed + (shrunkAt == nil ? segment : 2 * segment)
+        reserveUse = free < desired && !isShort ? (free, desired) : nil
+        account.condition.diskLevel = isLogShort ? .critical : budget.level(free: usable)
+        account.condition.diskShortage =
             isShort
-            ? ResourcePressure(kind: .disk, node: configuration.name, current: disk.free, threshold: needed)
+            ? ResourcePressure(
+                kind: .disk, node: configuration.name, current: usable, threshold: budget.needed)
             : nil
-        if isShort != wasShort {
-            core.step(.log(.storage(isShortOfSpace: isShort)))
-            report(
-                .warning(
-                    isShort
-                        ? """
-                        the disk is full: this node becomes leader only if no other node can, and then \
-                        rejects writes
-                        """
-                        : "the disk has free space again"))
-            reclaimInterval = Self.minReclaimInterval
-        }
-        if isShort, now >= nextReclaim { reclaimSpace(segment: segment) }
+        guard isShort != wasShort else { return }
+        core.step(.log(.storage(isShortOfSpace: isShort)))
+        let full: String =
+            "the disk is full: this node becomes leader only if no other node can, and then rejects writes"
+        report(.warning(isShort ? full : "the disk has free space again"))
     }
 
-    private var hasSpareSegment: Bool {
-        let names = try? PosixDisk().list(configuration.dataDirectory + "/log")
-        return names?.contains { $0.hasSuffix(".spare") } ?? false
+    /// Returns the space that the replica already holds for its next segment and its next checkpoint.
+    private func heldBytes() -> Int {
+        let written: Int =
+            core.node.replica.isCheckpointing ? configuration.checkpointStore.unfinishedBytes(from: .own) : 0
+        guard shrunkAt == nil, !hasCheckpointFailed else { return written }
+        let names: [String] = (try? PosixDisk().list(configuration.dataDirectory + "/log")) ?? []
+        return written + (names.contains { $0.hasSuffix(".spare") || $0 == "spare.tmp" } ? segment : 0)
     }
 
-    /// Requests another checkpoint if that would shrink the log or replace larger checkpoints. It takes two
-    /// consecutive checkpoints to free the space of all deleted data.
-    private func reclaimSpace(segment: Int) {
+    private func reclaim(_ budget: DiskBudget, free: Int, at level: DiskBudget.Level) {
         nextReclaim = now + reclaimInterval
-        let kept = ((try? configuration.checkpointStore.list()) ?? []).reduce(0) { $0 + $1.bytes }
-        let next = checkpointBytes
-        guard metrics.logBytes > 2 * segment || kept > 2 * next + next / 2 + 8 << 20 else { return }
-        reclaimInterval = min(reclaimInterval * 2, .seconds(60))
-        core.node.requestCheckpoint(at: now, wall: wall)
+        let small: Int = DiskBudget.smallSegment(usual: segment)
+        guard shrunkAt != nil else {
+            shrunkAt = now
+            return queues.disk.deliver(.resize(segmentBytes: small))
+        }
+        // Deletions may be queued behind a write that waits for space.
+        if isLogShort, core.node.replica.isStalled { ledger.reserve.release() }
+        let attempt: Attempt = Attempt(
+            index: core.node.replica.keyspace.appliedIndex, logBytes: metrics.logBytes, level: level)
+        guard attempt != lastAttempt, attempt.index > .zero, !core.node.replica.isCheckpointing else {
+            return
+        }
+        guard level == .critical || canAdvanceLog else { return }
+        let kept: [Checkpoint] = (try? configuration.checkpointStore.list()) ?? []
+        let stored: Int = kept.reduce(metrics.logBytes - small) { $0 + $1.bytes }
+        guard budget.isWorthReclaiming(stored: stored, at: level) else {
+            lastAttempt = attempt
+            return
+        }
+        if level == .critical {
+            queues.checkpoints.deliver(.dropFallback(newest: core.node.replica.checkpoint.position))
+        }
+        // A checkpoint that can't be completed would take the last space from all logs.
+        let missing: Int = budget.checkpoint + 2 * small - free
+        guard
+            missing <= 0 || missing <= DiskReserve.bytes && ledger.reserve.release()
+                || budget.checkpoint < free
+        else { return }
+        lastAttempt = isLogShort ? nil : attempt
+        // The first attempt may have had no space to end a large segment.
+        queues.disk.deliver(.resize(segmentBytes: small))
+        core.node.forceCheckpoint()
     }
 }
 

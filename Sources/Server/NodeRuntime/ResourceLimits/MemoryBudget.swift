@@ -5,6 +5,9 @@ import Platform
 /// About an eighth is reserved for memory outside the store: requests in flight, peer messages, kernel
 /// buffers, and a snapshot being loaded.
 struct MemoryBudget: Sendable, Equatable {
+    /// The memory of a replica without data.
+    static let replicaUse: Int = 1 << 20
+
     /// The process's memory limit, in bytes.
     let limit: Int
 
@@ -33,6 +36,11 @@ struct MemoryBudget: Sendable, Equatable {
     /// Returns the limit on buffered response bytes: half of the memory that would be free if no responses
     /// were buffered.
     func responseLimit(using used: Int) -> Int { max(limit / 16, (full - used) / 2) }
+
+    /// Returns a group's part of a buffer that each replica has, given the group's divisor.
+    func share(of usual: Int, divisor: Int) -> Int {
+        min(share(of: usual), max(limit / 16 / divisor, 128 << 10))
+    }
 
     /// Scales a buffer's usual size limit down to fit this budget.
     func share(of usual: Int) -> Int { min(usual, max(limit / 16, 1 << 20)) }

@@ -56,7 +56,10 @@ final class ResourceLimitEnforcer: LoopComponent {
 
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.wake) { [self] in
-            if usage.nextCheck <= now && !isIdle || usage.earlyCheck <= now && hasSettledWrites { check() }
+            if usage.nextCheck <= now && !isIdle || usage.earlyCheck <= now && hasSettledWrites || isDepleted
+            {
+                check()
+            }
         }
     }
 
@@ -78,20 +81,35 @@ final class ResourceLimitEnforcer: LoopComponent {
         (usage.nextCheck, usage.nextIdleCheck) = (.zero, .zero)
     }
 
-    func checkpointBegan() { (usage.frozenState, usage.usedAtFreeze) = (stateBytes, usage.used) }
+    /// Passes a checkpoint to its thread. Those of namespaces take turns, so that together they need no more
+    /// disk bandwidth and temporary space than a few.
+    func beginCheckpoint(_ command: CheckpointCommand) {
+        usage.frozenState = stateBytes
+        usage.usedAtFreeze = usage.used
+        guard !environment.isRoot else { return checkpointQueue.deliver(command) }
+        ledger.checkpoints.enqueue(for: account) { [checkpointQueue] in checkpointQueue.deliver(command) }
+    }
 
-    /// The memory and disk measurements for the diagnostics.
+    private var ledger: ResourceLedger { account.ledger }
+
+    /// The node's memory and disk measurements for the diagnostics.
     func stats() -> [any DiagnosticCheck] {
+        let conditions: [ResourceCondition] = Array(ledger.conditions.values)
+        let shortage: ResourcePressure? = conditions.compactMap(\.diskShortage).max {
+            $0.threshold < $1.threshold
+        }
         var disk = DiskStats(directory: configuration.dataDirectory)
-        disk.shortage = diskSpace.shortage.map { ($0.current, $0.threshold) } ?? diskSpace.reserveUse
-        disk.hasReserve = diskSpace.reserveUse != nil
-        disk.rejectsWrites = usage.clusterPressure?.kind == .disk
+        disk.namespaces = ledger.sizes(\.state)
+        disk.shortage = shortage.map { ($0.current, $0.threshold) } ?? diskSpace.reserveUse
+        disk.hasReserve = shortage == nil && diskSpace.reserveUse != nil
+        disk.rejectsWrites = conditions.contains(where: \.areDisksFull)
         disk.isStalled = core.node.replica.isStalled
         let syncs = doctor.recentSyncs(at: now)
         (disk.syncs, disk.slowSyncs, disk.totalSyncTime) = (syncs.count, syncs.slow, syncs.duration)
-        let memory = MemoryStats(
+        var memory = MemoryStats(
             used: usage.used, warning: usage.budget.warning, limit: usage.budget.limit,
-            isFull: usage.memoryPressure != nil, categories: memoryBreakdown.categories)
+            isFull: conditions.contains(where: \.isMemoryFull), categories: memoryBreakdown.categories)
+        memory.namespaces = ledger.sizes(\.memory)
         return [memory, disk]
     }
 
@@ -100,9 +118,32 @@ final class ResourceLimitEnforcer: LoopComponent {
         (now < usage.nextIdleCheck || core.node.replica.raft.isQuiescent)
             && usage.checkedIndex == core.node.replica.keyspace.appliedIndex
             && !usage.hasPressure && hasSettledWrites && buffers.byteCount == 0
+            && usage.checkedDivisor == account.divisor && ledger.conditions.isEmpty
+            && core.sharedAllowance?.isDepleted != true
+    }
+
+    /// Whether other replicas have used up this one's allowance. The largest namespace waits for its regular
+    /// check if a peer has less memory, because only that peer's report can stop it.
+    private var isDepleted: Bool {
+        core.sharedAllowance?.isDepleted == true && (usage.relativeSize < 1 || clusterAllowance == .max)
+    }
+
+    private func updateAccount() {
+        if usage.checkedIndex != core.node.replica.keyspace.appliedIndex || account.usage.replicas == 0 {
+            account.usage = ResourceUsage(
+                replicas: 1, state: stateBytes, history: core.node.replica.keyspace.historyBytes,
+                memory: core.node.replica.keyspace.memoryUsage.total + MemoryBudget.replicaUse,
+                preallocation: 2 * configuration.logLimits.segmentBytes)
+        }
+        usage.rank(account)
+        guard usage.checkedDivisor != account.divisor else { return }
+        usage.checkedDivisor = account.divisor
+        core.node.limitEntryCache(
+            to: usage.budget.share(of: Replica.Limits().entryCacheBytes, divisor: account.divisor))
     }
 
     private func check() {
+        updateAccount()
         usage.nextIdleCheck = now + ResourceMonitor.idleCheckInterval
         usage.checkedIndex = core.node.replica.keyspace.appliedIndex
         usage.nextCheck = now + ResourceMonitor.checkInterval
@@ -118,24 +159,22 @@ final class ResourceLimitEnforcer: LoopComponent {
         let leader = core.node.replica.raft.leader
         let isLeader = leader == memberList.localID
         let shortage = usage.findClusterPressure(
-            leader: leader, localID: memberList.localID, members: memberList.members.count)
+            leader: leader, localID: memberList.localID, voters: core.node.replica.raft.configuration.voters)
         if (shortage?.kind == .disk) != (usage.clusterPressure?.kind == .disk) {
             core.node.setDisksFull(shortage?.kind == .disk, at: now, wall: wall)
         }
         usage.clusterPressure = shortage
-        let (own, shared) = (share(of: usage.localAllowance(state: stateBytes)), sharedAllowance)
+        account.condition.areDisksFull = shortage?.kind == .disk
+        let own: Int = usage.localAllowance(state: ledger.total.state)
+        let shared: Int = clusterAllowance
         let bytes = shortage == nil ? min(own, shared) : 0
         usage.earlyCheck = shortage == nil && own < min(shared, 64 << 20) ? now + .milliseconds(5) : .never
         core.node.allowWrites(bytes: bytes, reserve: usage.memoryReserve, at: now, wall: wall)
+        core.sharedAllowance?.renew(bytes: bytes)
         logChanges(shortage)
-        if isLeader, shortage?.kind == .memory || usage.used >= usage.budget.warning { compactHistory() }
+        if isLeader, now >= usage.nextCompaction, hasExcessHistory { compactHistory() }
         if isLeader { proposeCacheBudget() }
         publish(usage.clusterPressure, usage.memoryPressure ?? usage.diskPressure)
-    }
-
-    /// Divides an allowance among the replicas of the process, but leaves each enough for the largest write.
-    private func share(of allowance: Int) -> Int {
-        max(allowance / environment.replicaCount, min(allowance, 2 << 20))
     }
 
     /// Whether every write admitted since the last check has been applied, and so shows in the memory usage.
@@ -157,7 +196,7 @@ final class ResourceLimitEnforcer: LoopComponent {
         let hasMemory = usage.budget.writeAllowance(using: usage.used) > 64 << 20
         guard let shortage = usage.clusterPressure ?? usage.diskPressure ?? (hasMemory ? nil : memoryShortage)
         else {
-            if sharedAllowance <= 64 << 20 {
+            if clusterAllowance <= 64 << 20 {
                 return (
                     .memoryFull,
                     "writes are arriving faster than the node with the least memory can accept them"
@@ -171,18 +210,20 @@ final class ResourceLimitEnforcer: LoopComponent {
     /// The approximate size of the store in bytes.
     private var stateBytes: Int { core.node.replica.keyspace.stateBytes }
 
-    private var sharedAllowance: Int {
+    private var clusterAllowance: Int {
         usage.clusterAllowance(
-            state: stateBytes, smallestLimit: core.node.replica.keyspace.coordination.budget.memoryLimit)
+            state: account.namespaceUsage.state,
+            smallestLimit: core.node.replica.keyspace.coordination.budget.memoryLimit)
     }
 
     /// Called when a checkpoint has been written or has failed.
     func checkpointEnded(hasFailed: Bool) {
         usage.frozenState = nil
-        if hasFailed, diskSpace.releaseReserve() { usage.wantsCheckpoint = true }
+        ledger.checkpoints.finish(for: account)
+        diskSpace.checkpointEnded(hasFailed: hasFailed)
         // Inflate the recorded peak, so that the next check returns the memory that the checkpoint used to
         // the kernel.
-        usage.peakStateSinceTrim = max(usage.peakStateSinceTrim, stateBytes + 16 << 20)
+        usage.peakStateSinceTrim = max(usage.peakStateSinceTrim, stateBytes + (16 << 20) / account.divisor)
         guard usage.wantsCheckpoint else { return }
         usage.wantsCheckpoint = false
         core.node.requestCheckpoint(at: now, wall: wall)
@@ -198,10 +239,10 @@ final class ResourceLimitEnforcer: LoopComponent {
         let state = stateBytes
         if isCheckpointTooCostly(state: state), !usage.wantsCheckpoint {
             usage.wantsCheckpoint = true
+            ledger.checkpoints.expedite(for: account)
             checkpointQueue.deliver(.abort)
         }
         usage.peakStateSinceTrim = max(usage.peakStateSinceTrim, state)
-        usage.peakState = max(usage.peakState, state)
         usage.minOverheadSinceTrim = min(usage.minOverheadSinceTrim, overhead)
         // Decide whether enough memory was freed to return it to the kernel. Check the overhead too: freed
         // responses, and a state that was replaced by one of the same size, show only there.
@@ -210,14 +251,17 @@ final class ResourceLimitEnforcer: LoopComponent {
             || overhead - usage.minOverheadSinceTrim > usage.budget.limit / 8
         // Freed memory must not cause writes to be rejected, so it is returned first.
         let isUrgent =
-            usage.memoryPressure == nil && usage.isFull(state: state) && now >= usage.nextUrgentTrim
-        if isUrgent || now >= usage.nextTrim && (isFreed || usage.isFull(state: state)) { trim(state: state) }
-        usage.memoryPressure = usage.isFull(state: state) ? memoryShortage : nil
+            usage.memoryPressure == nil && isMemoryFull && now >= usage.nextUrgentTrim
+        if isUrgent || now >= usage.nextTrim && (isFreed || isMemoryFull) { trim(state: state) }
+        usage.memoryPressure = isMemoryFull ? memoryShortage : nil
+        account.condition.isMemoryFull = usage.memoryPressure != nil
         buffers.limit = usage.budget.responseLimit(using: usage.used - buffers.byteCount)
     }
 
-    /// The memory in use that neither the store nor unsent responses account for.
-    private var overhead: Int { usage.used - stateBytes - buffers.byteCount }
+    private var isMemoryFull: Bool { usage.isFull(state: ledger.total.state) }
+
+    /// The memory in use that neither the stores nor unsent responses account for.
+    private var overhead: Int { usage.used - ledger.total.state - buffers.byteCount }
 
     private func trim(state: Int) {
         let start = Clock.now()
@@ -233,35 +277,52 @@ final class ResourceLimitEnforcer: LoopComponent {
     /// until it is on disk. The copy is costly if most of its data has since been deleted, or is being
     /// overwritten by writes that can't be rejected, as on a follower that is catching up.
     private func isCheckpointTooCostly(state: Int) -> Bool {
-        guard let frozen = usage.frozenState, frozen > 16 << 20 else { return false }
+        guard let frozen = usage.frozenState, frozen > max((16 << 20) / account.divisor, 1 << 20) else {
+            return false
+        }
         let hasGrown = usage.used - usage.usedAtFreeze > (usage.budget.limit - usage.budget.full) / 4
         return state < frozen / 2 || usage.used >= usage.budget.critical && hasGrown
+    }
+
+    private var hasExcessHistory: Bool {
+        let history: HistoryBudget = HistoryBudget(replica: account.usage, namespace: account.namespaceUsage)
+        let pressure: ResourcePressure? = usage.clusterPressure
+        if pressure?.kind == .disk, history.fillsDisk { return true }
+        if pressure?.kind == .memory || usage.used >= usage.budget.warning {
+            // The member that is low on memory may have a far smaller limit than this node.
+            let limit: Int = pressure.flatMap { $0.kind == .memory ? $0.threshold : nil } ?? .max
+            if history.fillsMemory(limit: min(limit, usage.budget.limit), namespaces: ledger.namespaces.count)
+            {
+                return true
+            }
+        }
+        return history.exceeds(maxBytes: Int(clamping: core.node.replica.keyspace.historyBounds.maximumBytes))
     }
 
     /// Compacts the older half of the revision history, to free memory before writes have to be rejected.
     /// Each further call halves what is left.
     private func compactHistory() {
-        let keyspace = core.node.replica.keyspace
-        // Use the memory limit of the member that is low on memory, which may be far smaller than this
-        // node's.
-        let limit =
-            usage.clusterPressure.flatMap { $0.kind == .memory ? $0.threshold : nil } ?? usage.budget.limit
-        guard now >= usage.nextCompaction, keyspace.historyBytes > min(limit, usage.budget.limit) / 64,
-            let revision = keyspace.middleOfHistory
-        else { return }
+        guard let revision = core.node.replica.keyspace.middleOfHistory else { return }
         usage.nextCompaction = now + .seconds(1)
-        submitter.submit(
-            .compact(revision), token: core.pending.insert(.background), id: core.nextRequestID(),
-            deadline: now + .seconds(1), on: nil)
+        propose(.compact(revision))
     }
 
     private func proposeCacheBudget() {
+        if let trim = usage.planner.outcomeTrim(
+            for: core.node.replica.keyspace, divisor: account.divisor, at: now)
+        {
+            propose(.act(trim))
+        }
         let proposal = usage.planner.proposal(
             for: core.node.replica.keyspace, peers: memberList.peers.map(\.id),
-            isMemoryFull: usage.clusterPressure?.kind == .memory, at: now)
-        guard let proposal else { return }
+            isMemoryFull: usage.clusterPressure?.kind == .memory,
+            areDisksFull: account.condition.areDisksFull, divisor: account.divisor, at: now)
+        if let proposal { propose(.act(SetCacheBudget { $0.budget = proposal })) }
+    }
+
+    private func propose(_ operation: Store.Operation) {
         submitter.submit(
-            .act(SetCacheBudget { $0.budget = proposal }), token: core.pending.insert(.background),
+            operation, token: core.pending.insert(.background),
             id: core.nextRequestID(), deadline: now + .seconds(1), on: nil)
     }
 

@@ -10,7 +10,16 @@ struct ResourceMonitor {
     /// How long a peer's report stays valid.
     static let reportTTL = Instant.TimeAmount.seconds(2)
 
+    /// The smallest allowance with which writes are accepted.
+    private static let minAllowance: Int = 1 << 20
+
     let budget: MemoryBudget
+    /// The memory of this replica's namespace relative to the node's largest, from 0 to 1.
+    var relativeSize: Double = 1
+    /// Whether the namespace is so small that it accepts writes however full the node is.
+    var isGuaranteed: Bool = false
+    /// The group's share of the budgets at the last check.
+    var checkedDivisor: Int = 0
     /// The memory in use at the last check.
     var used = 0
     var nextCheck = Instant.zero
@@ -37,7 +46,7 @@ struct ResourceMonitor {
     var minOverheadSinceTrim = 0
     /// The memory in use when the current checkpoint started.
     var usedAtFreeze = 0
-    /// The largest size that the state has ever had.
+    /// The largest size that the states of all replicas together have ever had.
     var peakState = 0
     /// Derives the budget of the replicated caches.
     var planner: CacheBudgetPlanner
@@ -75,13 +84,30 @@ struct ResourceMonitor {
     /// Deleting scattered keys leaves free gaps in the heap, which are not returned to the kernel but which
     /// new writes reuse. A state that has shrunk may therefore grow again, as long as the memory in use rises
     /// only a little.
+    ///
+    /// The smaller a namespace is, the more of the reserve it may use. The one that fills the node therefore
+    /// stops first, and the others keep working.
     func localAllowance(state: Int) -> Int {
         let holes = frozenState == nil ? max(0, peakState - state) : 0
-        return budget.writeAllowance(using: used - min(holes, (budget.critical - budget.full) / 2))
+        let reserve: Int = budget.critical - budget.full
+        let reusable: Int = min(holes, reserve / 2)
+        let headroom: Int = Int(Double(reserve / 8 * 7 - reusable) * (1 - relativeSize))
+        return max(budget.writeAllowance(using: used - reusable - headroom), guaranteedAllowance)
+    }
+
+    private var guaranteedAllowance: Int { isGuaranteed ? Self.minAllowance : 0 }
+
+    /// Compares the replica's namespace with the node's others.
+    mutating func rank(_ account: ResourceAccount) {
+        peakState = account.ledger.peakState
+        relativeSize = account.relativeSize(\.memory)
+        isGuaranteed =
+            relativeSize < 0.5
+            && account.namespaceUsage.state < budget.limit / 16 / account.ledger.namespaces.count
     }
 
     /// Whether this node has too little memory to accept writes that add data.
-    func isFull(state: Int) -> Bool { localAllowance(state: state) < 1 << 20 }
+    func isFull(state: Int) -> Bool { localAllowance(state: state) < Self.minAllowance }
 
     /// Returns how many bytes of writes the member with the smallest memory limit can accept until the next
     /// check. That member also reports memory pressure itself, but a burst could exceed its limit before the
@@ -98,19 +124,19 @@ struct ResourceMonitor {
             $0.kind == .memory && $0.threshold > 0 && $0.current >= 0
         }
         .map { MemoryBudget(limit: $0.threshold).reserve(using: $0.current) }
-        .reduce(budget.reserve(using: used), min)
+        .reduce(max(budget.reserve(using: used), guaranteedAllowance), min)
     }
 
     /// Returns the reason, if any, why the whole cluster should reject writes that add data.
     ///
     /// Low memory on any node is a reason, because every node must hold the whole state. Low disk space is a
-    /// reason only if no majority has enough. Followers adopt the leader's decision.
-    func findClusterPressure(leader: NodeID?, localID: NodeID, members: Int) -> ResourcePressure? {
+    /// reason only if no majority of the voters has enough. Followers adopt the leader's decision.
+    func findClusterPressure(leader: NodeID?, localID: NodeID, voters: [NodeID]) -> ResourcePressure? {
         if let memoryPressure { return memoryPressure }
         if let leader, leader != localID { return peerReports[leader]?.shortage }
         let others = peerReports.sorted { $0.key < $1.key }.map(\.value.shortage)
         if let peerMemory = others.first(where: { $0.kind == .memory }) { return peerMemory }
-        let disks = [diskPressure].compactMap { $0 } + others.filter { $0.kind == .disk }
-        return disks.count * 2 >= members ? disks.first : nil
+        let disks = [diskPressure].compactMap { $0 } + voters.compactMap { peerReports[$0]?.shortage }
+        return disks.count * 2 >= voters.count ? disks.first : nil
     }
 }

@@ -86,6 +86,7 @@ enum TraceText {
         case .persist(let persist): text(persist)
         case .read(let replicate): "read \(replicate.range.lowerBound)..<\(replicate.range.upperBound)"
         case .inspect: "show"
+        case .resize(let bytes): "resize segments to \(bytes)"
         case .compact(let below, _): "compact below \(below)"
         case .stop: "stop"
         }
@@ -123,6 +124,7 @@ enum TraceText {
         switch command {
         case .write(_, let reference): "write checkpoint \(reference.position)"
         case .abort: "abort checkpoint"
+        case .dropFallback: "drop older checkpoints"
         case .serve(_, let position, let offset, _): "serve snapshot \(position) from offset \(offset)"
         case .beginReceiving(let reference): "begin receiving snapshot \(reference.position)"
         case .receive(_, let offset, let bytes, let isLast):

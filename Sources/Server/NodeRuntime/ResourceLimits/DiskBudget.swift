@@ -1,0 +1,61 @@
+/// The thresholds of free disk space for one replica. Sizes are in bytes.
+struct DiskBudget {
+    /// How hard the node's replicas work to free space.
+    enum Level: Comparable {
+        case ample
+        /// Logs use small segments, and are compacted early.
+        case low
+        /// In addition, only the newest checkpoint is kept.
+        case critical
+    }
+
+    /// The space that stays free for deletions and renewals.
+    static let minFree: Int = 4 << 20
+    /// The most that the largest namespace leaves to the smaller ones.
+    private static let maxHeadroom: Int = 64 << 20
+    private static let criticalMargin: Int = 8 << 20
+    private static let lowMargin: Int = 32 << 20
+    private static let minSegment: Int = 256 << 10
+
+    /// The size of the replica's next checkpoint.
+    let checkpoint: Int
+    /// The free space below which the replica rejects writes. It is larger for a larger namespace, so the one
+    /// that fills the disk stops first, and deleting data lowers it.
+    let needed: Int
+
+    init(checkpoint: Int, largestNamespace: Int, relativeSize: Double) {
+        self.checkpoint = checkpoint
+        let headroom: Int = Int(Double(min(Self.maxHeadroom, largestNamespace)) * relativeSize)
+        needed = Self.minFree + checkpoint + headroom
+    }
+
+    func level(free: Int) -> Level {
+        if free < needed + Self.criticalMargin { return .critical }
+        return free < needed + Self.lowMargin ? .low : .ample
+    }
+
+    /// Once writes are rejected, extra space must be free before they resume.
+    func isShort(free: Int, wasShort: Bool) -> Bool {
+        free < needed + (wasShort ? min(Self.criticalMargin, needed / 4) : 0)
+    }
+
+    /// Returns whether all logs can preallocate as usual without making space low again.
+    func allowsPreallocation(of bytes: Int, free: Int) -> Bool {
+        level(free: free - bytes - Self.maxHeadroom) == .ample
+    }
+
+    /// Returns the size of log segments while space is low.
+    static func smallSegment(usual: Int) -> Int { min(usual, max(minSegment, usual / 64)) }
+
+    /// Returns whether a checkpoint would free enough to be worth writing. `stored` is the size of the
+    /// checkpoints and of the log before its current segment.
+    func isWorthReclaiming(stored: Int, at level: Level) -> Bool {
+        stored > Self.minSegment + (level == .critical ? checkpoint + checkpoint / 4 : 3 * checkpoint)
+    }
+
+    /// Returns how much log makes a checkpoint due for one of several replicas. They share the log that one
+    /// group may have, but the I/O for checkpoints stays proportional to that for the log.
+    func logLimit(usual: Int, volume: Int, replicas: Int) -> Int {
+        max(min(usual, volume / 16) / max(1, replicas), checkpoint, Self.minSegment)
+    }
+}

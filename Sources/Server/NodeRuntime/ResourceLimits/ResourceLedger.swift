@@ -1,0 +1,113 @@
+import Diagnostics
+
+/// Adds up what a node's replicas use, so that each can apply the node's budgets. It is not thread-safe.
+final class ResourceLedger {
+    static let concurrentCheckpoints: Int = 2
+    static let concurrentFetches: Int = 4
+
+    let checkpoints: SlotQueue = SlotQueue(capacity: ResourceLedger.concurrentCheckpoints)
+    let fetches: SlotQueue = SlotQueue(capacity: ResourceLedger.concurrentFetches)
+    var reserve: DiskReserve
+    /// The bytes of all writes that the namespaces' replicas have accepted since the start.
+    var acceptedBytes: Int = 0
+    fileprivate(set) var pendingBytes: Int = 0
+    fileprivate(set) var responseBytes: Int = 0
+    private(set) var total: ResourceUsage = ResourceUsage()
+    /// The usage by namespace, with all of its shards on this node.
+    private(set) var namespaces: [String: ResourceUsage] = [:]
+    /// The most that ``total`` has ever had of state.
+    private(set) var peakState: Int = 0
+    /// The conditions of the replicas that are low on memory or disk space.
+    fileprivate(set) var conditions: [ObjectIdentifier: ResourceCondition] = [:]
+
+    init(directory: String) { reserve = DiskReserve(in: directory) }
+
+    /// The worst level that any replica has found.
+    var diskLevel: DiskBudget.Level { conditions.values.lazy.map(\.diskLevel).max() ?? .ample }
+
+    func largest(_ bytes: (ResourceUsage) -> Int) -> Int {
+        namespaces.values.reduce(0) { max($0, bytes($1)) }
+    }
+
+    func sizes(_ bytes: (ResourceUsage) -> Int) -> NamespaceSizes {
+        NamespaceSizes(namespaces.mapValues(bytes))
+    }
+
+    fileprivate func replace(_ old: ResourceUsage, by new: ResourceUsage, in namespace: String) {
+        total.replace(old, by: new)
+        namespaces[namespace, default: ResourceUsage()].replace(old, by: new)
+        if namespaces[namespace]?.replicas == 0 { namespaces[namespace] = nil }
+        peakState = max(peakState, total.state)
+    }
+}
+
+/// The bytes that one or more replicas use.
+struct ResourceUsage: Equatable {
+    var replicas: Int = 0
+    /// The replicated state with its history, without its overhead in memory.
+    var state: Int = 0
+    var history: Int = 0
+    var memory: Int = 0
+    /// The current and the spare log segment, at their usual size.
+    var preallocation: Int = 0
+
+    fileprivate mutating func replace(_ old: ResourceUsage, by new: ResourceUsage) {
+        replicas += new.replicas - old.replicas
+        state += new.state - old.state
+        history += new.history - old.history
+        memory += new.memory - old.memory
+        preallocation += new.preallocation - old.preallocation
+    }
+}
+
+/// What a replica lacks on this node.
+struct ResourceCondition: Equatable {
+    var isMemoryFull: Bool = false
+    var diskLevel: DiskBudget.Level = .ample
+    var diskShortage: ResourcePressure?
+    /// Whether full disks make the replica's group reject writes.
+    var areDisksFull: Bool = false
+}
+
+/// One replica's entry in the ``ResourceLedger``.
+final class ResourceAccount {
+    let ledger: ResourceLedger
+    private let namespace: String
+    /// The replica's group gets one part in this many of each budget that is divided in advance.
+    var divisor: Int = 1
+    var usage: ResourceUsage = ResourceUsage() {
+        didSet { if usage != oldValue { ledger.replace(oldValue, by: usage, in: namespace) } }
+    }
+    var condition: ResourceCondition = ResourceCondition() {
+        didSet {
+            guard condition != oldValue else { return }
+            ledger.conditions[ObjectIdentifier(self)] = condition == ResourceCondition() ? nil : condition
+        }
+    }
+    var pendingBytes: Int = 0 { didSet { ledger.pendingBytes += pendingBytes - oldValue } }
+    var responseBytes: Int = 0 { didSet { ledger.responseBytes += responseBytes - oldValue } }
+
+    /// `namespace` is the name without a shard's number.
+    init(namespace: String, in ledger: ResourceLedger) {
+        self.namespace = namespace
+        self.ledger = ledger
+    }
+
+    var namespaceUsage: ResourceUsage { ledger.namespaces[namespace] ?? usage }
+
+    /// Returns the size of this namespace relative to the node's largest, from 0 to 1.
+    func relativeSize(_ bytes: (ResourceUsage) -> Int) -> Double {
+        let largest: Int = ledger.largest(bytes)
+        return largest > 0 ? Double(bytes(namespaceUsage)) / Double(largest) : 1
+    }
+
+    /// Gives everything back to the other replicas.
+    func close() {
+        usage = ResourceUsage()
+        condition = ResourceCondition()
+        pendingBytes = 0
+        responseBytes = 0
+        ledger.checkpoints.finish(for: self)
+        ledger.fetches.finish(for: self)
+    }
+}
