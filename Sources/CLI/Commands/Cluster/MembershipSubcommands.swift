@@ -10,6 +10,7 @@ struct Members: ParsableCommand {
         abstract: "Show or change the cluster's membership.",
         discussion: """
               parley members
+              parley members check-stop n2 --wait 5m
               parley members remove n1
               parley members set n1 n2 n4 --dry-run
 
@@ -22,6 +23,7 @@ struct Members: ParsableCommand {
             """,
         subcommands: [
             Add.self, Remove.self, DrainMember.self, Promote.self, Demote.self, Move.self, SetMembers.self,
+            CheckStop.self,
         ])
 
     @OptionGroup(title: "Connection") var connection: ClientOptions

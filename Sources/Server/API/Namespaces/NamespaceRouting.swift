@@ -31,15 +31,17 @@ package enum RouteScope: Sendable, Equatable {
         let segments = path.dropFirst().split(
             separator: UInt8(ascii: "/"), maxSplits: 2, omittingEmptySubsequences: false
         )
-        .prefix(2).map { String(decoding: PercentEncoding.decode($0) ?? [], as: UTF8.self)[...] }
+        .map { String(decoding: PercentEncoding.decode($0) ?? [], as: UTF8.self)[...] }
         self =
             switch segments.first ?? "" {
             case let first where Self.namespaced.contains(first): .namespace
             // These routes authenticate, so they need the namespace's current permissions.
             case "metrics" where segments.count > 1: .namespace
             case "readyz", "health", "metrics": .replica
+            // The stop check covers all namespaces.
+            case "members" where method.isSafe && segments.count > 2: .cluster
             case "members": method.isSafe ? .namespace : .unsupported
-            case "auth": ["quotas", "check", "whoami"].contains(segments.last) ? .namespace : .cluster
+            case "auth": ["quotas", "check", "whoami"].contains(segments.dropFirst().first) ? .namespace : .cluster
             case "", "messages", "inbox", "participants", "broadcast", "events", "state", "peer", "api", "ui":
                 .unsupported
             default: .cluster

@@ -77,6 +77,11 @@ extension ProblemCode {
                 + "lost, see parley recover.",
             example: "curl -X DELETE $P/members/n2"),
         entry(
+            .unsafeStop, "unsafe_stop", 409, "Unsafe to stop",
+            cause: "Without this member, the namespaces or shards in the field at_risk would have no quorum.",
+            remedy: "Start the unavailable nodes and wait until they have caught up, or drain the member.",
+            example: "curl $P/members/n2/check-stop"),
+        entry(
             .groupNotEmpty, "group_not_empty", 409, "Group not empty",
             cause: "The partition count determines which partition a key belongs to, so it cannot change "
                 + "while the group has members.",

@@ -113,6 +113,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case queueNotEmpty
     /// The membership change would leave no quorum.
     case unsafeMembership
+    /// Stopping the member would leave a group without a quorum.
+    case unsafeStop
     /// The operation needs a group without members.
     case groupNotEmpty
     /// The task has already finished.

@@ -357,6 +357,8 @@ public struct LocalPlan: Sendable {
         case detector
         /// `doctor` is the cluster's diagnostic report. `verify` compares the hashes of the replicas' states.
         case doctor, verify
+        /// Whether the member of this name may be stopped.
+        case stopCheck(String)
         /// The cluster as a whole.
         case cluster
         /// All members.

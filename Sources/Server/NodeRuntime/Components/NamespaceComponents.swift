@@ -9,6 +9,9 @@ struct NamespaceComponents {
     let router: NamespaceRouter
     let relay: RelayService
     let ports: PortMonitor
+    private let startup: StartupMonitor
+    private let stopChecks: StopCheckHandler
+    private let balancer: LeaderBalancer
     private let controller: PlacementController
     private let reporter: NodeReporter
     private let monitor: NamespaceMonitor
@@ -22,7 +25,15 @@ struct NamespaceComponents {
         reporter = NodeReporter(root: root, host: host)
         ports = PortMonitor(root: root, host: host)
         monitor = NamespaceMonitor(root: root, host: host, relay: relay, ports: ports)
+        let survey: ReplicaSurvey = ReplicaSurvey(root: root, host: host, network: components.network)
+        startup = StartupMonitor(root: root, survey: survey, connections: components.cluster.peerConnections)
+        stopChecks = StopCheckHandler(root: root, survey: survey)
+        balancer = LeaderBalancer(root: root, host: host, survey: survey)
 
+        components.cluster.peerRouter.survey = survey
+        components.queries.stopChecks = stopChecks
+        components.operations.statusReporter.startupChecks = { [unowned startup] in startup.checks }
+        startup.onReady = balancer.begin
         host.onCatalogueChanged = { [unowned router, unowned controller] in
             router.retrySoon()
             controller.catalogueChanged()
@@ -41,11 +52,18 @@ struct NamespaceComponents {
         components.operations.resources.namespaceBytes = { [unowned monitor] in monitor.memoryBytes }
     }
 
-    var deadline: Instant { min(host.deadline, router.deadline, relay.deadline, controller.deadline) }
+    var deadline: Instant {
+        let routing: Instant = min(min(host.deadline, router.deadline), relay.deadline)
+        let placement: Instant = min(controller.deadline, balancer.deadline)
+        return min(min(routing, placement), min(startup.deadline, stopChecks.deadline))
+    }
 
     /// Runs after the root replica's turn.
     func finishTurn(on poller: borrowing Poller) {
         host.followRoot(on: poller)
+        startup.advance()
+        stopChecks.advance()
+        balancer.advance()
         controller.advance()
         reporter.advance()
         ports.advance()

@@ -10,6 +10,7 @@ struct NodeComponents {
     }
 
     let services: RequestServices
+    let network: NetworkComponents
     let authenticator: Authenticator
     let hostedReplica: HostedReplica
     let operations: OperationsComponents
@@ -27,7 +28,7 @@ struct NodeComponents {
             core: core, transport: process.http, accounting: process.http, gate: process.gate,
             datagrams: process.datagrams, auditFile: process.auditFile, processID: process.processID,
             root: host?.root.services)
-        let network = NetworkComponents(services: services, process: process)
+        network = NetworkComponents(services: services, process: process)
         if let root = host?.root { network.formatLevels.rootLevel = { root.level } }
         let replica = HostedReplica(services: services, network: network, process: process)
         hostedReplica = replica
@@ -92,13 +93,13 @@ struct NodeComponents {
         auth.authenticator.onAuthorized = { [unowned requestRouter] in
             requestRouter.dispatch($0.plan, of: $0.request, on: $1)
         }
-        for component in registrationOrder(network, auth, messaging) { component?.register(with: scheduler) }
+        for component in registrationOrder(auth, messaging) { component?.register(with: scheduler) }
     }
 
     /// Returns the components in the order in which their hooks run, both within each event loop phase and
     /// when a request closes.
     private func registrationOrder(
-        _ network: NetworkComponents, _ auth: AuthComponents, _ messaging: MessagingComponents
+        _ auth: AuthComponents, _ messaging: MessagingComponents
     ) -> [(any LoopComponent)?] {
         let replica = hostedReplica
         /// A component that works on the process's sockets, keys or diagnostics runs only in the root

@@ -151,9 +151,7 @@ final class DiagnosticsEndpoint: LoopComponent {
         -> MembershipStats.QueryResult
     {
         if isReport { return .reported }
-        // The peer runs an earlier release, which responds with this 404 text to a peer route that it does
-        // not know.
-        if status == 404, String(decoding: body, as: UTF8.self).contains("peers use ") { return .tooOld }
+        if PeerRouter.isUnknownRoute(status, body) { return .tooOld }
         return status == 421 || status == 404 || status == 200 ? .wrongNode : .rejected(status: status)
     }
 

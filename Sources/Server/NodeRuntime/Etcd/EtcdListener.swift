@@ -244,6 +244,8 @@ extension EtcdListener: EtcdTransportDelegate {
             respond(
                 Response(
                     status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", body: exposition()))
+        } else if path == "/readyz", let check = root.status.startupChecks().first(where: { !$0.isPassing }) {
+            respond(EtcdTransport.text(503, check.reason))
         } else {
             EtcdProbes.serve(path, request, binding?.replica, respond: respond)
         }

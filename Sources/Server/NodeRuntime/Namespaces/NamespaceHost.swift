@@ -310,8 +310,12 @@ final class NamespaceHost: EnvironmentAccess {
             guard retryTimes[directory] == nil, !isInUse(directory)
             else { continue }
             // A sole replica has no peer that could reveal that the node's data is an old copy. The root
-            // replica abstains until its own peers have ruled that out.
-            if namespace.replicas.count == 1, root.core.node.replica.raft.abstains {
+            // replica abstains until its own peers have ruled that out. It would also run its checks and
+            // backups at once, although the namespace may have been deleted.
+            let isInDoubt: Bool =
+                root.core.node.replica.raft.abstains || !root.freshness.isUsable
+                || root.freshness.obsoleteGroups.contains(directory.group)
+            if namespace.replicas.count == 1, isInDoubt {
                 nextReconcile = min(nextReconcile, now + Self.waitInterval)
                 continue
             }

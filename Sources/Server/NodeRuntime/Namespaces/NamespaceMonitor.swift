@@ -101,7 +101,7 @@ final class NamespaceMonitor: EnvironmentAccess {
         var reason = host.failures[directory]
         if let replica = host.replica(of: namespace.group) {
             reason = failure(of: replica)
-            stats.hasNoLeader = isLeaderless(replica) && replica.acceptsClients && namespace.isReady
+            stats.hasNoLeader = isLeaderless(replica) && stats.voters.contains(configuration.name) && reason == nil
             if namespace.isReady, stats.voters.contains(configuration.name),
                 now - replica.environment.startedAt > Self.leaderTimeout * 2
             {

@@ -143,7 +143,10 @@ final class NamespaceReplica: EnvironmentAccess {
     /// Whether clients should use this replica. One that is joining or has left has no current data.
     var acceptsClients: Bool {
         let isVoter = core.node.replica.raft.configuration.isVoter(memberList.localID)
-        return isVoter && !core.node.isRemoved && !environment.isStopping && core.outOfService == nil
+        let isRebuilding: Bool =
+            core.node.replica.currentAsOf == nil && core.eligibility.bootstrap?.isReplaced == true
+        return isVoter && !isRebuilding && !core.node.isRemoved && !environment.isStopping
+            && core.outOfService == nil && !root.freshness.obsoleteGroups.contains(directory.group)
     }
 
     /// Whether the replica is still copying its data, so that its group does not depend on it.
@@ -157,7 +160,9 @@ final class NamespaceReplica: EnvironmentAccess {
     var memoryBytes: Int { core.node.replica.memoryUsage.total }
 
     /// Whether the replica knows how fresh its state is, and has this version of the permissions.
-    func isReady(accessVersion: UInt64?) -> Bool { !isWaking && accessVersion.map(mirror.includes) ?? true }
+    func isReady(accessVersion: UInt64?) -> Bool {
+        !isWaking && accessVersion.map { root.freshness.isUsable && mirror.includes($0) } ?? true
+    }
 
     /// Keeps the group from quiescing, or wakes it.
     func recordActivity() {

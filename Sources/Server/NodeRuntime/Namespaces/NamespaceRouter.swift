@@ -89,6 +89,11 @@ final class NamespaceRouter: EnvironmentAccess {
             return root.services.responder.rejectPeer(
                 handle, .namespaceUnavailable, detail ?? "it has no replica")
         }
+        // Another replica can serve the request sooner.
+        guard root.freshness.isUsable else {
+            return root.services.responder.rejectPeer(
+                handle, .namespaceUnavailable, "it has not caught up after its start")
+        }
         http.setOrigin(
             RelayOrigin(id: message.id, handle: handle, client: content.client, hold: content.hold))
         let pending = NamespaceRequest(
@@ -130,6 +135,9 @@ final class NamespaceRouter: EnvironmentAccess {
     /// Serves, relays or rejects a request. Returns false if it must wait.
     private func serve(_ pending: NamespaceRequest) -> Bool {
         if let problem = nodeProblem ?? scopeProblem(of: pending) { return reject(pending, problem) }
+        guard root.freshness.isUsable || pending.scope == .replica else {
+            return expire(pending, "is not served until \(configuration.name) has caught up after its start")
+        }
         guard let namespace = host.catalogue[pending.name] ?? firstShard(of: pending) else {
             return serveUnknown(pending)
         }

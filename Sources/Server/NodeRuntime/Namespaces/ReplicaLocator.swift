@@ -1,4 +1,3 @@
-import FaultInjection
 import PeerTransport
 import Platform
 import Primitives
@@ -52,18 +51,10 @@ final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
         }
         switch command {
         case .send(let peer, _, _, _), .fetch(_, let peer, _, _, _):
-            return !isPartitioned(from: peer) && transport.post(command)
+            let node: NodeID? = memberList.member(peer)?.node
+            return node.map(root.isPartitioned) != true && transport.post(command)
         default: return transport.post(command)
         }
-    }
-
-    /// Whether an injected fault blocks the request to a peer or its response.
-    private func isPartitioned(from peer: NodeID) -> Bool {
-        guard let control = root.process.faultControl, let node = memberList.member(peer)?.node else {
-            return false
-        }
-        let local = root.memberList.localID
-        return control.table.isBlocked(local, node, at: now) || control.table.isBlocked(node, local, at: now)
     }
 
     func membersChanged(previousPeers _: [MemberList.Member], moved _: [MemberList.Member]) {

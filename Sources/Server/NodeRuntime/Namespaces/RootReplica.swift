@@ -1,5 +1,6 @@
 import API
 import Consensus
+import FaultInjection
 import Gossip
 import NodeCore
 import Platform
@@ -30,17 +31,21 @@ final class RootReplica: EnvironmentAccess {
     let authenticator: Authenticator
     let backups: BackupCoordinator
     let locator: any PeerLocator
+    let status: StatusReporter
     let usedMemory: () -> Int
     let memory = SharedMemoryGauge()
     var addresses: [NodeID: Addresses] = [:]
     /// Whether the root replica has input that only its next turn will process.
     var needsTurn = false
+    /// Whether namespaces may be served with this node's copy of the catalogue and the permissions.
+    var freshness: CatalogueFreshness = CatalogueFreshness(at: .zero)
 
     init(components: NodeComponents, process: ProcessResources) {
         (environment, services) = (components.services.environment, components.services)
         (authenticator, locator) = (components.authenticator, components.cluster.locator)
         backups = components.operations.backups
         self.process = process
+        status = components.operations.statusReporter
         usedMemory = { [resources = components.operations.resources] in resources.usedMemory }
     }
 
@@ -50,6 +55,13 @@ final class RootReplica: EnvironmentAccess {
 
     /// The members that are alive according to gossip, including this node.
     var liveNodes: Set<NodeID> { Set(process.datagrams.membership.liveMembers + [memberList.localID]) }
+
+    /// Whether an injected fault blocks a request to a node or its response.
+    func isPartitioned(from node: NodeID) -> Bool {
+        guard let control = process.faultControl else { return false }
+        let local: NodeID = memberList.localID
+        return control.table.isBlocked(local, node, at: now) || control.table.isBlocked(node, local, at: now)
+    }
 
     func submit(_ action: some Action) {
         services.submitter.submitInternal(.act(AnyAction(action)))

@@ -23,6 +23,8 @@ final class StatusReporter: EnvironmentAccess {
     private let resources: ResourceLimitEnforcer
     private let serviceState: OutOfServiceHandler
     private let datagrams: DatagramTransport
+    /// Returns the readiness checks that concern the whole node. Only the root replica has them.
+    var startupChecks: () -> [NodeStatus.Check] = { [] }
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, inboxes: Inboxes,
@@ -72,6 +74,7 @@ final class StatusReporter: EnvironmentAccess {
         }
         status.memoryBytes = resources.usedMemory
         status.checks.insert(serviceState.readinessCheck, at: 1)
+        status.checks += startupChecks()
         status.memoryLimit = environment.memoryBudget.limit
         status.membersBlockingUpgrade = formatLevels.blockingMembers
         if environment.isRoot { gate.setAuthentication(enabled: core.node.replica.keyspace.access.isEnabled) }
@@ -95,8 +98,9 @@ final class StatusReporter: EnvironmentAccess {
     /// Why this node's state may be stale, taken from the first relevant `/readyz` check that fails; nil if
     /// none does.
     var reasonNotCurrent: String? {
-        status().checks.first {
-            !$0.isPassing && $0.probes.contains(.readyz) && !["disk", "vote", "draining"].contains($0.name)
+        let unrelated: [String] = ["disk", "vote", "draining", "replicas", "peers"]
+        return status().checks.first {
+            !$0.isPassing && $0.probes.contains(.readyz) && !unrelated.contains($0.name)
         }?.reason
     }
 }
@@ -257,11 +261,13 @@ private struct NodeView {
 
     private func checks() -> [NodeStatus.Check] {
         let behind = node.replica.raft.commit.rawValue - node.replica.keyspace.appliedIndex.rawValue
+        // If the whole cluster is out of space, clients still need a node for reads, renewals and deletions.
+        let isOnlyThisDiskFull: Bool = node.replica.isShortOfSpace && shortage == nil
         return [
             .init(name: "loop", probes: [.livez, .readyz, .startupz], isPassing: true),
             .init(
                 name: "disk", probes: [.readyz],
-                isPassing: !node.replica.isShortOfSpace && !node.replica.isStalled,
+                isPassing: !isOnlyThisDiskFull && !node.replica.isStalled,
                 reason: node.replica.isStalled ? "the disk is not responding" : "the disk is full"),
             .init(
                 name: "memory", probes: [], isPassing: shortage?.kind != .memory,

@@ -22,6 +22,8 @@ final class PeerRouter: EnvironmentAccess {
     private let snapshots: SnapshotTransfer
     private let discovery: DiscoveryHandler
     private let peerReceiver: PeerReceiver
+    /// Set only in the root replica.
+    unowned var survey: ReplicaSurvey?
 
     init(
         environment: NodeEnvironment, transport: any ClientTransport, gate: ConnectionAdmission,
@@ -67,6 +69,9 @@ final class PeerRouter: EnvironmentAccess {
         if path.elementsEqual(DiagnosticsEndpoint.peerPath.utf8), request.method == .post {
             return diagnostics.respondToPeer(request, on: handle)
         }
+        if path.starts(with: ReplicaSurvey.path.utf8), request.method == .post, let survey {
+            return survey.respond(to: request, on: handle)
+        }
         if path.elementsEqual(PeerKeyring.path.utf8) {
             return transport.respond(to: handle, gate.keyring.respond(to: request))
         }
@@ -77,10 +82,16 @@ final class PeerRouter: EnvironmentAccess {
             handle, .noSuchRoute, "peers use /peer/messages and /peer/snapshots/{index}-{term}")
     }
 
+    /// Whether a response comes from an earlier release that lacks the route. Any server may return 404.
+    static func isUnknownRoute(_ status: Int, _ body: [UInt8]) -> Bool {
+        status == 404 && String(decoding: body, as: UTF8.self).contains("peers use ")
+    }
+
     /// Handles a report from the peer transport.
     func route(_ event: PeerReport) {
         if case .responded(let peer, _, 403, _) = event { peerAuth.recordRejection(by: peer) }
         guard !diagnostics.handleReport(event), !faultEndpoint.handleReport(event),
+            survey?.handleReport(event) != true,
             injector?.allowsReceiving(event) ?? true, !voteCheck.handleReport(event)
         else { return }
         peerReceiver.receive(event)

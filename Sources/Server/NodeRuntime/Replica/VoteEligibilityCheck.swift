@@ -118,9 +118,7 @@ final class VoteEligibilityCheck: LoopComponent {
         switch event {
         case .responded(let peer, let batch, let status, let body) where batch >= Self.firstQueryNumber:
             var reply = status == 200 ? PeerStateReply(decoding: body) : nil
-            // The peer runs the previous release, which does not know this route. Check the body too, because
-            // any server may return 404.
-            if status == 404, String(decoding: body, as: UTF8.self).contains("peers use ") {
+            if PeerRouter.isUnknownRoute(status, body) {
                 reply = .unsupported
                 formatLevels.recordLegacyPeer()
             }

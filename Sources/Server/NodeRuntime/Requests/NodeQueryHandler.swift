@@ -32,6 +32,8 @@ final class NodeQueryHandler: EnvironmentAccess {
     private var pendingLogReads = 0
     /// Each read may hold more than 1 MiB of entries, which no memory budget counts.
     private static let maxPendingLogReads = 16
+    /// Set only in the root replica, which serves all stop checks.
+    weak var stopChecks: StopCheckHandler?
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, trail: TransitionLog,
@@ -111,6 +113,7 @@ final class NodeQueryHandler: EnvironmentAccess {
             waiters.needsRecheck = true
         case .backup(let query): downloads.serve(query, plan, on: handle)
         case .doctor: diagnostics.serve(plan.traits, on: handle)
+        case .stopCheck(let name): stopChecks?.serve(name, plan.traits, on: handle)
         case .verify: consistency.verify(plan, on: handle)
         case .inbox(let query) where query.wait != nil && !inboxReader.isReady(for: plan):
             longPolls.park(handle, .message(plan), until: now + (query.wait ?? .zero), plan.traits)

@@ -7,6 +7,8 @@ import Store
 /// The end of a run of the `placement` profile, which checks the liveness invariants P4 and P5.
 final class PlacementRecovery {
     private static let failoverLimit = Instant.TimeAmount.seconds(3)
+    /// Two minutes of polling.
+    private static let settleTries: Int = 480
 
     private unowned let simulation: PlacementSimulation
 
@@ -15,7 +17,13 @@ final class PlacementRecovery {
     private var namespaces: [Namespace] { simulation.latest.namespaces }
 
     func begin() {
-        simulation.wait(until: placementViolation, tries: 480) { [self] in
+        simulation.wait(until: placementViolation, tries: Self.settleTries) { [self] in
+            RollingReplacement(simulation, then: becomeIdle).begin()
+        }
+    }
+
+    private func becomeIdle() {
+        simulation.wait(until: placementViolation, tries: Self.settleTries) { [self] in
             simulation.isIdle = true
             simulation.wait(until: quiescenceViolation, then: freezeLeader)
         }

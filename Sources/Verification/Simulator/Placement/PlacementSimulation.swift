@@ -32,7 +32,7 @@ public final class PlacementSimulation: ProcessSimulation {
         let expected = [
             "repairMove", "drainMove", "zoneMove", "balanceMove", "requestedMove", "resize", "deletion",
             "zoneFailure", "rootFailure", "death", "lostDisk", "lostGroup", "voteRegained",
-            "directoryDeleted", "wake", "frozenLeader",
+            "directoryDeleted", "wake", "frozenLeader", "rollingReplacement",
         ]
         return expected.filter { kind in !statistics.faults.contains { $0.kind == kind } }
     }

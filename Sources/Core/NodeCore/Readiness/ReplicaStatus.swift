@@ -1,0 +1,105 @@
+import Consensus
+package import Primitives
+import Replication
+package import Store
+
+/// What a replica contributes to its group's quorum.
+package enum ReplicaState: UInt8, StringEnumValue {
+    /// The replica is not open, has failed or is stopping.
+    case unavailable = 1
+    /// The replica is new or has lost its data, and may not vote until it has caught up.
+    case rebuilding
+    /// The replica has its data, but no leader confirms that it is up to date.
+    case lagging
+    /// The replica is up to date, but is not in the voting configuration.
+    case learner
+    case voting
+
+    /// Whether the replica could take part in an election.
+    var hasData: Bool { self != .unavailable && self != .rebuilding }
+}
+
+/// The state of one of a node's replicas.
+package struct ReplicaStatus: FieldCodable, Equatable {
+    package var group: GroupID = .first
+    package var state: ReplicaState = .unavailable
+    package var appliedIndex: UInt64 = 0
+    package var isFetchingSnapshot: Bool = false
+    package init() {}
+
+    package init(
+        group: GroupID, node: borrowing Node, eligibility: VoteEligibility, maxLag: Instant.TimeAmount,
+        at now: Instant
+    ) {
+        let raft: Raft = node.replica.raft
+        let isCurrent: Bool =
+            node.replica.currentAsOf.map { raft.isReady || raft.isQuiescent || now - $0 <= maxLag } ?? false
+        self.group = group
+        appliedIndex = node.replica.keyspace.appliedIndex.rawValue
+        isFetchingSnapshot = raft.fetchedSnapshot != nil
+        if node.isRemoved || node.outOfService != nil || node.replica.isStalled {
+            state = .unavailable
+        } else if eligibility.bootstrap != nil {
+            state = .rebuilding
+        } else if raft.abstains || !isCurrent {
+            state = .lagging
+        } else {
+            // A joint configuration still needs a quorum of the old voters.
+            let isPromoted: Bool = !raft.configuration.isJoint || raft.configuration.outgoing.contains(raft.id)
+            state = raft.configuration.isVoter(raft.id) && isPromoted ? .voting : .learner
+        }
+    }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&group)
+        try f.hidden(&state)
+        try f.hidden(&appliedIndex)
+        try f.hidden(&isFetchingSnapshot)
+    }
+}
+
+/// A node's response to a peer that asks for the states of its replicas.
+package struct ReplicaReport: FieldCodable, Equatable {
+    /// The open replicas, including that of the root group.
+    package var replicas: [ReplicaStatus] = []
+    /// The groups that this node's catalogue assigns to the peer that asked.
+    package var callerGroups: [GroupID] = []
+    /// The members to which this node's last request failed.
+    package var failedLinks: [NodeID] = []
+    /// Whether the node has passed its startup checks.
+    package var isReady: Bool = false
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&replicas)
+        try f.hidden(&callerGroups)
+        try f.hidden(&failedLinks)
+        try f.hidden(&isReady)
+    }
+
+    /// Ignores trailing bytes, so that a later release can add fields.
+    package init(decoding bytes: [UInt8]) throws(ByteReaderError) {
+        var reader: ByteReader = ByteReader(bytes)
+        try self.init(reading: &reader)
+    }
+
+    package func encode() -> [UInt8] {
+        var writer: ByteWriter = ByteWriter()
+        encode(into: &writer)
+        return writer.take()
+    }
+
+    subscript(group: GroupID) -> ReplicaStatus { replicas.first { $0.group == group } ?? ReplicaStatus() }
+}
+
+/// The result of asking a node for its ``ReplicaReport``.
+package enum NodeObservation: Sendable, Equatable {
+    case report(ReplicaReport)
+    /// The node responded, but its release has no such report.
+    case unsupported
+    /// The node has not responded, but may be running.
+    case silent
+    case down
+
+    var report: ReplicaReport? { if case .report(let report) = self { report } else { nil } }
+}

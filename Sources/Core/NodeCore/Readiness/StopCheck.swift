@@ -1,0 +1,47 @@
+package import Primitives
+
+/// Finds the groups that would have no quorum if a node were stopped.
+package enum StopCheck {
+    package struct Risk: Sendable, Equatable {
+        package let name: String
+        package let quorum: Int
+        /// The other voters that are up to date and reach each other.
+        package let available: [NodeID]
+        package let unavailable: [NodeID]
+    }
+
+    /// A node whose release reports no replicas counts as available, so that the check works during an
+    /// upgrade.
+    package static func risks(
+        ofStopping node: NodeID, groups: [GroupLayout], nodes: [NodeID: NodeObservation]
+    ) -> [Risk] {
+        groups.compactMap { layout in
+            // A group that is changing its voters may need both quorums at any moment.
+            for voters in [layout.voters, layout.desired] where voters.contains(node) {
+                let others: [NodeID] = voters.filter { $0 != node }
+                let current: [NodeID] = others.filter { other in
+                    let state: ReplicaState? = nodes[other]?.report?[layout.group].state
+                    return state == .voting || state == .learner || nodes[other] == .unsupported
+                }
+                let available: [NodeID] = largestConnectedSet(of: current, nodes)
+                let quorum: Int = voters.count / 2 + 1
+                guard available.count < quorum else { continue }
+                return Risk(
+                    name: layout.name, quorum: quorum, available: available,
+                    unavailable: others.filter { !available.contains($0) })
+            }
+            return nil
+        }
+    }
+
+    /// Returns the most voters that one of them could lead.
+    private static func largestConnectedSet(of voters: [NodeID], _ nodes: [NodeID: NodeObservation])
+        -> [NodeID]
+    {
+        func reaches(_ source: NodeID, _ target: NodeID) -> Bool {
+            nodes[source]?.report?.failedLinks.contains(target) != true
+        }
+        return voters.map { leader in voters.filter { reaches(leader, $0) && reaches($0, leader) } }
+            .max { $0.count < $1.count } ?? []
+    }
+}
