@@ -35,6 +35,7 @@ BAD = {
     "NodeDown": {"up": f"0{ALL}"},
     "NoQuorum": {"parley_voters_alive": f"1{ALL}"},
     "NoLeader": {"parley_raft_has_leader": f"0{ALL}"},
+    "NamespaceFull": {"parley_namespaces_full": f"1{ALL}"},
     "PortUnavailable": {"parley_namespace_ports_unavailable": f"1{ALL}"},
     "NamespaceUnhealthy": {"parley_namespace_replicas_unhealthy": f"1{ALL}"},
     "NamespaceBackupFailed": {"parley_namespace_backups_failed": f"1{ALL}"},

@@ -25,7 +25,7 @@ same "the refusal's code" storage_full "$(jq -r .code "$WORK/answer")"
 same "and it says that nothing was written" no "$(jq -r .applied "$WORK/answer")"
 same "what was refused is not there" 404 "$(status "$(url 1)/kv/fill/$refused")"
 same "reads go on" kept "$(get "$(url 1)/kv/before")"
-same "and the node says that it is not ready" 503 "$(status "$(url 1)/readyz")"
+same "it stays ready, since no node has more space, but is not healthy" "200 503" "$(status "$(url 1)/readyz") $(status "$(url 1)/health")"
 same "which comes first of what is wrong" "critical disk_full" "$(get "$(url 1)/doctor" | jq -r '.findings[0] | "\(.severity) \(.code)"')"
 rm "$WORK/n1/filler"
 for _ in $(seq 100); do

@@ -34,6 +34,7 @@ package struct Finding: Sendable, Equatable {
         case noVote = "no_vote"
         case namespaceUnavailable = "namespace_unavailable"
         case namespaceDegraded = "namespace_degraded"
+        case namespaceFull = "namespace_full"
         case dnsUnpublished = "dns_unpublished"
         case portUnavailable = "port_unavailable"
         case placementBlocked = "placement_blocked"

@@ -42,7 +42,8 @@ package struct NamespaceStats: DiagnosticCheck {
             return Finding(
                 .namespaceDegraded, .warning,
                 "The namespace \(name) has \(voters.count) of \(requestedReplicas) replicas, because the "
-                    + "cluster has too few nodes.", evidence, effect: "It tolerates fewer failures.",
+                    + "cluster has too few nodes with enough memory, disk space and file descriptors.",
+                evidence, effect: "It tolerates fewer failures.",
                 next: "parley serve --join \(reporter.url) --as host  # on another machine")
         }
         let detail =

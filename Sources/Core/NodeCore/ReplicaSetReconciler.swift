@@ -52,19 +52,19 @@ package struct ReplicaSetReconciler {
             adopted == namespace.version
             && node.replica.raft.configurationIndex <= node.replica.keyspace.appliedIndex
             && node.membershipStep(at: now) == .done
+        // A new namespace takes no writes before its size limit is in force.
+        if !namespace.isReady, namespace.maxBytes > 0, !node.replica.keyspace.sizeLimit.isSet { return nil }
         guard isDone, node.replica.raft.transferTarget == nil else { return nil }
         return preferredLeader(of: namespace, &node, at: now).map { .transferLeadership(to: $0) }
             ?? .confirm(version: adopted)
     }
 
-    /// Returns the replica that should lead, so that the leaders of many groups are spread over the nodes;
-    /// nil if that is this one, or can't take over now.
+    /// Returns the replica that should lead; nil if that is this one, or can't take over now.
     private func preferredLeader(of namespace: Namespace, _ node: inout Node, at now: Instant) -> NodeID? {
-        let replicas = namespace.desiredReplicas.sorted { $0.node < $1.node }
-        guard transferVersion < namespace.version, replicas.count == namespace.replicas.count else {
+        guard transferVersion < namespace.version, !namespace.replicas.contains(where: \.isLeaving) else {
             return nil
         }
-        let preferred = replicas[Int(namespace.group.rawValue % UInt64(replicas.count))].id
+        let preferred: NodeID? = namespace.preferredLeader
         let isCaughtUp = node.replica.raft.peers.contains { peer in
             peer.id == preferred && peer.match > .zero
                 && peer.lastContact.map { now - $0 < .milliseconds(250) } == true

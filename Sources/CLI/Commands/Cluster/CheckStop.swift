@@ -20,7 +20,8 @@ struct CheckStop: ParsableCommand {
 
     func run() throws {
         var client: ClusterClient<CurlTransport> = try connection.client()
-        let request: ParleyRequest = ParleyRequest("GET", ParleyRequest.path("/members", name) + "/check-stop")
+        let request: ParleyRequest = ParleyRequest(
+            "GET", ParleyRequest.path("/members", name) + "/check-stop")
         let deadline: Instant = Clock.now() + (wait?.span ?? .zero)
         while true {
             do throws(ClientError) {

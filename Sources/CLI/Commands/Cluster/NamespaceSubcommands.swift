@@ -13,6 +13,7 @@ struct NamespaceSubcommand: ParsableCommand {
               parley ns create carts --shards 12 --depth 1
               parley put --ns orders cart/7 full
               parley ns set orders --nodes n4,n5,n6
+              parley ns set orders --max-bytes 512MiB
               parley ns delete orders --confirm orders
 
             Each namespace has its own Raft group, so namespaces on different nodes add up in capacity and \
@@ -21,16 +22,22 @@ struct NamespaceSubcommand: ParsableCommand {
         subcommands: [List.self, Show.self, Create.self, Change.self, Delete.self],
         defaultSubcommand: List.self)
 
-    struct Placement: ParsableArguments {
+    struct Settings: ParsableArguments {
         @Option(help: ArgumentHelp("The number of replicas: 1, 3 or 5.", valueName: "number"))
         var replicas: Int?
         @Option(
             help: ArgumentHelp(
                 "Pin the replicas to these nodes. (default: automatic placement)", valueName: "name,…"))
         var nodes: String?
+        @Option(
+            help: ArgumentHelp(
+                "Limit the size of everything that it stores, such as 512MiB; 0 for no limit.",
+                valueName: "size"))
+        var maxBytes: ByteSize?
 
         func write(to json: inout JSONWriter) {
             if let replicas { json.field("replicas", replicas) }
+            if let maxBytes { json.field("max_bytes", maxBytes.bytes) }
             guard let nodes else { return }
             json.name("nodes")
             json.value(.array(nodes.split(separator: ",").map { .string($0.trimmingWhitespace()) }))
@@ -60,7 +67,7 @@ struct NamespaceSubcommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Create a namespace, by default with three replicas.")
         @Argument(help: "The name: lowercase letters, digits, - and _.") var name: String
-        @OptionGroup var placement: Placement
+        @OptionGroup var settings: Settings
         @Option(
             help: ArgumentHelp(
                 "Divide the keys among this many Raft groups. (default: 1)", valueName: "number"))
@@ -73,7 +80,7 @@ struct NamespaceSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             let body = jsonObject { json in
-                placement.write(to: &json)
+                settings.write(to: &json)
                 if let shards { json.field("shards", shards) }
                 if let depth { json.field("depth", depth) }
             }
@@ -85,16 +92,16 @@ struct NamespaceSubcommand: ParsableCommand {
 
     struct Change: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Change the number of a namespace's replicas, or move them.")
+            commandName: "set", abstract: "Change a namespace's size limit or replicas, or move them.")
         @Argument(help: "The namespace.") var name: String
-        @OptionGroup var placement: Placement
+        @OptionGroup var settings: Settings
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            guard placement.replicas != nil || placement.nodes != nil else {
-                throw CommandFailure.usage("specify --replicas or --nodes")
+            guard settings.replicas != nil || settings.nodes != nil || settings.maxBytes != nil else {
+                throw CommandFailure.usage("specify --replicas, --nodes or --max-bytes")
             }
             try sendAndPrint(
-                .json("PATCH", ParleyRequest.path("/ns", name), jsonObject(placement.write)), connection)
+                .json("PATCH", ParleyRequest.path("/ns", name), jsonObject(settings.write)), connection)
         }
     }
 

@@ -28,7 +28,7 @@ package struct ReplicaStatus: FieldCodable, Equatable {
     package init() {}
 
     package init(
-        group: GroupID, node: borrowing Node, eligibility: VoteEligibility, maxLag: Instant.TimeAmount,
+        group: GroupID, node: Node, eligibility: VoteEligibility, maxLag: Instant.TimeAmount,
         at now: Instant
     ) {
         let raft: Raft = node.replica.raft
@@ -45,7 +45,8 @@ package struct ReplicaStatus: FieldCodable, Equatable {
             state = .lagging
         } else {
             // A joint configuration still needs a quorum of the old voters.
-            let isPromoted: Bool = !raft.configuration.isJoint || raft.configuration.outgoing.contains(raft.id)
+            let isPromoted: Bool =
+                !raft.configuration.isJoint || raft.configuration.outgoing.contains(raft.id)
             state = raft.configuration.isVoter(raft.id) && isPromoted ? .voting : .learner
         }
     }

@@ -181,12 +181,14 @@ struct CheckpointContents: Sendable {
             let level = keyspace.coordination.singleton(.agreedLevel, or: keyspace.agreedLevel),
             let members = keyspace.coordination.singleton(.members, or: keyspace.memberList),
             let stamp = keyspace.coordination.singleton(.history, or: keyspace.history),
+            let sizeLimit = keyspace.coordination.singleton(.sizeLimit, or: keyspace.sizeLimit),
             let access = Access(keyspace.coordination)
         else { return nil }
         keyspace.historyBounds = bounds
         keyspace.memberList = members
         keyspace.history = stamp
         keyspace.access = access
+        keyspace.sizeLimit = sizeLimit
         keyspace.agreedLevel = level
         keyspace.keepsCompactRevision = keyspace.coordination.contains(RowKey(.keepsCompactRevision))
         guard keyspace.recountQuotas() else { return nil }

@@ -16,9 +16,13 @@ extension Outcome {
     /// Whether the request had no effect yet and may be retried with the same idempotency key.
     var isProvisional: Bool { isEmptyReceive || isMissingQueue || isOverQuota }
 
-    /// Whether a prefix quota was exceeded. A retry may succeed.
+    /// Whether a prefix quota, a size limit or a node's capacity was exceeded. A retry may succeed.
     private var isOverQuota: Bool {
-        if case .rejected(.coordination(.access(.overQuota))) = self { true } else { false }
+        guard case .rejected(.coordination(let rejection)) = self else { return false }
+        switch rejection {
+        case .access(.overQuota), .namespace(.overLimit), .namespace(.noCapacity): return true
+        default: return false
+        }
     }
 
     /// Whether a request to receive messages, or to claim tasks or job parts, found none.

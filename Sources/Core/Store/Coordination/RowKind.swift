@@ -167,6 +167,10 @@ public enum RowKind: UInt8, Sendable {
     case placementSettings = 126
     /// In a shard, its index; a single row.
     case shardIndex = 127
+    /// The resources that a member has for replicas, keyed by node ID.
+    case nodeCapacity = 128
+    /// In a namespace's group, its part of the size limit; a single row.
+    case sizeLimit = 129
 
     /// The indexes and counts of the service registry; a single row.
     case serviceRegistry = 160

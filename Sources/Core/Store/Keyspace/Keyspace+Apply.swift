@@ -92,7 +92,7 @@ extension Keyspace {
     private mutating func apply(
         _ operation: consuming OperationView, id: RequestID, by sender: ResolvedPrincipal?
     ) -> Outcome {
-        if !quotas.isEmpty, let rejection = unsafe quotaRejection(of: operation) {
+        if hasStorageLimits, let rejection = unsafe quotaRejection(of: operation) {
             return .rejected(rejection)
         }
         switch unsafe consume operation {
@@ -113,6 +113,7 @@ extension Keyspace {
         case .leasedPut(let put, let condition, let returnPrevious, let lease):
             return unsafe self.put(put, condition, returnPrevious: returnPrevious, lease: lease)
         case .coordinate(let command):
+            if sizeLimit.isSet, let rejection = sizeRejection(of: command) { return .rejected(rejection) }
             if let sender, sender.authorizer.isKnown, sender.authorizer.checksOwners { self.sender = sender }
             defer { self.sender = nil }
             return apply(command, id: id, term: appliedTerm)

@@ -70,6 +70,9 @@ extension Keyspace {
         {
             return true
         }
+        if sizeLimit.isSet, historyExceedsSizeLimit(oldest: now.milliseconds - time.milliseconds) {
+            return true
+        }
         guard newer >= historyBounds.minimumRevisions else { return false }
         return now.milliseconds - time.milliseconds >= historyBounds.maximumAge
     }

@@ -57,6 +57,9 @@ extension Keyspace {
     private mutating func dropOldClusterState() {
         dropHistory()
         setMirroredVersion(nil)
+        // The restored catalogue sets the limit again.
+        sizeLimit = SizeLimit()
+        coordination.remove(RowKey(.sizeLimit))
         if isPlanted(.newClusterKeepsMembers) { return }
         clearMembers()
     }

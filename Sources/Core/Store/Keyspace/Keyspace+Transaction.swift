@@ -54,7 +54,7 @@ extension Keyspace {
                 return .rejected(.transaction(.step(at: index, rejection)))
             }
         }
-        if !quotas.isEmpty, let rejection = quotaRejection(of: choice.steps) { return .rejected(rejection) }
+        if hasStorageLimits, let rejection = quotaRejection(of: choice.steps) { return .rejected(rejection) }
         if let (index, rejection) = queueRejection(of: choice.steps) {
             return .rejected(.transaction(.step(at: choice.paths[index], rejection)))
         }

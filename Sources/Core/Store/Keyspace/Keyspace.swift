@@ -48,6 +48,9 @@ public struct Keyspace: Sendable {
     var sender: ResolvedPrincipal?
     /// The storage quotas by key prefix.
     var quotas: [Quota] = []
+    package internal(set) var sizeLimit: SizeLimit = SizeLimit()
+    /// The last write that the size limit rejected, for diagnostics. It is not part of the replicated state.
+    package internal(set) var rejectedGrowth: (bytes: Int, time: WallTime)?
     /// The principal whose permissions filter reads from this copy of the keyspace, or nil if all keys are
     /// visible.
     var authorizedReader: AuthorizedReader?

@@ -135,9 +135,10 @@ extension Keyspace {
 // MARK: - Enforcement
 
 extension Keyspace {
-    /// The number of bytes that pending writes would add to each quota.
+    /// The number of bytes that pending writes would add to each quota, and in total.
     private struct Growth {
         var added: [Int]
+        var total: Int = 0
 
         /// Returns the rejection if a quota would be exceeded. Writes that do not increase the usage are
         /// always allowed.
@@ -151,18 +152,18 @@ extension Keyspace {
 
     /// Adds the growth from giving a key a value of `count` bytes, or from deleting it if `count` is nil.
     private func add(_ key: UnsafeRawBufferPointer, _ count: Int?, to growth: inout Growth) {
-        for index in quotas.indices where unsafe quotas[index].covers(key) {
-            let old = unsafe current.find(SearchKey(key))?._withUnsafeGuaranteedRef {
-                $0.valueCount + $0.keyCount
-            }
-            growth.added[index] += (count.map { $0 + key.count } ?? 0) - (old ?? 0)
+        let old: Int? = unsafe current.find(SearchKey(key))?._withUnsafeGuaranteedRef {
+            $0.valueCount + $0.keyCount
         }
+        let change: Int = (count.map { $0 + key.count } ?? 0) - (old ?? 0)
+        growth.total += change + (count == nil ? 0 : Record.overhead) - (old == nil ? 0 : Record.overhead)
+        for index in quotas.indices where unsafe quotas[index].covers(key) { growth.added[index] += change }
     }
 
     /// Returns the rejection if an operation would exceed a quota. Returns nil if it would not, or if the
     /// operation's precondition fails anyway. Transactions are not checked here, but later, once their branch
     /// is known.
-    func quotaRejection(of operation: borrowing OperationView) -> Rejection? {
+    mutating func quotaRejection(of operation: borrowing OperationView) -> Rejection? {
         var growth = Growth(added: [Int](repeating: 0, count: quotas.count))
         switch unsafe operation {
         case .put(let put, let condition, _):
@@ -181,12 +182,12 @@ extension Keyspace {
             }
         default: return nil
         }
-        return growth.rejection(quotas)
+        return growth.rejection(quotas) ?? sizeRejection(adding: growth.total)
     }
 
     /// Returns the rejection if the steps that a transaction will execute would exceed a quota. Assumes that
     /// no two steps change the same key.
-    func quotaRejection(of steps: [Transaction.Step]) -> Rejection? {
+    mutating func quotaRejection(of steps: [Transaction.Step]) -> Rejection? {
         var growth = Growth(added: [Int](repeating: 0, count: quotas.count))
         for step in steps {
             switch step {
@@ -200,9 +201,10 @@ extension Keyspace {
                 }
             // The space that a range deletion frees is not credited, because the range may be too large to
             // scan.
-            case .deleteRange, .get, .list, .transaction, .enqueue, .acknowledge: break
+            case .deleteRange, .get, .list, .transaction, .acknowledge: break
+            case .enqueue(_, let message): growth.total += message.body.count + RowFootprint.rowOverhead
             }
         }
-        return growth.rejection(quotas)
+        return growth.rejection(quotas) ?? sizeRejection(adding: growth.total)
     }
 }

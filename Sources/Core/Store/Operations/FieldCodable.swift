@@ -198,3 +198,19 @@ extension ByteReader: FieldVisitor {
         guard holds else { throw .malformed }
     }
 }
+
+extension FieldVisitor {
+    /// Visits a flag, and a field that a later format level has added. A second bit in the flag's byte marks
+    /// the field as present, so the encoding is unchanged while the field has its default value.
+    mutating func hidden<Value: BinaryCodable & Equatable>(
+        _ flag: inout Bool, extendedBy value: inout Value, unless absent: Value
+    ) throws(Failure) {
+        let flagBit: UInt8 = 1
+        let extensionBit: UInt8 = 2
+        var bits: UInt8 = (flag ? flagBit : 0) | (value == absent ? 0 : extensionBit)
+        try hidden(&bits)
+        try check(bits <= flagBit | extensionBit, "", "has unknown flags")
+        flag = bits & flagBit != 0
+        if bits & extensionBit != 0 { try hidden(&value) }
+    }
+}

@@ -71,7 +71,7 @@ package struct ImportKeys: AuthorizedAction {
             return Output { $0.revision = state.revision }
         }
         let steps = items.map(Self.step)
-        if !state.quotas.isEmpty, let rejection = state.quotaRejection(of: steps) { throw rejection }
+        if state.hasStorageLimits, let rejection = state.quotaRejection(of: steps) { throw rejection }
         guard leases.isEmpty || state.hasCapacity else { throw .coordination(.full) }
         for lease in leases {
             _ =

@@ -158,7 +158,7 @@ package struct ApplyRangeTransaction: Action {
     {
         var (result, writes) = try RangeTransactionPlanner.plan(
             transaction, in: state, isLimited: true, maxBytes: RangeTransaction.maxReturnedBytes)
-        if !state.quotas.isEmpty, let rejection = state.quotaRejection(of: writes) { throw rejection }
+        if state.hasStorageLimits, let rejection = state.quotaRejection(of: writes) { throw rejection }
         var outcomes = [TransactionOutcome.Result?](repeating: nil, count: writes.count)
         let before = state.revision
         state.write(state.resolveLeases(of: writes), into: &outcomes)

@@ -39,7 +39,7 @@ package struct MemoryUsage: Sendable, Equatable {
 /// replicas, so eviction decisions can depend on it.
 struct RowFootprint: Sendable, Equatable {
     enum Group: Int, CaseIterable {
-        case idempotencyRecords, evictedKeys, tasks, jobs, queues, loggedMessages, services, other
+        case idempotencyRecords, evictedKeys, tasks, jobs, queues, loggedMessages, services, access, other
     }
 
     /// The overhead of a row besides its key and value: record header, allocator and map slot. Eviction
@@ -49,6 +49,9 @@ struct RowFootprint: Sendable, Equatable {
     private var bytes = [Int](repeating: 0, count: Group.allCases.count)
 
     subscript(group: Group) -> Int { bytes[group.rawValue] }
+
+    /// All rows but the users, roles and tokens, which a namespace copies from the cluster.
+    var tenantBytes: Int { bytes.reduce(0, +) - self[.access] }
 
     mutating func add(_ row: Record) { bytes[Self.group(of: row).rawValue] += Self.cost(of: row) }
 
@@ -71,6 +74,7 @@ struct RowFootprint: Sendable, Equatable {
         case .loggedMessage, .loggedInbox: return .loggedMessages
         case .service, .serviceInstance, .serviceTag, .instanceByID, .instanceByCheck, .instanceByNode:
             return .services
+        case .user, .role, .token, .rateLimits: return .access
         default: return .other
         }
     }
@@ -101,7 +105,7 @@ extension Keyspace {
         usage[.idempotencyRecords] = rows[.idempotencyRecords]
         usage[.evictedKeys] = rows[.evictedKeys]
         usage[.requestOutcomes] = requests.count * MemoryLayout<RequestRecord>.stride
-        usage[.coordination] = rows[.other]
+        usage[.coordination] = rows[.access] + rows[.other]
         return usage
     }
 }

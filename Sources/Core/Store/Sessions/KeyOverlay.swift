@@ -100,7 +100,7 @@ struct KeyOverlay {
     mutating func commit(to state: inout Keyspace) throws(Rejection) {
         let ranges =
             deletions.isEmpty ? [] : ReadableRanges(deletions, without: puts.map { .only($0.key) }).parts
-        if !state.quotas.isEmpty {
+        if state.hasStorageLimits {
             let steps = puts.map {
                 Transaction.Step.put(key: $0.key, value: $0.row.value, returnPrevious: false)
             }

@@ -34,7 +34,8 @@ extension HTTPAPI {
         case .verify:
             preconditionFailure(
                 "the response to GET /verify must be rendered after the members' digests have been collected")
-        case .doctor, .stopCheck: preconditionFailure("the report is rendered after the peers have been queried")
+        case .doctor, .stopCheck:
+            preconditionFailure("the report is rendered after the peers have been queried")
         case .snapshot:
             return json { json in if let snapshot = status.snapshot { write(snapshot, to: &json) } }
         case .state: return json { writeState(status, to: &$0) }

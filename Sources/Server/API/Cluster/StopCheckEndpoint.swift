@@ -67,7 +67,8 @@ extension RouteEntry {
             .local(
                 LocalPlan(
                     view: .stopCheck(try request.name("member name")),
-                    freshness: ReadConsistency(level: .linearizable, timeout: try api.timeout(request.parameters)),
+                    freshness: ReadConsistency(
+                        level: .linearizable, timeout: try api.timeout(request.parameters)),
                     traits: request.traits, target: request.target))
         }
         .errors(.memberNotFound, .unsafeStop, .noLeader, .noQuorum)

@@ -20,7 +20,12 @@ extension RouteEntry {
             return .lookup { keyspace, _ in
                 let shards = keyspace.shards(of: name)
                 guard !shards.isEmpty else { return .rejected(.namespace(.notFound(name))) }
-                return .json { write(shards, withGroups: true, to: &$0) }
+                return .json { json in
+                    write(shards, withGroups: true, to: &json)
+                    guard shards[0].maxBytes > 0 else { return }
+                    let usage: [GroupID: Int] = keyspace.reportedUsage()
+                    json.field("used_bytes", shards.compactMap { usage[$0.group] }.reduce(0, +))
+                }
             }
         }
         .errors(.namespaceNotFound),
@@ -39,8 +44,11 @@ extension RouteEntry {
             }
             let action = DeleteNamespace { $0.name = name }
             return .write(
-                try plan(action, .delete, request, api, allowsHold: false) { _ in
-                    .json { $0.field("deleted", name) }
+                try plan(action, .delete, request, api, allowsHold: false) { reply in
+                    .json { json in
+                        json.field("deleted", name)
+                        write(reply.output.remainingGrants, to: &json)
+                    }
                 })
         }
         .errors(.namespaceNotFound),
@@ -54,13 +62,17 @@ extension RouteEntry {
             (action.name, action.isUpdate) = (
                 try namespaceName(request, orShard: method == .patch), method == .patch
             )
-            let body = try AuthRequestBody(request, api, ["replicas", "nodes", "shards", "depth"])
+            let body = try AuthRequestBody(
+                request, api, ["replicas", "nodes", "shards", "depth", "max_bytes"])
+            action.maxBytes = try maxBytes(body.json["max_bytes"], of: action.name)
             action.sharding = try sharding(body, isUpdate: action.isUpdate)
             action.replicaCount = try replicaCount(body.json["replicas"])
             action.nodes = try body.names("nodes")
             guard let count = action.nodes?.count else {
-                guard action.isUpdate, action.replicaCount == nil else { return action }
-                throw Problem.invalid("replicas", "is required, unless nodes is given")
+                guard action.isUpdate, action.replicaCount == nil, action.maxBytes == nil else {
+                    return action
+                }
+                throw Problem.invalid("replicas", "is required, unless nodes or max_bytes is given")
             }
             guard Namespace.replicaCounts.contains(count), action.replicaCount ?? count == count else {
                 throw Problem.invalid("nodes", "must name 1, 3 or 5 different nodes, one for each replica")
@@ -75,6 +87,33 @@ extension RouteEntry {
             throw Problem.invalid("replicas", "must be 1, 3 or 5")
         }
         return Int(count)
+    }
+
+    private static func maxBytes(_ value: JSONValue?, of name: String) throws(Problem) -> Int? {
+        guard let value else { return nil }
+        guard Namespace.split(name).shard == nil else {
+            throw Problem.invalid("max_bytes", "applies to a whole namespace, not to one shard")
+        }
+        guard let bytes = value == .null ? 0 : value.integer.map({ Int($0) }),
+            bytes == 0 || SizeLimit.validBytes.contains(bytes)
+        else {
+            throw Problem.invalid(
+                "max_bytes", "must be a number of bytes from 65536 to 2^50, or 0 for no limit")
+        }
+        return bytes
+    }
+
+    private static func write(_ grants: [RemainingGrant], to json: inout JSONWriter) {
+        guard !grants.isEmpty else { return }
+        json.name("remaining_grants")
+        json.beginArray()
+        for grant in grants {
+            json.beginObject()
+            if grant.isToken { json.field("token", grant.holder) } else { json.field("role", grant.holder) }
+            json.field("resource", grant.resource)
+            json.endObject()
+        }
+        json.endArray()
     }
 
     private static func sharding(_ body: AuthRequestBody, isUpdate: Bool) throws(Problem) -> Sharding? {
@@ -125,6 +164,7 @@ extension RouteEntry {
         json.field("pinned", shards.allSatisfy(\.isPinned))
         json.field("shards", first.sharding.count)
         if first.sharding.depth > 0 { json.field("depth", first.sharding.depth) }
+        if first.maxBytes > 0 { json.field("max_bytes", first.maxBytes) }
         json.field("created_at", first.createdAt.rfc3339)
         guard withGroups, shards.count > 1 else { return }
         json.name("groups")
@@ -168,7 +208,7 @@ extension HTTPAPI {
             Problem(
                 .alreadyExists,
                 """
-                the namespace '\(name)' exists with other settings: change its replicas with PATCH or parley \
+                the namespace '\(name)' exists with other settings: change them with PATCH or parley \
                 ns set; its shards can't be changed
                 """
             )
@@ -187,12 +227,24 @@ extension HTTPAPI {
             Problem(.quotaExceeded, "\(node) already hosts \(Store.Limits.replicasPerNode) replicas")
         case .tooMany:
             Problem(.quotaExceeded, "a cluster can have at most \(Store.Limits.groups) namespaces and shards")
+        case .noCapacity(let name, let node, let resource):
+            Problem(
+                .quotaExceeded, "a replica of '\(name)' does not fit on \(node), which \(shortage(resource))"
+            )
+            .with("member", .text(node))
+        case .overLimit(let maximum, let used):
+            Problem(
+                .quotaExceeded,
+                "the write would exceed the namespace's size limit of \(maximum) bytes, or its shard's share of "
+                    + "it; \(used) are in use: delete data, or have an administrator raise max_bytes"
+            ).with("max_bytes", .number(UInt64(maximum)))
         case .nodeDraining(let node): Problem.invalid("nodes", "names \(node), which is draining")
         case .noReplacement(let name, let node):
             Problem(
                 .unsafeMembership,
                 """
-                without \(node), no node could take a replica of '\(name)': add a node, or lower its replicas
+                without \(node), no node could take a replica of '\(name)': add a node with room for it, or \
+                lower its replicas
                 """
             )
         case .needsNodes(let name, let nodes, let unreachable, let isMoving):
@@ -200,6 +252,16 @@ extension HTTPAPI {
                 .unsafeMembership,
                 "the namespace '\(name)' could lose its quorum without \(nodes.joined(separator: ", ")): "
                     + advice(for: name, unreachable: unreachable, isMoving: isMoving))
+        }
+    }
+
+    private static func shortage(_ resource: NodeResource?) -> String {
+        let others: String = "add a node, or use fewer shards or replicas"
+        switch resource {
+        case .memory: return "has too little memory: raise its --memory-limit, \(others)"
+        case .disk: return "has too little free disk space: enlarge its volume, \(others)"
+        case .descriptors: return "has too few file descriptors: raise its limit (ulimit -Hn), \(others)"
+        case nil: return "has not reported its capacity: wait until it is ready"
         }
     }
 

@@ -41,7 +41,8 @@ package enum RouteScope: Sendable, Equatable {
             // The stop check covers all namespaces.
             case "members" where method.isSafe && segments.count > 2: .cluster
             case "members": method.isSafe ? .namespace : .unsupported
-            case "auth": ["quotas", "check", "whoami"].contains(segments.dropFirst().first) ? .namespace : .cluster
+            case "auth":
+                ["quotas", "check", "whoami"].contains(segments.dropFirst().first) ? .namespace : .cluster
             case "", "messages", "inbox", "participants", "broadcast", "events", "state", "peer", "api", "ui":
                 .unsupported
             default: .cluster

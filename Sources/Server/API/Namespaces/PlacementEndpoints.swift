@@ -77,6 +77,10 @@ extension RouteEntry {
                 json.field("memory_bytes", placement.report.memoryUsed)
                 json.field("memory_limit_bytes", placement.report.memoryLimit)
             }
+            if let capacity = keyspace.capacity(of: member.id) {
+                json.field("disk_free_bytes", capacity.diskFree)
+                json.field("max_replicas", min(capacity.maxReplicas, Store.Limits.replicasPerNode))
+            }
             json.endObject()
         }
         json.endArray()

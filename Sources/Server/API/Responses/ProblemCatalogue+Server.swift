@@ -104,7 +104,7 @@ extension ProblemCode {
                 """
                 The cluster has reached its limit on the number or size of leases, locks, queues or similar \
                 resources; or the write would exceed a key prefix's quota, given in the response fields \
-                prefix and max_bytes.
+                prefix and max_bytes, or its namespace's size limit; or a replica does not fit on any node.
                 """,
             remedy:
                 "Revoke, release or delete unused resources, or let them expire. GET /auth/quotas "

@@ -45,6 +45,14 @@ groups:
           summary: "A namespace replica on {{ $labels.instance }} has no leader or does not work."
           impact: Requests to that namespace fail if its other replicas have no quorum.
           action: Run parley doctor, which names the namespace and the cause.
+      - alert: ParleyNamespaceFull
+        expr: parley_namespaces_full > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A namespace on {{ $labels.instance }} has reached its size limit."
+          impact: That namespace rejects writes that add data.
+          action: Run parley doctor, which names the namespace. Delete data in it, or raise its --max-bytes.
       - alert: ParleyPortUnavailable
         expr: parley_namespace_ports_unavailable > 0
         for: 2m

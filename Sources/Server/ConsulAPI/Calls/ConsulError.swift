@@ -29,6 +29,8 @@ package struct ConsulError: Error, Equatable {
         case .coordination(.access(let rejection)): self.init(rejection)
         case .coordination(.service(let rejection)): self.init(rejection)
         case .coordination(.full): self.init(507, "the store has reached its limit of coordination state")
+        case .coordination(.namespace(.overLimit(let maximum, _))):
+            self.init(507, "the namespace would exceed its size limit of \(maximum) bytes")
         case .transaction(.readLimitExceeded):
             self.init(413, "a transaction may read at most \(RangeTransaction.maxVisitedKeys) keys")
         default: self.init(500, "the request was rejected: \(rejection)")

@@ -116,7 +116,7 @@ package struct EtcdError: Error, Sendable, Equatable {
                     + "\(RangeTransaction.maxReturnedBytes >> 20) MiB")
         case .coordination(.leaseNotFound): self = .leaseNotFound
         case .coordination(.leaseExists): self = .leaseExists
-        case .coordination(.full): self = .noSpace
+        case .coordination(.full), .coordination(.namespace(.overLimit)): self = .noSpace
         case .coordination(.access(let rejection)): self.init(rejection)
         case .coordination(.member(.notFound)): self = .memberNotFound
         case .coordination(.member(.duplicateURL)):

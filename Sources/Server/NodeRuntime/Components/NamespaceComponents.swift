@@ -14,6 +14,7 @@ struct NamespaceComponents {
     private let balancer: LeaderBalancer
     private let controller: PlacementController
     private let reporter: NodeReporter
+    private let sizeLimits: SizeLimitController
     private let monitor: NamespaceMonitor
 
     init(components: NodeComponents, process: ProcessResources) {
@@ -24,7 +25,8 @@ struct NamespaceComponents {
         controller = PlacementController(root: root, host: host)
         reporter = NodeReporter(root: root, host: host)
         ports = PortMonitor(root: root, host: host)
-        monitor = NamespaceMonitor(root: root, host: host, relay: relay, ports: ports)
+        sizeLimits = SizeLimitController(root: root, host: host)
+        monitor = NamespaceMonitor(root: root, host: host, relay: relay, ports: ports, sizeLimits: sizeLimits)
         let survey: ReplicaSurvey = ReplicaSurvey(root: root, host: host, network: components.network)
         startup = StartupMonitor(root: root, survey: survey, connections: components.cluster.peerConnections)
         stopChecks = StopCheckHandler(root: root, survey: survey)
@@ -34,9 +36,10 @@ struct NamespaceComponents {
         components.queries.stopChecks = stopChecks
         components.operations.statusReporter.startupChecks = { [unowned startup] in startup.checks }
         startup.onReady = balancer.begin
-        host.onCatalogueChanged = { [unowned router, unowned controller] in
+        host.onCatalogueChanged = { [unowned router, unowned controller, unowned sizeLimits] in
             router.retrySoon()
             controller.catalogueChanged()
+            sizeLimits.catalogueChanged()
         }
         host.onHoldDetached = { [unowned relay] in relay.continueHold($0, of: $1, in: $2, on: $3) }
         components.effectRouter.onCatalogueChanged = { [unowned host] in host.catalogueChanged() }
@@ -66,6 +69,7 @@ struct NamespaceComponents {
         balancer.advance()
         controller.advance()
         reporter.advance()
+        sizeLimits.advance()
         ports.advance()
         router.retryParked()
         host.runReplicas()

@@ -55,6 +55,11 @@ struct DescriptorBudget: Equatable {
         max(minClientConnections, descriptors - Self.descriptors(for: inbound) - replicas * replicaUse)
     }
 
+    /// Returns how many replicas fit in `descriptors`.
+    static func maxReplicas(descriptors: Int) -> Int {
+        max(0, descriptors - Self.descriptors(for: minClientConnections)) / replicaUse
+    }
+
     /// Returns the number of descriptors needed for this many clients.
     static func descriptors(for clients: Int) -> Int { clients + peerConnections + internalUse }
 }

@@ -16,12 +16,17 @@ final class NamespaceMonitor: EnvironmentAccess {
     private let host: NamespaceHost
     private let relay: RelayService
     private let ports: PortMonitor
+    private let sizeLimits: SizeLimitController
     /// When the doctor first saw each version of a namespace that is being created or moved.
     private var changes: [GroupID: (version: UInt64, since: Instant)] = [:]
 
-    init(root: RootReplica, host: NamespaceHost, relay: RelayService, ports: PortMonitor) {
+    init(
+        root: RootReplica, host: NamespaceHost, relay: RelayService, ports: PortMonitor,
+        sizeLimits: SizeLimitController
+    ) {
         (environment, self.root, self.host, self.relay) = (root.environment, root, host, relay)
         self.ports = ports
+        self.sizeLimits = sizeLimits
     }
 
     var memoryBytes: Int { host.replicas.reduce(0) { $0 + $1.memoryBytes } }
@@ -37,7 +42,7 @@ final class NamespaceMonitor: EnvironmentAccess {
             } + host.finalBackups.failures.count,
             quiescent: host.replicas.count { $0.core.node.replica.raft.isQuiescent },
             moving: host.catalogue.values.count(where: \.isMoving), relayed: relay.client.callCount,
-            unavailablePorts: ports.checks.count)
+            unavailablePorts: ports.checks.count, full: sizeLimits.checks.count(where: \.rejectsWrites))
     }
 
     func checks() -> [any DiagnosticCheck] {
@@ -48,10 +53,12 @@ final class NamespaceMonitor: EnvironmentAccess {
         // node left that could.
         let isLeader = root.core.node.replica.raft.role == .leader
         let entries = host.catalogue.values.filter { isLeader || $0.replica(on: memberList.localID) != nil }
-        return entries.map { stats(of: $0, live: live) }
+        let checks: [any DiagnosticCheck] =
+            entries.map { stats(of: $0, live: live) }
             + (isLeader && !entries.isEmpty ? [placementStats(live: live)] : [])
             + host.replicas.flatMap(\.components.operations.backups.stats) + host.finalBackups.failures
             + entries.compactMap(healthCheckStats) + ports.checks
+        return checks + sizeLimits.checks
     }
 
     private func healthCheckStats(of namespace: Namespace) -> (any DiagnosticCheck)? {
@@ -101,7 +108,8 @@ final class NamespaceMonitor: EnvironmentAccess {
         var reason = host.failures[directory]
         if let replica = host.replica(of: namespace.group) {
             reason = failure(of: replica)
-            stats.hasNoLeader = isLeaderless(replica) && stats.voters.contains(configuration.name) && reason == nil
+            stats.hasNoLeader =
+                isLeaderless(replica) && stats.voters.contains(configuration.name) && reason == nil
             if namespace.isReady, stats.voters.contains(configuration.name),
                 now - replica.environment.startedAt > Self.leaderTimeout * 2
             {
@@ -134,10 +142,12 @@ struct NamespaceMetrics {
     struct Counts {
         var namespaces = 0, replicas = 0, unhealthy = 0, failedBackups = 0, quiescent = 0, moving = 0,
             relayed = 0, unavailablePorts = 0
+        var full: Int = 0
     }
 
     private let namespaces, replicas, unhealthy, failedBackups, quiescent, moving, relayed: Metrics.Gauge
     private let unavailablePorts: Metrics.Gauge
+    private let full: Metrics.Gauge
 
     init(_ metrics: inout Metrics) {
         namespaces = metrics.gauge(
@@ -160,6 +170,9 @@ struct NamespaceMetrics {
         unavailablePorts = metrics.gauge(
             "parley_namespace_ports_unavailable",
             help: "The etcd, Consul and DNS ports of this node that can't serve their namespace.")
+        full = metrics.gauge(
+            "parley_namespaces_full",
+            help: "Namespaces with a replica on this node that reject writes at their size limit.")
     }
 
     func set(_ counts: Counts, in metrics: inout Metrics) {
@@ -171,5 +184,6 @@ struct NamespaceMetrics {
         metrics.set(moving, to: counts.moving)
         metrics.set(relayed, to: counts.relayed)
         metrics.set(unavailablePorts, to: counts.unavailablePorts)
+        metrics.set(full, to: counts.full)
     }
 }

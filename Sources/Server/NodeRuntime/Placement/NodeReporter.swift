@@ -1,46 +1,123 @@
 import NodeCore
+import Platform
 import Primitives
 import Replication
 import Store
+import WAL
 
-/// Reports this node's zone, ports and memory to the root group. A report is a log entry, so only changes
-/// that could matter for placement are reported.
+/// Reports this node's zone, ports, resources and replica sizes to the root group. A report is a log entry,
+/// so only changes that could matter for placement are reported.
 final class NodeReporter: EnvironmentAccess {
-    private static let checkInterval = Instant.TimeAmount.milliseconds(500)
-    private static let reportInterval = Instant.TimeAmount.seconds(5)
+    private static let checkInterval: Instant.TimeAmount = .milliseconds(500)
+    /// Larger clusters report less often, so that all nodes together add at most 20 entries a second.
+    private static let intervalPerMember: Instant.TimeAmount = .milliseconds(50)
+    private static let retryInterval: Instant.TimeAmount = .seconds(2)
+    private static let maxLagMilliseconds: Int64 = 1_000
+    /// The changes that are reported: a twentieth of the memory limit, and an eighth of other sizes.
+    private static let memorySteps: Int = 20
+    private static let sizeSteps: Int = 8
+    private static let minSizeChange: Int = 1 << 20
+    /// What an empty replica costs.
+    private static let replicaMemory: Int = 512 << 10
+    private static let replicaDisk: Int = 4 << 20
 
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
-    private var nextCheck = Instant.zero
+    private var nextCheck: Instant = .zero
+    private var pending: (report: NodeReport, retryAt: Instant)?
 
     init(root: RootReplica, host: NamespaceHost) {
-        (environment, self.root, self.host) = (root.environment, root, host)
+        environment = root.environment
+        self.root = root
+        self.host = host
     }
 
-    /// Needs no deadline, because a node with a leader wakes for its heartbeats.
+    /// Needs no deadline, because a node with a leader wakes for its heartbeats. The first report is made in
+    /// the turn in which it becomes possible, so that it precedes the first namespace.
     func advance() {
-        guard nextCheck <= now else { return }
+        guard nextCheck <= now, root.core.node.replica.keyspace.agreedLevel >= .namespaces,
+            root.core.leaderHint != nil,
+            root.core.lagMilliseconds.map({ $0 < Self.maxLagMilliseconds }) == true,
+            !root.core.node.isRemoved, root.core.node.replica.keyspace.memberList.version > 0
+        else { return }
         nextCheck = now + Self.checkInterval
-        guard root.core.node.replica.keyspace.agreedLevel >= .namespaces, root.core.leaderHint != nil,
-            root.core.lagMilliseconds.map({ $0 < 1_000 }) == true, !root.core.node.isRemoved,
-            root.core.node.replica.keyspace.memberList.version > 0
-        else { return }
-        let stored = root.core.node.replica.keyspace.placement(of: memberList.localID).report
-        var report = NodeReport { ($0.zone, $0.ports) = (configuration.zone, configuration.namespacePorts) }
-        if !host.catalogue.isEmpty {
-            (report.memoryUsed, report.memoryLimit) = (root.usedMemory(), environment.memoryBudget.limit)
+        let stored: NodeReport = root.core.node.replica.keyspace.placement(of: memberList.localID).report
+        if let pending, pending.report != stored, now < pending.retryAt { return }
+        let hasCapacity: Bool = root.core.node.replica.keyspace.agreedLevel >= .nodeCapacity
+        var action: ReportCapacity = ReportCapacity()
+        action.base.node = memberList.localID
+        action.base.report = makeReport(withMemory: hasCapacity || !host.catalogue.isEmpty)
+        action.capacity = measureCapacity()
+        guard differs(action.base.report, from: stored) || hasCapacity && differsFromStored(action.capacity)
+        else {
+            return
         }
-        let groups = host.replicas.map(\.directory.group).sorted()
-        guard
-            stored.zone != report.zone || stored.memoryLimit != report.memoryLimit
-                || abs(stored.memoryUsed - report.memoryUsed) > report.memoryLimit / 20
-                || stored.replicas.map(\.group) != groups || stored.ports != report.ports
-        else { return }
-        report.replicas = groups.map { group in
-            .init { ($0.group, $0.bytes) = (group, host.replica(of: group)?.memoryBytes ?? 0) }
+        if hasCapacity { root.submit(action) } else { root.submit(action.base) }
+        pending = (action.base.report, now + Self.retryInterval)
+        nextCheck = max(nextCheck, now + Self.intervalPerMember * memberList.members.count)
+    }
+
+    private func makeReport(withMemory: Bool) -> NodeReport {
+        var report: NodeReport = NodeReport()
+        report.zone = configuration.zone
+        report.ports = configuration.namespacePorts
+        report.replicas = sizes(of: host.replicas) { $0.memoryBytes }
+        if withMemory {
+            report.memoryUsed = root.usedMemory()
+            report.memoryLimit = environment.memoryBudget.limit
         }
-        root.submit(ReportNode { ($0.node, $0.report) = (memberList.localID, report) })
-        nextCheck = now + Self.reportInterval
+        return report
+    }
+
+    private func measureCapacity() -> NodeCapacity {
+        var capacity: NodeCapacity = NodeCapacity()
+        capacity.maxMemory = environment.memoryBudget.warning
+        capacity.diskFree = FileSystemSpace(of: configuration.dataDirectory)?.free ?? 0
+        capacity.diskReserve = root.core.node.replica.keyspace.checkpointBytes
+        capacity.maxReplicas = DescriptorBudget.maxReplicas(
+            descriptors: ProcessLimits.raiseDescriptorLimit(0))
+        capacity.replicaMemory = Self.replicaMemory
+        capacity.replicaDisk = Self.replicaDisk
+        capacity.usage = sizes(of: host.replicas.filter { $0.namespace.maxBytes > 0 && $0.acceptsClients }) {
+            $0.core.node.replica.keyspace.storedBytes
+        }
+        return capacity
+    }
+
+    private func sizes(of replicas: [NamespaceReplica], _ bytes: (NamespaceReplica) -> Int)
+        -> [NodeReport.ReplicaSize]
+    {
+        replicas.map { replica in
+            NodeReport.ReplicaSize {
+                $0.group = replica.directory.group
+                $0.bytes = bytes(replica)
+            }
+        }
+        .sorted { $0.group < $1.group }
+    }
+
+    private func differs(_ new: NodeReport, from old: NodeReport) -> Bool {
+        new.zone != old.zone || new.ports != old.ports || new.memoryLimit != old.memoryLimit
+            || abs(new.memoryUsed - old.memoryUsed) > new.memoryLimit / Self.memorySteps
+            || !new.replicas.elementsEqual(old.replicas) {
+                $0.group == $1.group && Self.isNear($0.bytes, $1.bytes)
+            }
+            || !Self.isNear(
+                new.replicas.reduce(0) { $0 + $1.bytes }, old.replicas.reduce(0) { $0 + $1.bytes })
+    }
+
+    private func differsFromStored(_ new: NodeCapacity) -> Bool {
+        guard let old = root.core.node.replica.keyspace.capacity(of: memberList.localID) else { return true }
+        let hasSameUsage: Bool = new.usage.elementsEqual(old.usage) { new, old in
+            let tolerance: Int = host.replica(of: new.group)?.namespace.sizeTolerance ?? 0
+            return new.group == old.group && abs(new.bytes - old.bytes) <= tolerance
+        }
+        return !hasSameUsage || new.maxReplicas != old.maxReplicas
+            || !Self.isNear(new.diskFree - new.diskReserve, old.diskFree - old.diskReserve)
+    }
+
+    private static func isNear(_ new: Int, _ old: Int) -> Bool {
+        abs(new - old) <= max(minSizeChange, abs(old) / sizeSteps)
     }
 }

@@ -38,7 +38,8 @@ final class ReplicaSurvey: EnvironmentAccess {
     }
 
     var rootLayout: GroupLayout {
-        GroupLayout(root.core.node.replica.raft.configuration, members: root.core.node.replica.keyspace.memberList)
+        GroupLayout(
+            root.core.node.replica.raft.configuration, members: root.core.node.replica.keyspace.memberList)
     }
 
     /// Returns the bootstrapped groups in which a node votes, or is about to.
@@ -108,7 +109,8 @@ final class ReplicaSurvey: EnvironmentAccess {
 
     func respond(to request: Request, on handle: RequestHandle) {
         guard let peer = network.validator.sender(in: request), !root.isPartitioned(from: peer) else {
-            return root.services.responder.rejectPeer(handle, .misdirectedHost, "the request is for another node")
+            return root.services.responder.rejectPeer(
+                handle, .misdirectedHost, "the request is for another node")
         }
         guard !network.validator.rejectsHistory(of: request, from: peer, on: handle) else { return }
         var report: ReplicaReport = localReport

@@ -65,7 +65,8 @@ final class StartupMonitor: EnvironmentAccess {
         }
         let uptime: Instant.TimeAmount = now - (startedAt ?? now)
         let interval: Int = Int(uptime.milliseconds) / Self.checksPerUptime
-        deadline = now + .milliseconds(min(max(interval, Self.intervals.lowerBound), Self.intervals.upperBound))
+        deadline =
+            now + .milliseconds(min(max(interval, Self.intervals.lowerBound), Self.intervals.upperBound))
         guard !environment.isStopping, root.core.outOfService == nil else { return }
         let hosted: [GroupID] = survey.namespaces(on: memberList.localID).map(\.group)
         guard !root.core.node.isRemoved else { return root.freshness.recordRemoval(hosted: hosted) }
@@ -116,7 +117,8 @@ final class StartupMonitor: EnvironmentAccess {
         var nodes: [NodeID: NodeObservation] = [memberList.localID: .report(survey.localReport)]
         for peer in peers where peer != memberList.localID && memberList.member(peer) != nil {
             // Idle groups stay quiescent while the root group has no leader.
-            survey.query(peer, at: root.core.leaderHint == nil ? ReplicaSurvey.path : ReplicaSurvey.startupPath)
+            survey.query(
+                peer, at: root.core.leaderHint == nil ? ReplicaSurvey.path : ReplicaSurvey.startupPath)
             let last: NodeObservation = survey.results[peer]?.observation ?? .silent
             nodes[peer] = last == .down && (isResolving || !unreachable.contains(peer)) ? .silent : last
         }
@@ -131,9 +133,13 @@ final class StartupMonitor: EnvironmentAccess {
         if !groups.isEmpty {
             let names: String = groups.prefix(Self.maxLoggedGroups).map(\.name).joined(separator: ", ")
             let rest: String = groups.count > Self.maxLoggedGroups ? " and others" : ""
-            report(.warning("\(subject) it has no voting, current replica of \(names)\(rest); run parley doctor"))
+            report(
+                .warning("\(subject) it has no voting, current replica of \(names)\(rest); run parley doctor")
+            )
         }
-        if !readiness.pendingPeers.isEmpty { report(.warning("\(subject) \(describe(readiness.pendingPeers))")) }
+        if !readiness.pendingPeers.isEmpty {
+            report(.warning("\(subject) \(describe(readiness.pendingPeers))"))
+        }
     }
 
     private func describe(_ peers: [NodeID]) -> String {

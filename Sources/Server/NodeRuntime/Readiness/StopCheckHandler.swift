@@ -58,8 +58,11 @@ final class StopCheckHandler: EnvironmentAccess {
                 survey.query(peer, at: ReplicaSurvey.path)
             }
         }
-        let risks: [StopCheck.Risk] = StopCheck.risks(ofStopping: request.member.id, groups: groups, nodes: nodes)
-        guard risks.isEmpty || !nodes.values.contains(.silent) || now - request.arrivedAt >= ReplicaSurvey.timeout
+        let risks: [StopCheck.Risk] = StopCheck.risks(
+            ofStopping: request.member.id, groups: groups, nodes: nodes)
+        guard
+            risks.isEmpty || !nodes.values.contains(.silent)
+                || now - request.arrivedAt >= ReplicaSurvey.timeout
         else { return false }
         let result: StopCheckResult = StopCheckResult(
             member: request.member.name, groupCount: groups.count,

@@ -25,7 +25,8 @@ final class RollingReplacement {
 
     private func stopViolation() -> Violation? {
         guard let host = remaining.last else { return nil }
-        return StopCheck.risks(ofStopping: host.id, groups: layouts(on: host), nodes: observations).first.map {
+        return StopCheck.risks(ofStopping: host.id, groups: layouts(on: host), nodes: observations).first.map
+        {
             Violation(invariant: "P6", details: "\($0.name) is healthy, but \(host.name) may not be stopped")
         }
     }
@@ -37,16 +38,20 @@ final class RollingReplacement {
         host.stop(losesPower: true)
         host.erase()
         host.start()
-        poll(host, StartupReadiness(localID: host.id, at: simulation.now), until: simulation.now + Self.readyTimeout)
+        poll(
+            host, StartupReadiness(localID: host.id, at: simulation.now),
+            until: simulation.now + Self.readyTimeout)
     }
 
     private func poll(_ host: SimulatedHost, _ previous: StartupReadiness, until deadline: Instant) {
         var readiness: StartupReadiness = previous
         let nodes: [NodeID: NodeObservation] = observations
-        readiness.update(groups: layouts(on: host), nodes: nodes, callers: Set(nodes.keys), at: simulation.now)
+        readiness.update(
+            groups: layouts(on: host), nodes: nodes, callers: Set(nodes.keys), at: simulation.now)
         guard readiness.skippedGroups.isEmpty, simulation.now < deadline else {
             let names: [String] = (readiness.skippedGroups + readiness.pendingGroups).map(\.name)
-            return simulation.fail(Violation(invariant: "P6", details: "\(host.name) does not rebuild \(names)"))
+            return simulation.fail(
+                Violation(invariant: "P6", details: "\(host.name) does not rebuild \(names)"))
         }
         guard !readiness.isReady else { return replaceNext() }
         simulation.after(Self.pollInterval) { self.poll(host, readiness, until: deadline) }

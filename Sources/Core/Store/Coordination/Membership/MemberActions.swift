@@ -62,12 +62,7 @@ package struct ChangeMembers: AuthorizedAction {
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.list("members", &specs)
-        // Format level 2 has only the first flag.
-        var flags: UInt8 = (removesUnlisted ? 1 : 0) | (unreachable.isEmpty ? 0 : 2)
-        try f.hidden(&flags)
-        try f.check(flags <= 3, "members", "has unknown flags")
-        removesUnlisted = flags & 1 != 0
-        if flags & 2 != 0 { try f.hidden(&unreachable) }
+        try f.hidden(&removesUnlisted, extendedBy: &unreachable, unless: [])
     }
 
     package var requiredLevel: FormatLevel { unreachable.isEmpty ? .first : .namespaces }
@@ -84,7 +79,7 @@ package struct ChangeMembers: AuthorizedAction {
             throw .namespace(rejection)
         }
         for member in state.memberList.active where list.hasRemoved(member.id) {
-            state.setPlacement(NodePlacement(), of: member.id)
+            state.removePlacement(of: member.id)
         }
         state.set(&list)
         state.repairNamespaces(unreachable: unreachable)
@@ -145,7 +140,7 @@ extension Keyspace {
 
     /// Clears the member list, because the state is being restored into a new cluster.
     mutating func clearMembers() {
-        for member in memberList.active { setPlacement(NodePlacement(), of: member.id) }
+        for member in memberList.active { removePlacement(of: member.id) }
         coordination.remove(RowKey(.members))
         _ = coordination.removeAll(RowKey(.etcdURL))
         memberList = ClusterMembers()

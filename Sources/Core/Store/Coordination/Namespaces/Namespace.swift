@@ -57,6 +57,8 @@ package struct Namespace: FieldCodable, Equatable {
     package var isPinned = false
     /// The reason for the latest change of the desired replicas.
     package var moveReason = MoveReason.request
+    /// The size limit of all shards together; 0 for none.
+    package var maxBytes: Int = 0
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -72,7 +74,7 @@ package struct Namespace: FieldCodable, Equatable {
         try f.hidden(&continuesCounters)
         try f.hidden(&createdAt)
         try f.hidden(&sharding)
-        try f.hidden(&isPinned)
+        try f.hidden(&isPinned, extendedBy: &maxBytes, unless: 0)
         try f.hidden(&moveReason)
     }
 
@@ -92,6 +94,12 @@ package struct Namespace: FieldCodable, Equatable {
     package var isSettled: Bool { isReady && settledVersion == version }
 
     package func replica(on node: NodeID) -> ReplicaAssignment? { replicas.first { $0.node == node } }
+
+    /// The replica that should lead, so that the leaders of many groups are spread over the nodes.
+    package var preferredLeader: NodeID? {
+        let candidates: [ReplicaAssignment] = desiredReplicas.sorted { $0.node < $1.node }
+        return candidates.isEmpty ? nil : candidates[Int(group.rawValue % UInt64(candidates.count))].id
+    }
 
     /// Returns the cluster ID under which the group's replicas store data and exchange messages.
     package static func clusterID(of group: GroupID, in cluster: ClusterID) -> ClusterID {
@@ -138,11 +146,13 @@ package struct NamespaceChange: ActionResult, FieldCodable {
     package static let code = ActionCode(121)
     /// The affected catalogue entries, in shard order.
     package var shards: [Namespace] = [], isNew = false
+    /// After a deletion, the grants that would apply to a new namespace of the same name.
+    package var remainingGrants: [RemainingGrant] = []
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&shards)
-        try f.hidden(&isNew)
+        try f.hidden(&isNew, extendedBy: &remainingGrants, unless: [])
     }
 }
 

@@ -5,7 +5,8 @@ package import Primitives
 enum NamespaceActions {
     static let all: [any Action.Type] = [
         PutNamespace.self, DeleteNamespace.self, SettleNamespace.self, SetReplicas.self, MirrorAccess.self,
-        ChangePlacement.self, DrainNode.self, ReportNode.self, MoveReplica.self,
+        ChangePlacement.self, DrainNode.self, ReportNode.self, MoveReplica.self, ReportCapacity.self,
+        SetSizeLimit.self,
     ]
 }
 
@@ -16,7 +17,7 @@ extension NamespaceAction {
     package static var minLevel: FormatLevel { .namespaces }
 }
 
-/// Creates a namespace, or changes where its replicas are.
+/// Creates a namespace, or changes its size limit or where its replicas are.
 package struct PutNamespace: NamespaceAction, AuthorizedAction {
     package static let code = ActionCode(121, 1)
     package var name = ""
@@ -28,11 +29,13 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
     package var sharding: Sharding?
     /// The nodes that the proposing node could not reach.
     package var unreachable: [NodeID] = []
+    /// The size limit, or 0 for none. Nil keeps the current one.
+    package var maxBytes: Int?
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
-        try f.hidden(&isUpdate)
+        try f.hidden(&isUpdate, extendedBy: &maxBytes, unless: nil)
         try f.hidden(&replicaCount)
         try f.hidden(&nodes)
         try f.hidden(&sharding)
@@ -43,6 +46,8 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
     }
 
     package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
+
+    package var requiredLevel: FormatLevel { maxBytes == nil ? .namespaces : .namespaceLimits }
 
     private var requestedCount: Int? { nodes?.count ?? replicaCount }
 
@@ -57,9 +62,12 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             guard shards.allSatisfy(matches) else { throw .namespace(.exists(name)) }
             return NamespaceChange { $0.shards = shards }
         }
-        guard shards.allSatisfy(\.isReady) else { throw .namespace(.notReady(name)) }
+        let changesReplicas: Bool = maxBytes == nil || requestedCount != nil
+        guard !changesReplicas || shards.allSatisfy(\.isReady) else { throw .namespace(.notReady(name)) }
         var placer = ReplicaPlacer(state, namespaces: state.namespaces(), unreachable: unreachable)
         for index in shards.indices {
+            shards[index].maxBytes = maxBytes ?? shards[index].maxBytes
+            guard changesReplicas else { continue }
             shards[index].replicaCount = requestedCount ?? shards[index].replicaCount
             shards[index].isPinned = nodes != nil
             shards[index].assign(to: try hosts(of: shards[index], in: state, &placer), because: .request)
@@ -71,6 +79,7 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
     private func matches(_ existing: Namespace) -> Bool {
         requestedCount ?? existing.replicaCount == existing.replicaCount
             && sharding ?? existing.sharding == existing.sharding
+            && maxBytes ?? existing.maxBytes == existing.maxBytes
             && nodes.map { Set($0) == Set(existing.desiredReplicas.map(\.nodeName)) } ?? true
     }
 
@@ -84,6 +93,7 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
         var placer = ReplicaPlacer(state, namespaces: state.namespaces(), unreachable: unreachable)
         template.replicaCount = requestedCount ?? (state.memberList.active.count >= 3 ? 3 : 1)
         template.createdAt = state.lastTime
+        template.maxBytes = maxBytes ?? 0
         var shards: [Namespace] = []
         for index in 0..<template.sharding.count {
             var shard = template
@@ -107,6 +117,9 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
         guard let nodes else {
             let chosen = placer.nodes(for: namespace)
             guard chosen.count == namespace.replicaCount else {
+                for node in placer.candidates where !node.isDraining && !chosen.contains(node.member) {
+                    try placer.checkCapacity(of: node, for: namespace)
+                }
                 let full = placer.candidates.count { $0.isFull }
                 throw .namespace(.tooFewNodes(available: chosen.count, full: full))
             }
@@ -120,6 +133,7 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             guard !node.isDraining else { throw .namespace(.nodeDraining(name)) }
             if namespace.replica(on: node.id)?.isLeaving != false {
                 guard !node.isFull else { throw .namespace(.nodeFull(name)) }
+                try placer.checkCapacity(of: node, for: namespace)
                 placer.adjustLoad(of: node.id, by: 1, for: namespace.group)
             }
             named.append(node.member)
@@ -140,7 +154,9 @@ package struct DeleteNamespace: NamespaceAction, AuthorizedAction {
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
         guard state.shards(of: name).first?.baseName == name else { throw .namespace(.notFound(name)) }
         state.removeNamespace(name)
-        return NamespaceChange()
+        // The result may be stored under an idempotency key, so its format depends on the level.
+        guard state.agreedLevel >= .namespaceLimits else { return NamespaceChange() }
+        return NamespaceChange { $0.remainingGrants = state.access.grants(naming: name) }
     }
 }
 

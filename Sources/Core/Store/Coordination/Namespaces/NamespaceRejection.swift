@@ -23,6 +23,11 @@ public enum NamespaceRejection: Error, Sendable, Equatable {
     /// The namespace could lose its quorum if `nodes` left the cluster. `unreachable` host its other
     /// replicas.
     case needsNodes(String, nodes: [String], unreachable: [String], isMoving: Bool)
+    /// A replica of this namespace does not fit on `node`. The resource is nil if the node has not reported
+    /// its capacity.
+    case noCapacity(String, node: String, NodeResource?)
+    /// The write would exceed the namespace's size limit, or the shard's share of it.
+    case overLimit(maximum: Int, used: Int)
 }
 
 extension NamespaceRejection: BinaryCodable {
@@ -30,7 +35,7 @@ extension NamespaceRejection: BinaryCodable {
         switch self {
         case .notFound, .unknownNode: .notFound
         case .exists, .notReady, .tooFewNodes, .needsNodes, .nodeDraining, .noReplacement: .conflict
-        case .nodeFull, .tooMany: .full
+        case .nodeFull, .tooMany, .noCapacity, .overLimit: .full
         }
     }
 
@@ -45,6 +50,8 @@ extension NamespaceRejection: BinaryCodable {
         case .unknownNode(let node): writer.tagged(8, node)
         case .nodeDraining(let node): writer.tagged(9, node)
         case .noReplacement(let name, let node): writer.tagged(10, name, node)
+        case .noCapacity(let name, let node, let resource): writer.tagged(11, name, node, resource)
+        case .overLimit(let maximum, let used): writer.tagged(12, maximum, used)
         case .needsNodes(let name, let nodes, let unreachable, let isMoving):
             writer.tagged(7, name, nodes, unreachable, isMoving)
         }
@@ -65,6 +72,8 @@ extension NamespaceRejection: BinaryCodable {
         case 8: self = .unknownNode(try reader.next())
         case 9: self = .nodeDraining(try reader.next())
         case 10: self = .noReplacement(try reader.next(), node: try reader.next())
+        case 11: self = .noCapacity(try reader.next(), node: try reader.next(), try reader.next())
+        case 12: self = .overLimit(maximum: try reader.next(), used: try reader.next())
         default: throw .malformed
         }
     }

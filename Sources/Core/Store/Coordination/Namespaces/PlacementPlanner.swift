@@ -2,8 +2,8 @@ package import Primitives
 
 /// Decides which replicas to move next. It runs on the root group's leader, and does no I/O.
 ///
-/// The priorities are repair, drain, ports, distinct zones, memory and replica counts. Moves in flight count
-/// as finished, and no rule undoes the move of another, so placement settles.
+/// The priorities are repair, drain, capacity, ports, distinct zones, memory and replica counts. Moves in
+/// flight count as finished, and no rule undoes the move of another, so placement settles.
 package struct PlacementPlanner {
     /// The limits on moves in flight. A group has at most one.
     package static let maxMovesPerNode = 2, maxMoves = 8
@@ -58,6 +58,7 @@ package struct PlacementPlanner {
         }
         drain()
         guard !settings.isPaused else { return planned }
+        relieveCapacity()
         moveToPorts()
         spreadOverZones()
         relieveMemory()
@@ -86,6 +87,17 @@ package struct PlacementPlanner {
             guard let replica = groups[index].replicas.first(where: { placer[$0.node]?.isDraining == true })
             else { continue }
             replace(replica.node, in: index, because: .drain)
+        }
+    }
+
+    private mutating func relieveCapacity() {
+        for node in placer.candidates where node.isOverCapacity {
+            let largest: [Int] = groups.indices.filter { groups[$0].replica(on: node.id) != nil }
+                .sorted { placer.size(of: groups[$0].group) > placer.size(of: groups[$1].group) }
+            for index in largest where isMovable(groups[index]) {
+                guard let source = placer[node.id], source.isOverCapacity else { break }
+                improve(source, in: index, because: .capacity, among: placer.candidates)
+            }
         }
     }
 
@@ -177,12 +189,9 @@ package struct PlacementPlanner {
         }) {
             return move(source, to: old.node, in: index, because: reason)
         }
-        let (others, size) = (
-            hosts(of: namespace).filter { $0.id != source }, placer.size(of: namespace.group)
-        )
+        let others: [Candidate] = hosts(of: namespace).filter { $0.id != source }
         func isEligible(_ node: Candidate) -> Bool {
-            isAvailable(node) && namespace.replica(on: node.id) == nil
-                && !node.exceeds(percent: ReplicaPlacer.fullMemoryMark, adding: size)
+            isAvailable(node) && namespace.replica(on: node.id) == nil && placer.fits(namespace, on: node)
         }
         // Wait for a busy node, if the others would have fewer ports or share more zones.
         guard let best = placer.best(for: namespace, beside: others, where: isEligible),
@@ -217,7 +226,7 @@ package struct PlacementPlanner {
                 namespace.replica(on: node.id) == nil,
                 node.portScore(for: namespace, beside: others) >= minScore,
                 node.uniquePorts(for: namespace, beside: others).isSuperset(of: neededPorts),
-                !node.exceeds(percent: ReplicaPlacer.lowMemoryMark, adding: size)
+                placer.fits(namespace, on: node), node.hasSpareRoom(forReplica: size)
             else { continue }
             best = (rank, node.id)
         }

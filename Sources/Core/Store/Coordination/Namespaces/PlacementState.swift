@@ -17,6 +17,8 @@ package enum MoveReason: UInt8, StringEnumValue {
     case balance
     /// The new node has a port for the namespace that the old one lacks.
     case port
+    /// The replica's node is out of disk space or file descriptors.
+    case capacity
 }
 
 /// The operator's settings for automatic placement.

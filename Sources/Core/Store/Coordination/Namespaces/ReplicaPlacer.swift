@@ -7,7 +7,8 @@ extension Limits {
     package static let replicasPerNode = 256
 }
 
-/// Ranks the nodes for a replica. It also runs in the state machine, so it is deterministic.
+/// Decides on which nodes a replica fits, and ranks them. Every placement uses it, also those in the state
+/// machine, so it is deterministic.
 struct ReplicaPlacer {
     struct Candidate {
         let member: ClusterMember
@@ -18,6 +19,9 @@ struct ReplicaPlacer {
         var load = 0, memoryUsed = 0
         /// 0 if the node has not reported its memory.
         var memoryLimit = 0
+        var capacity: NodeCapacity?
+        /// The disk space beyond the node's reserve, once all moves in flight have finished.
+        var diskLeft: Int = 0
         fileprivate(set) var portsByNamespace: [String: Set<NamespacePort.API>] = [:]
 
         var id: NodeID { member.id }
@@ -42,6 +46,29 @@ struct ReplicaPlacer {
         func exceeds(percent: Int, adding bytes: Int = 0) -> Bool {
             memoryLimit > 0 && memoryUsed + bytes > memoryLimit / 100 * percent
         }
+
+        /// Returns the resource that the node lacks for a further replica of this size.
+        func shortage(forReplica bytes: Int) -> NodeResource? {
+            guard let capacity else { return exceeds(percent: fullMemoryMark, adding: bytes) ? .memory : nil }
+            if load >= capacity.maxReplicas { return .descriptors }
+            if memoryUsed + capacity.replicaMemory + bytes > capacity.maxMemory { return .memory }
+            return capacity.diskCost(ofReplica: bytes) > diskLeft ? .disk : nil
+        }
+
+        /// Whether the node has room for a replica that could also stay where it is. The margins keep the
+        /// replica from moving back.
+        func hasSpareRoom(forReplica bytes: Int) -> Bool {
+            shortage(forReplica: bytes) == nil && !exceeds(percent: lowMemoryMark, adding: bytes)
+                && capacity.map { diskLeft >= 2 * $0.diskCost(ofReplica: bytes) + diskMargin } ?? true
+        }
+
+        /// Whether the node has more replicas than its disk or its descriptors allow.
+        var isOverCapacity: Bool { capacity.map { diskLeft < 0 || load > $0.maxReplicas } ?? false }
+
+        fileprivate mutating func charge(replicas count: Int, ofSize bytes: Int) {
+            memoryUsed += count * (bytes + (capacity?.replicaMemory ?? 0))
+            diskLeft -= count * (capacity?.diskCost(ofReplica: bytes) ?? 0)
+        }
     }
 
     /// Replicas move off a node above the high mark, but only to nodes that stay below the low mark. The gap
@@ -49,11 +76,14 @@ struct ReplicaPlacer {
     static let lowMemoryMark = 60, highMemoryMark = 70
     /// Above this mark, a node takes no replica even for a repair, a drain or its ports.
     static let fullMemoryMark = 80
+    private static let diskMargin: Int = 64 << 20
 
     private(set) var candidates: [Candidate]
     private var indices: [NodeID: Int] = [:]
     /// The largest reported size of each group's replicas.
     private var sizes: [GroupID: Int] = [:]
+    /// Below ``FormatLevel/nodeCapacity``, the state machine places replicas whether or not they fit.
+    private var checksCapacity: Bool = false
 
     /// Creates a placer for new members, about which nothing has been reported.
     init(members: [ClusterMember]) {
@@ -63,6 +93,7 @@ struct ReplicaPlacer {
 
     init(_ state: Keyspace, namespaces: some Sequence<Namespace>, unreachable: some Sequence<NodeID> = []) {
         self.init(members: state.memberList.active)
+        checksCapacity = state.agreedLevel >= .nodeCapacity
         var domains: [[Substring]: Int] = [:]
         for index in candidates.indices {
             let placement = state.placement(of: candidates[index].id)
@@ -76,11 +107,14 @@ struct ReplicaPlacer {
             for port in placement.report.ports {
                 candidates[index].portsByNamespace[port.namespace, default: []].insert(port.api)
             }
-            // Count only the memory outside the replicas here. The desired replicas are added below.
+            let capacity: NodeCapacity? = state.capacity(of: candidates[index].id)
+            candidates[index].capacity = capacity
+            candidates[index].diskLeft = capacity.map { $0.diskFree - $0.diskReserve } ?? 0
+            // Count only what is used outside the replicas here. The desired replicas are added below.
             candidates[index].memoryUsed = placement.report.memoryUsed
             for replica in placement.report.replicas {
                 sizes[replica.group] = max(replica.bytes, sizes[replica.group, default: 0])
-                candidates[index].memoryUsed -= replica.bytes
+                candidates[index].charge(replicas: -1, ofSize: replica.bytes)
             }
         }
         for node in unreachable { if let index = indices[node] { candidates[index].isReachable = false } }
@@ -95,6 +129,25 @@ struct ReplicaPlacer {
 
     func size(of group: GroupID) -> Int { sizes[group, default: 0] }
 
+    /// Whether a further replica fits on a node. A node that has not reported takes no existing data.
+    func fits(_ namespace: Namespace, on node: Candidate) -> Bool {
+        let bytes: Int = size(of: namespace.group)
+        if checksCapacity, node.memoryLimit == 0, bytes > 0 { return false }
+        return node.shortage(forReplica: bytes) == nil
+    }
+
+    /// Whether the state machine may assign a replica to a node. A leaving replica already has its room.
+    private func mayAssign(_ namespace: Namespace, to node: Candidate) -> Bool {
+        !checksCapacity || namespace.replica(on: node.id)?.isVoter == true || fits(namespace, on: node)
+    }
+
+    func checkCapacity(of node: Candidate, for namespace: Namespace) throws(Rejection) {
+        guard !mayAssign(namespace, to: node) else { return }
+        throw .namespace(
+            .noCapacity(
+                namespace.name, node: node.member.name, node.shortage(forReplica: size(of: namespace.group))))
+    }
+
     /// Treats a node as draining.
     mutating func exclude(_ node: NodeID) {
         if let index = indices[node] { candidates[index].isDraining = true }
@@ -103,7 +156,8 @@ struct ReplicaPlacer {
     mutating func adjustLoad(of node: NodeID, by change: Int, for group: GroupID) {
         guard let index = indices[node] else { return }
         candidates[index].load += change
-        candidates[index].memoryUsed += change * size(of: group)
+        let bytes: Int = size(of: group)
+        candidates[index].charge(replicas: change, ofSize: bytes)
     }
 
     /// Returns the number of failure domains that a node shares with the others.
@@ -130,7 +184,7 @@ struct ReplicaPlacer {
                 node.isReachable ? 0 : 1,
                 node.exceeds(percent: Self.fullMemoryMark, adding: size) ? 0 : -ports,
                 Self.overlap(of: node, with: others),
-                node.exceeds(percent: Self.lowMemoryMark, adding: size) ? 1 : 0, node.load
+                node.hasSpareRoom(forReplica: size) ? 0 : 1, node.load
             )
             if best.map({ rank < $0.rank }) ?? true { best = (rank, node) }
         }
@@ -155,7 +209,7 @@ struct ReplicaPlacer {
             adjustLoad(of: worst.id, by: -1, for: namespace.group)
         }
         while hosts.count < namespace.replicaCount,
-            let node = best(for: namespace, beside: hosts, where: { _ in true })
+            let node = best(for: namespace, beside: hosts, where: { mayAssign(namespace, to: $0) })
         {
             hosts.append(node)
             adjustLoad(of: node.id, by: 1, for: namespace.group)

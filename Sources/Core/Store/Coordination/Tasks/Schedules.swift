@@ -169,6 +169,7 @@ extension Keyspace {
         // Nodes reject client writes when memory is full, but scheduled tasks are added inside the state
         // machine. Check the memory here instead.
         if !(isBusy && schedule.plan.skipsOverlap), !coordination.budget.isMemoryFull,
+            sizeLimit.admits(RowFootprint.rowOverhead, used: storedBytes),
             case .added(let id, _, _)? = try? AddTask(schedule.plan.task).apply(in: &self, for: .none)
         {
             schedule.last = Schedule.Added(task: id, time: lastTime)
