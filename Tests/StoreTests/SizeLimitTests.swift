@@ -80,7 +80,8 @@ import Testing
         var sizes = [Int](repeating: 100, count: 48)
         for _ in 0..<10 {
             let shares = sizes.map {
-                SizeLimit(maxBytes: 1 << 20, shardCount: 48, shardBytes: $0, totalBytes: sizes.reduce(0, +)).share
+                SizeLimit(maxBytes: 1 << 20, shardCount: 48, shardBytes: $0, totalBytes: sizes.reduce(0, +))
+                    .share
             }
             #expect((0...48).contains(1 << 20 - shares.reduce(0, +)))
             sizes[0] = shares[0]
@@ -100,7 +101,8 @@ import Testing
             })
         #expect(catalogue["orders"]?.maxBytes == Self.maxBytes && catalogue["orders"]?.isPinned == true)
         catalogue.store.add("shop", [try #require(Grant(.read, to: "orders/kv:a")), .everything])
-        let change = catalogue.store.apply(.act(DeleteNamespace { $0.name = "orders" })).output(NamespaceChange.self)
+        let change = catalogue.store.apply(.act(DeleteNamespace { $0.name = "orders" })).output(
+            NamespaceChange.self)
         #expect(change?.remainingGrants.map { [$0.holder, $0.resource] } == [["shop", "orders/kv:a"]])
     }
 }

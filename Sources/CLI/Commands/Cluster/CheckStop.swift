@@ -8,8 +8,8 @@ struct CheckStop: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "check-stop", abstract: "Check that every namespace keeps its quorum without a member.",
         discussion: """
-            Exits with 0 if the member may be stopped, with 4 if a namespace or shard would have no quorum, and \
-            with 5 if the cluster is unavailable. It reserves nothing, so stop one member at a time.
+            Exits with 0 if the member may be stopped, with 4 if a namespace or shard would have no quorum, \
+            and with 5 if the cluster is unavailable. It reserves nothing, so stop one member at a time.
             """)
     private static let retryInterval: Instant.TimeAmount = .milliseconds(500)
 

@@ -50,8 +50,8 @@ struct RowFootprint: Sendable, Equatable {
 
     subscript(group: Group) -> Int { bytes[group.rawValue] }
 
-    /// All rows but the users, roles and tokens, which a namespace copies from the cluster.
-    var tenantBytes: Int { bytes.reduce(0, +) - self[.access] }
+    /// All rows but those that a tenant can't remove: the cluster's users, and the hashes of evicted records.
+    var tenantBytes: Int { bytes.reduce(0, +) - self[.access] - self[.evictedKeys] }
 
     mutating func add(_ row: Record) { bytes[Self.group(of: row).rawValue] += Self.cost(of: row) }
 

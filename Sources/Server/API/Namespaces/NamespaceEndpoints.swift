@@ -235,8 +235,8 @@ extension HTTPAPI {
         case .overLimit(let maximum, let used):
             Problem(
                 .quotaExceeded,
-                "the write would exceed the namespace's size limit of \(maximum) bytes, or its shard's share of "
-                    + "it; \(used) are in use: delete data, or have an administrator raise max_bytes"
+                "the write would exceed the namespace's size limit of \(maximum) bytes, or its shard's "
+                    + "share; \(used) are in use: delete data, or have an administrator raise max_bytes"
             ).with("max_bytes", .number(UInt64(maximum)))
         case .nodeDraining(let node): Problem.invalid("nodes", "names \(node), which is draining")
         case .noReplacement(let name, let node):

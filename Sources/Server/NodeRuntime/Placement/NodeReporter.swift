@@ -3,7 +3,6 @@ import Platform
 import Primitives
 import Replication
 import Store
-import WAL
 
 /// Reports this node's zone, ports, resources and replica sizes to the root group. A report is a log entry,
 /// so only changes that could matter for placement are reported.
@@ -17,9 +16,9 @@ final class NodeReporter: EnvironmentAccess {
     private static let memorySteps: Int = 20
     private static let sizeSteps: Int = 8
     private static let minSizeChange: Int = 1 << 20
-    /// What an empty replica costs.
+    /// What an empty replica costs. Its log shrinks to this size when space is low.
     private static let replicaMemory: Int = 512 << 10
-    private static let replicaDisk: Int = 4 << 20
+    private static let replicaDisk: Int = 512 << 10
 
     let environment: NodeEnvironment
     private let root: RootReplica
@@ -74,7 +73,7 @@ final class NodeReporter: EnvironmentAccess {
         var capacity: NodeCapacity = NodeCapacity()
         capacity.maxMemory = environment.memoryBudget.warning
         capacity.diskFree = FileSystemSpace(of: configuration.dataDirectory)?.free ?? 0
-        capacity.diskReserve = root.core.node.replica.keyspace.checkpointBytes
+        capacity.diskReserve = ReplicaAdmission.minFreeDisk + root.core.node.replica.keyspace.checkpointBytes
         capacity.maxReplicas = DescriptorBudget.maxReplicas(
             descriptors: ProcessLimits.raiseDescriptorLimit(0))
         capacity.replicaMemory = Self.replicaMemory

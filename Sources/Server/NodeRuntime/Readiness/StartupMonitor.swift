@@ -143,7 +143,7 @@ final class StartupMonitor: EnvironmentAccess {
     }
 
     private func describe(_ peers: [NodeID]) -> String {
-        "requests between this node and \(peers.map(name(of:)).joined(separator: ", ")) have not succeeded in "
-            + "both directions; check DNS and firewalls"
+        "requests between this node and \(peers.map(name(of:)).joined(separator: ", ")) have not "
+            + "succeeded in both directions; check DNS and firewalls"
     }
 }

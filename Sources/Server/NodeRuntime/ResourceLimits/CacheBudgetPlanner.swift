@@ -37,7 +37,8 @@ struct CacheBudgetPlanner {
         // budget, because that member may be the one that determined it.
         let assumed = current.isSet ? current.memoryLimit : .max
         let limit = peers.map { peerLimits[$0] ?? assumed }.reduce(ownLimit, min)
-        var budget: CacheBudget = CacheBudget(memoryLimit: limit, divisor: divisor)
+        var budget: CacheBudget = CacheBudget(
+            memoryLimit: limit, divisor: max(divisor, limit / state.sizeLimit.cacheBase))
         // Idempotency records outlive deleted keys, and could keep the disks full for a day.
         let records: Int = areDisksFull ? state.memoryUsage[.idempotencyRecords] : 0
         if records > max(Self.minRecordBytes, state.stateBytes / 2) {

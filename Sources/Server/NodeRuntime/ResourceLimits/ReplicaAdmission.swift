@@ -8,7 +8,7 @@ struct ReplicaAdmission {
     /// The client connections that replicas never displace.
     private static let minClients: Int = 64
     /// The free disk space that a new replica needs.
-    private static let minFreeDisk: Int = 4 * DiskBudget.minFree
+    static let minFreeDisk: Int = 4 * DiskBudget.minFree
 
     private let environment: NodeEnvironment
     private let http: HTTPTransport

@@ -14,7 +14,7 @@ package struct NodeCapacity: FieldCodable, Equatable {
 
     /// The memory use up to which the node takes replicas.
     package var maxMemory: Int = 0
-    /// The free disk space, and how much of it the node needs for its next checkpoint and log segment.
+    /// The free disk space, and how much of it the node does not give to replicas.
     package var diskFree: Int = 0
     package var diskReserve: Int = 0
     /// The number of replicas that its descriptor limit allows.

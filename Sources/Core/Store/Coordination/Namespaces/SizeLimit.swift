@@ -9,6 +9,7 @@ package struct SizeLimit: FieldCodable, ActionResult {
     package static let validBytes: ClosedRange<Int> = (64 << 10)...(1 << 50)
     /// The margin for the history and for work in progress is this fraction of the share.
     private static let marginDivisor: Int = 16
+    private static let minCacheBase: Int = 8 << 10
 
     /// The limit of the whole namespace; 0 for none.
     package var maxBytes: Int = 0
@@ -39,6 +40,12 @@ package struct SizeLimit: FieldCodable, ActionResult {
 
     package var isSet: Bool { maxBytes > 0 }
     var margin: Int { share / Self.marginDivisor }
+
+    /// The size of which the caches get their fractions. Clients can't delete cached records, so those must
+    /// not fill the share. It is a power of two, so that it seldom changes.
+    package var cacheBase: Int {
+        isSet ? 1 << (Int.bitWidth - 1 - max(share, Self.minCacheBase).leadingZeroBitCount) : .max
+    }
 
     /// A write may cross the share, or else a value larger than the share could never be stored.
     package func admits(_ added: Int, used: Int) -> Bool {
