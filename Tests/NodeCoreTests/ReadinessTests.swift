@@ -18,7 +18,7 @@ private func node(
     var report = ReplicaReport()
     report.isReady = true
     report.replicas = [
-        ReplicaStatus {
+        ReplicaHealth {
             $0.group = group
             $0.state = state
             $0.appliedIndex = UInt64(index)
@@ -95,7 +95,7 @@ private func numbered(_ nodes: [NodeObservation]) -> [NodeID: NodeObservation] {
     private mutating func update(at second: Int, index: Int = 5, _ voters: [NodeObservation]) -> Bool {
         freshness.update(
             root: GroupLayout(name: "default", group: .first, voters: shard.voters, desired: shard.voters),
-            local: ReplicaStatus { $0.appliedIndex = UInt64(index) }, hasLeader: false, hosted: [shard.group],
+            local: ReplicaHealth { $0.appliedIndex = UInt64(index) }, hasLeader: false, hosted: [shard.group],
             nodes: numbered(voters), at: Instant.zero + .seconds(second))
         return freshness.isUsable
     }

@@ -38,7 +38,7 @@ package struct CatalogueFreshness: Sendable {
 
     /// `hosted` are the groups that the node's own copy assigns to it.
     package mutating func update(
-        root: GroupLayout, local: ReplicaStatus, hasLeader: Bool, hosted: [GroupID],
+        root: GroupLayout, local: ReplicaHealth, hasLeader: Bool, hosted: [GroupID],
         nodes: [NodeID: NodeObservation], at now: Instant
     ) {
         guard !isConfirmed else { return }

@@ -8,7 +8,7 @@ struct ProgressTimer: Sendable {
     init(at now: Instant) { changedAt = now }
 
     /// Returns the time since the last progress.
-    mutating func update(_ replicas: [ReplicaStatus], at now: Instant) -> Instant.TimeAmount {
+    mutating func update(_ replicas: [ReplicaHealth], at now: Instant) -> Instant.TimeAmount {
         let current: [UInt64] = replicas.map(\.appliedIndex)
         if current != indexes || replicas.contains(where: \.isFetchingSnapshot) { changedAt = now }
         indexes = current

@@ -61,8 +61,8 @@ final class ReplicaSurvey: EnvironmentAccess {
         return report
     }
 
-    func status(of core: ReplicaCore, _ group: GroupID) -> ReplicaStatus {
-        var status: ReplicaStatus = ReplicaStatus(
+    func status(of core: ReplicaCore, _ group: GroupID) -> ReplicaHealth {
+        var status: ReplicaHealth = ReplicaHealth(
             group: group, node: core.node, eligibility: core.eligibility,
             maxLag: configuration.electionTimeout * Self.maxLagInTimeouts, at: now)
         if core.environment.isStopping { status.state = .unavailable }

@@ -69,7 +69,7 @@ final class RollingReplacement {
             for slot in host.slots {
                 guard let process = slot.machine.process else { continue }
                 report.replicas.append(
-                    ReplicaStatus(
+                    ReplicaHealth(
                         group: slot.group, node: process.node, eligibility: process.voteEligibility,
                         maxLag: Self.maxLag, at: simulation.now))
             }

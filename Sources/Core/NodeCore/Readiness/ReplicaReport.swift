@@ -20,7 +20,7 @@ package enum ReplicaState: UInt8, StringEnumValue {
 }
 
 /// The state of one of a node's replicas.
-package struct ReplicaStatus: FieldCodable, Equatable {
+package struct ReplicaHealth: FieldCodable, Equatable {
     package var group: GroupID = .first
     package var state: ReplicaState = .unavailable
     package var appliedIndex: UInt64 = 0
@@ -62,7 +62,7 @@ package struct ReplicaStatus: FieldCodable, Equatable {
 /// A node's response to a peer that asks for the states of its replicas.
 package struct ReplicaReport: FieldCodable, Equatable {
     /// The open replicas, including that of the root group.
-    package var replicas: [ReplicaStatus] = []
+    package var replicas: [ReplicaHealth] = []
     /// The groups that this node's catalogue assigns to the peer that asked.
     package var callerGroups: [GroupID] = []
     /// The members to which this node's last request failed.
@@ -90,7 +90,7 @@ package struct ReplicaReport: FieldCodable, Equatable {
         return writer.take()
     }
 
-    subscript(group: GroupID) -> ReplicaStatus { replicas.first { $0.group == group } ?? ReplicaStatus() }
+    subscript(group: GroupID) -> ReplicaHealth { replicas.first { $0.group == group } ?? ReplicaHealth() }
 }
 
 /// The result of asking a node for its ``ReplicaReport``.
