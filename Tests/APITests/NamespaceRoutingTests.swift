@@ -24,9 +24,9 @@ import Testing
             Set(shared.map { String($0.pattern.split(separator: "/").first ?? "") }) == [
                 "alerts.yaml", "audit", "auth", "clock", "dashboard.json", "detector", "doctor", "faults",
                 "gossip", "help", "info", "livez", "ns", "openapi.json", "placement", "problems", "spec",
-                "startupz",
-                "version",
+                "members", "startupz", "version",
             ])
+        #expect(shared.map(\.pattern).filter { $0.hasPrefix("/members") } == ["/members/{name}/check-stop"])
     }
 
     @Test(arguments: ["/%6bv/a", "/auth/%71uotas"])

@@ -175,7 +175,10 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         (placement { $0.suspendsRepairs = true }, [.placementBlocked]),
         (placement { $0.stalledDrains = ["n4"] }, [.placementBlocked]),
         (placement { $0.inOneZone = ["orders"] }, [.sharedZone]),
-        (NamespaceSizeStats(name: "orders", maxBytes: 1 << 20, rejectsWrites: true), [.namespaceFull]),
+        (
+            NamespaceSizeStats(name: "orders", maxBytes: 1 << 20, usedBytes: 1 << 20, rejectsWrites: true),
+            [.namespaceFull]
+        ),
         (namespace { _ in }, []),
         (namespace { $0.unreachable = ["n3"] }, [.namespaceDegraded]),
         (namespace { $0.unreachable = ["n2", "n3"] }, [.namespaceUnavailable]),

@@ -19,6 +19,8 @@ within 20 parley ns create orders --max-bytes 1MiB >/dev/null
 check "a namespace that does not fit is rejected" grep -q 'does not fit on n1' <<<"$(parley ns create big --shards 250 2>&1 || true)"
 
 lease=$(get -X POST "$P/ns/orders/leases?ttl=5m" | jq -r .id)
+register() { status -X PUT "$P/ns/orders/services/web/a" --json '{"address":"127.0.0.1","check":{"ttl_ms":300000}}'; }
+register >/dev/null
 stored=0
 while [ $stored -lt 40 ] && is_stored "$P/ns/orders/kv/k$stored"; do stored=$((stored + 1)); done
 same "writes stop at the limit" 20 $stored
@@ -36,6 +38,10 @@ same "the limit survives a restart" 507 "$(put "$P/ns/orders/kv/more")"
 for k in $(seq 40); do put "$P/ns/orders/kv/k0?prev" -H "Idempotency-Key: swap$k"; done >/dev/null
 get -X DELETE "$P/ns/orders/kv?prefix=k1" >/dev/null
 check "a deletion frees space, whatever responses are cached" is_stored "$P/ns/orders/kv/more"
+parley ns set orders --max-bytes 64KiB >/dev/null
+is_rejected() { [ "$(status -X POST "$P/ns/orders/leases?ttl=1s")" = 507 ]; }
+check "the limit can be lowered below the size" within 10 is_rejected
+same "a repeated registration still works" 200 "$(register)"
 
 parley ns create carts --shards 4 --depth 1 --max-bytes 1MiB >/dev/null
 for k in $(seq 18); do within 20 is_stored "$P/ns/carts/kv/ann/$k" || break; done

@@ -75,12 +75,15 @@ succeeds -X PUT "$P/services/web/a" --json '{"address":"127.0.0.1","check":{"ttl
 succeeds "$ETCD/lease/grant" -d '{"TTL":60,"ID":7}'
 succeeds "$ETCD/kv/put" -d '{"key":"bXV0ZXg=","lease":7}'
 succeeds -X PUT "$P/workers/known?ttl=1m"
+succeeds -X PUT "$P/kv/alive?ttl=1m" -d yes
 parley limit set '*' --bytes 10KiB >/dev/null
 head -c 1000000 /dev/zero | succeeds -X PUT "$P/kv/large" --data-binary @-
 same "a client over its rate limit can't register a worker" 429 "$(status -X PUT "$P/workers/new?ttl=1m")"
 same "or delete data" 429 "$(status "$ETCD/kv/deleterange" -d '{"key":"bGFyZ2U="}')"
 same "or acquire a lock" 429 "$(status -X PUT "$CONSUL/kv/other?acquire=$session")"
+same "or change a key with a TTL" 429 "$(status -X PUT "$P/kv/alive?ttl=1m" -d no)"
 check "but can renew a worker" succeeds -X PUT "$P/workers/known?ttl=1m"
+check "renew a key" succeeds -X PUT "$P/kv/alive?ttl=1m" -d yes
 check "pass a check" succeeds -X POST "$P/services/web/a/pass"
 same "renew an etcd lease" 60 "$(get "$ETCD/lease/keepalive" -d '{"ID":7}' | jq -r .result.TTL)"
 check "release an etcd mutex" succeeds "$ETCD/kv/deleterange" -d '{"key":"bXV0ZXg="}'

@@ -75,6 +75,7 @@ private func numbered(_ nodes: [NodeObservation]) -> [NodeID: NodeObservation] {
     @Test func `a new replica does not wait for another one that is down`() {
         let growing = GroupLayout(name: "orders", group: shard.group, voters: [n2], desired: [n1, n2, n3])
         #expect(readyTime(growing) { [node(.learner, index: $0), node(.voting), .down] } == 10)
+        #expect(readyTime(growing) { _ in [node(.unavailable), node(.voting), node(.learner)] } == 30)
     }
 
     @Test func `only running peers must reach the node`() {
@@ -131,6 +132,11 @@ private func numbered(_ nodes: [NodeObservation]) -> [NodeID: NodeObservation] {
         for other in [.down, .silent, node(.rebuilding), node(.lagging), node(.voting, group: .first)] {
             #expect(blockers(shard, [node(.voting), other]) == [n3])
         }
+    }
+
+    @Test func `a replica on a full disk does not count`() {
+        #expect(
+            blockers(shard, [node(.voting), node(.voting) { $0.replicas[0].isShortOfSpace = true }]) == [n3])
     }
 
     @Test func `the other replicas must reach each other`() {

@@ -76,6 +76,11 @@ import Testing
         #expect(rejected == nil)
     }
 
+    @Test func `large values do not multiply the limit by the shards`() {
+        let limit = SizeLimit(maxBytes: 1 << 20, shardCount: 16, shardBytes: 0, totalBytes: 0)
+        #expect(limit.admits(80 << 10, used: 0) && !limit.admits(81 << 10, used: 0))
+    }
+
     @Test func `the shares add up to the limit, and follow the data`() {
         var sizes = [Int](repeating: 100, count: 48)
         for _ in 0..<10 {

@@ -20,6 +20,9 @@ extension Node {
     /// Tells the node whether requests or streams depend on it. Call it before the end of each turn.
     public mutating func setHasClients(_ hasClients: Bool) { activity.hasClients = hasClients }
 
+    /// Tells the node whether clients can reach it yet. An outage lasts until they can.
+    package mutating func setServesClients(_ isServing: Bool) { replica.delayGrace(!isServing) }
+
     /// Records activity, and wakes the group if it is quiescent.
     public mutating func wake(at now: Instant, wall: WallTime) {
         activity.lastActive = now

@@ -43,6 +43,8 @@ extension Replica {
         /// inject.
         var wallAhead: Int64?
         var grace: GraceProgress?
+        /// Whether the node does not serve clients yet, so that a grace period would run out unused.
+        var delaysGrace: Bool = false
     }
 
     /// How far a leader has got with restarting the renewable timers after an outage.
@@ -157,13 +159,16 @@ extension Replica {
         }
     }
 
-    private var isGraceInFlight: Bool {
-        keyspace.appliedIndex < min(timing.grace?.index ?? .zero, raft.lastIndex)
+    /// Keeps a grace period from beginning while the node accepts no renewals.
+    package mutating func delayGrace(_ isDelayed: Bool) { timing.delaysGrace = isDelayed }
+
+    private var isGraceWaiting: Bool {
+        timing.delaysGrace || keyspace.appliedIndex < min(timing.grace?.index ?? .zero, raft.lastIndex)
     }
 
     /// Restarts the next batch of renewable timers, and ends the outage when all batches are applied.
     private mutating func grantGrace(at now: Instant, wall: WallTime) {
-        guard !isGraceInFlight else { return }
+        guard !isGraceWaiting else { return }
         var progress: GraceProgress =
             timing.grace ?? GraceProgress(lastTimer: keyspace.coordination.lastNumber)
         guard timing.queue.count > 0, let cursor = progress.cursor, cursor < progress.lastTimer else {
@@ -208,7 +213,7 @@ extension Replica {
             return
         }
         if outages.suspectsOutage {
-            nextTimer = isGraceInFlight ? .never : now
+            nextTimer = isGraceWaiting ? .never : now
             return
         }
         var next = max(timing.queue.nextRecording(), timing.nextRecording)

@@ -25,6 +25,7 @@ package struct ReplicaHealth: FieldCodable, Equatable {
     package var state: ReplicaState = .unavailable
     package var appliedIndex: UInt64 = 0
     package var isFetchingSnapshot: Bool = false
+    package var isShortOfSpace: Bool = false
     package init() {}
 
     package init(
@@ -37,6 +38,7 @@ package struct ReplicaHealth: FieldCodable, Equatable {
         self.group = group
         appliedIndex = node.replica.keyspace.appliedIndex.rawValue
         isFetchingSnapshot = raft.fetchedSnapshot != nil
+        isShortOfSpace = node.replica.isShortOfSpace
         if node.isRemoved || node.outOfService != nil || node.replica.isStalled {
             state = .unavailable
         } else if eligibility.bootstrap != nil {
@@ -56,6 +58,7 @@ package struct ReplicaHealth: FieldCodable, Equatable {
         try f.hidden(&state)
         try f.hidden(&appliedIndex)
         try f.hidden(&isFetchingSnapshot)
+        try f.hidden(&isShortOfSpace)
     }
 }
 

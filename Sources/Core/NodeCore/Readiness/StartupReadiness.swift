@@ -55,7 +55,9 @@ package struct StartupReadiness: Sendable {
         for layout in waiting {
             let hasLeader: Bool = peers.values.contains { $0.report?[layout.group].state == .voting }
             let isBlocked: Bool = isBlocked(layout, local[layout.group].state, nodes, at: now)
-            if isBlocked || isStalled && !hasLeader || isLastResort {
+            // A move that adds this replica may never finish, and the group does not depend on it yet.
+            let isNeeded: Bool = hasLeader && layout.voters.contains(localID)
+            if isBlocked || isStalled && !isNeeded || isLastResort {
                 skippedGroups.append(layout)
             } else {
                 pendingGroups.append(layout)

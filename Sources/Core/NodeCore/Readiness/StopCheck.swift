@@ -5,7 +5,7 @@ package enum StopCheck {
     package struct Risk: Sendable, Equatable {
         package let name: String
         package let quorum: Int
-        /// The other voters that are up to date and reach each other.
+        /// The other voters that are up to date, have disk space and reach each other.
         package let available: [NodeID]
         package let unavailable: [NodeID]
     }
@@ -20,8 +20,10 @@ package enum StopCheck {
             for voters in [layout.voters, layout.desired] where voters.contains(node) {
                 let others: [NodeID] = voters.filter { $0 != node }
                 let current: [NodeID] = others.filter { other in
-                    let state: ReplicaState? = nodes[other]?.report?[layout.group].state
-                    return state == .voting || state == .learner || nodes[other] == .unsupported
+                    guard let replica = nodes[other]?.report?[layout.group] else {
+                        return nodes[other] == .unsupported
+                    }
+                    return [.voting, .learner].contains(replica.state) && !replica.isShortOfSpace
                 }
                 let available: [NodeID] = largestConnectedSet(of: current, nodes)
                 let quorum: Int = voters.count / 2 + 1

@@ -20,7 +20,8 @@ package enum LeaseTraffic {
     /// Repeating a registration renews it. A relaying node has no `state`, and assumes a repetition.
     package static func includes(_ operation: Operation, in state: @autoclosure () -> Keyspace?) -> Bool {
         switch operation {
-        case .fenced(_, let inner): includes(inner, in: state())
+        case .fenced(_, let inner), .typed(_, let inner): includes(inner, in: state())
+        case .leasedPut(let key, let value, _, false, .dedicated): isLeased(key, value: value, in: state())
         case .coordinate(.abandon): true
         case .coordinate(.act(let action)): includes(action: action.value, in: state)
         default: false
@@ -31,6 +32,12 @@ package enum LeaseTraffic {
     package static func includes(encoded payload: [UInt8], in state: @autoclosure () -> Keyspace?) -> Bool {
         guard payload.count <= maxBytes, let command = try? Command(decoding: payload) else { return false }
         return includes(command.operation, in: state())
+    }
+
+    /// Putting the same value with a TTL again renews a key.
+    private static func isLeased(_ key: [UInt8], value: [UInt8], in state: Keyspace?) -> Bool {
+        guard case .success(let item?)? = state?.get(key) else { return false }
+        return item.lease != nil && item.value == value
     }
 
     private static func includes(action: any Action, in state: () -> Keyspace?) -> Bool {
@@ -48,6 +55,13 @@ package enum LeaseTraffic {
             return item.lease != nil
         case ApplyKeyOperations.code:
             return (action as? ApplyKeyOperations)?.operations.allSatisfy { $0.verb == .unlock } ?? false
+        case RegisterInstance.code:
+            guard let new = (action as? RegisterInstance)?.instance, let old = state()?.instance(new.key)
+            else {
+                return false
+            }
+            return new.storedBytes <= old.storedBytes && new.checks.contains { $0.definition.kind == .ttl }
+                && new.checks.allSatisfy { old.indexOfCheck($0.id) != nil }
         case RegisterWorker.code: return holds(for: RegisterWorker.self) { $1.worker($0.name) != nil }
         case RegisterParticipant.code:
             return holds(for: RegisterParticipant.self) { $1.participant($0.name) != nil }

@@ -42,8 +42,8 @@ package struct StopCheckResult: Sendable {
         let missing: String = Set(risks.flatMap(\.unavailable)).sorted().joined(separator: ", ")
         let cause: String =
             missing.isEmpty
-            ? "there are too few other replicas; add some, or drain \(member)"
-            : "the replicas on \(missing) are unreachable or have not caught up"
+            ? "there are too few other replicas; add voters, or use parley ns set with --replicas or --nodes"
+            : "the replicas on \(missing) are unreachable, behind or out of disk space"
         var json: JSONWriter = JSONWriter()
         json.beginArray()
         for risk in risks {

@@ -272,5 +272,6 @@ extension HTTPAPI {
         return isMoving
             ? "wait until GET /ns/\(name) shows that its replicas have moved, or move them to nodes that work"
             : "first move its replicas with parley members drain or PATCH /ns/\(name), or delete it"
+                + "; a move needs a running quorum, so if that is lost for good, only a deletion helps"
     }
 }

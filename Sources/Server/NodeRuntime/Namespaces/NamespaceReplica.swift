@@ -191,6 +191,7 @@ final class NamespaceReplica: EnvironmentAccess {
         (isInTurn, environment.now) = (true, max(now, root.now))
         environment.replicaCount = root.environment.replicaCount
         components.services.clocks.updateWallTime()
+        core.node.setServesClients(root.servesClients)
         for phase in Self.openingPhases { scheduler.run(phase) }
     }
 

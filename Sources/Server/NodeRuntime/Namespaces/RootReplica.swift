@@ -39,6 +39,10 @@ final class RootReplica: EnvironmentAccess {
     var needsTurn = false
     /// Whether namespaces may be served with this node's copy of the catalogue and the permissions.
     var freshness: CatalogueFreshness = CatalogueFreshness(at: .zero)
+    /// Whether the node has started far enough for clients to reach it, also through a load balancer.
+    var servesClients: Bool = false {
+        didSet { core.node.setServesClients(servesClients) }
+    }
 
     init(components: NodeComponents, process: ProcessResources) {
         (environment, services) = (components.services.environment, components.services)

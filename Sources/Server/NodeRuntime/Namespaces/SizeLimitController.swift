@@ -104,6 +104,7 @@ final class SizeLimitController: EnvironmentAccess {
             return nil
         }
         return NamespaceSizeStats(
-            name: replica.namespace.baseName, maxBytes: limit.maxBytes, rejectsWrites: rejectsWrites)
+            name: replica.namespace.baseName, maxBytes: limit.maxBytes, usedBytes: used + limit.otherShards,
+            rejectsWrites: rejectsWrites)
     }
 }

@@ -271,7 +271,7 @@ private struct NodeView {
                 reason: node.replica.isStalled ? "the disk is not responding" : "the disk is full"),
             .init(
                 name: "memory", probes: [], isPassing: shortage?.kind != .memory,
-                reason: shortage?.message ?? "there is enough memory"),
+                reason: shortage?.message(in: configuration.namespace) ?? "there is enough memory"),
             .init(
                 name: "member", probes: [.readyz], isPassing: !isRemoved,
                 reason: "it was removed from the cluster"),

@@ -27,6 +27,8 @@ final class ReplicaSurvey: EnvironmentAccess {
     private var inFlight: [NodeID: (number: UInt64, sentAt: Instant)] = [:]
     /// The result of the last query to each peer.
     private(set) var results: [NodeID: (observation: NodeObservation, sentAt: Instant)] = [:]
+    /// The peers that run with data of another bootstrap or restore, and so belong to no quorum.
+    private(set) var foreignPeers: Set<NodeID> = []
     /// Whether this node reports itself as ready.
     var isReady: Bool = false
 
@@ -90,6 +92,9 @@ final class ReplicaSurvey: EnvironmentAccess {
     func handleReport(_ event: PeerReport) -> Bool {
         switch event {
         case .responded(let peer, let number, let status, let body) where Self.queryNumbers.contains(number):
+            foreignPeers.remove(peer)
+            if network.validator.isHistoryRejected(status, body, by: peer) { foreignPeers.insert(peer) }
+            if status == ProblemCode.misdirectedHost.status { root.locator.relocate(peer) }
             let report: ReplicaReport? = status == 200 ? try? ReplicaReport(decoding: body) : nil
             let failure: NodeObservation = PeerRouter.isUnknownRoute(status, body) ? .unsupported : .down
             record(report.map { .report($0) } ?? failure, of: peer, number: number)

@@ -14,6 +14,8 @@ final class StartupMonitor: EnvironmentAccess {
     private static let resolveTime: Instant.TimeAmount = .seconds(1)
     /// How long a new member waits for its first report, which may assign it replicas.
     private static let reportTimeout: Instant.TimeAmount = .seconds(30)
+    /// How long a node that is not ready delays the grace period of leases.
+    private static let maxGraceDelay: Instant.TimeAmount = .seconds(45)
     private static let logInterval: Instant.TimeAmount = .seconds(30)
     private static let maxLoggedGroups: Int = 8
 
@@ -37,6 +39,7 @@ final class StartupMonitor: EnvironmentAccess {
         self.root = root
         self.survey = survey
         self.connections = connections
+        root.servesClients = false
     }
 
     /// The checks for `/readyz`. They name no namespace, because the probe is public.
@@ -67,6 +70,10 @@ final class StartupMonitor: EnvironmentAccess {
         let interval: Int = Int(uptime.milliseconds) / Self.checksPerUptime
         deadline =
             now + .milliseconds(min(max(interval, Self.intervals.lowerBound), Self.intervals.upperBound))
+        // Without the root group a node is never ready, but it serves namespaces.
+        if uptime >= Self.maxGraceDelay || root.freshness.isUsable && !root.freshness.isConfirmed {
+            root.servesClients = true
+        }
         guard !environment.isStopping, root.core.outOfService == nil else { return }
         let hosted: [GroupID] = survey.namespaces(on: memberList.localID).map(\.group)
         guard !root.core.node.isRemoved else { return root.freshness.recordRemoval(hosted: hosted) }
@@ -88,6 +95,7 @@ final class StartupMonitor: EnvironmentAccess {
         guard readiness.isReady else { return }
         survey.isReady = !readiness.isLastResort
         deadline = .never
+        root.servesClients = true
         onReady()
     }
 
@@ -120,7 +128,11 @@ final class StartupMonitor: EnvironmentAccess {
             survey.query(
                 peer, at: root.core.leaderHint == nil ? ReplicaSurvey.path : ReplicaSurvey.startupPath)
             let last: NodeObservation = survey.results[peer]?.observation ?? .silent
-            nodes[peer] = last == .down && (isResolving || !unreachable.contains(peer)) ? .silent : last
+            let mayBeRunning: Bool =
+                !survey.foreignPeers.contains(peer) && (isResolving || !unreachable.contains(peer))
+            nodes[peer] = last == .down && mayBeRunning ? .silent : last
+            // Followers of the first release send each other no requests.
+            if last == .unsupported, root.level == .first { callers.insert(peer) }
         }
         return nodes
     }

@@ -204,7 +204,7 @@ final class ResourceLimitEnforcer: LoopComponent {
             }
             return (.storageFull, "the leader has too little free disk space")
         }
-        return (shortage.problem, shortage.message)
+        return (shortage.problem, shortage.message(in: configuration.namespace))
     }
 
     /// The approximate size of the store in bytes.
@@ -342,7 +342,9 @@ final class ResourceLimitEnforcer: LoopComponent {
         if isFull != usage.hasLoggedFull {
             usage.hasLoggedFull = isFull
             usage.nextWarning = now + .seconds(60)
-            let message = shortage.map { "writes that add data are rejected: \($0.message)" }
+            let message = shortage.map {
+                "writes that add data are rejected: \($0.message(in: configuration.namespace))"
+            }
             report(.warning(message ?? "memory is available again: writes are accepted"))
         } else if environment.isRoot, usage.used >= usage.budget.warning, now >= usage.nextWarning {
             usage.nextWarning = now + .seconds(60)

@@ -14,16 +14,17 @@ struct ResourcePressure: Equatable, Sendable {
     /// The memory limit, or the required disk space, in bytes.
     var threshold: Int
 
-    /// A description for clients and operators.
-    var message: String {
-        switch kind {
+    /// Returns a description for the clients and operators of a namespace, which is nil for the default one.
+    func message(in namespace: String?) -> String {
+        let compact: String = "POST \(namespace.map { "/ns/\($0)" } ?? "")/compact?keep=1"
+        return switch kind {
         case .memory:
             "\(node) uses \(mebibytes(current)) of its memory limit of \(mebibytes(threshold)) "
-                + "(--memory-limit). Delete keys, drop history (POST /compact?keep=1), or give the nodes "
+                + "(--memory-limit). Delete keys, drop history (\(compact)), or give the nodes "
                 + "more memory; `parley doctor` shows what uses the memory"
         case .disk:
             "\(node) has \(mebibytes(current)) free on its disk, and needs \(mebibytes(threshold)) for "
-                + "its log and the next checkpoint. Delete keys, drop history (POST /compact?keep=1), or "
+                + "its log and the next checkpoint. Delete keys, drop history (\(compact)), or "
                 + "make the disk larger"
         }
     }

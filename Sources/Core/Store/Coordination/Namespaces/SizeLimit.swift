@@ -9,12 +9,15 @@ package struct SizeLimit: FieldCodable, ActionResult {
     package static let validBytes: ClosedRange<Int> = (64 << 10)...(1 << 50)
     /// The margin for the history and for work in progress is this fraction of the share.
     private static let marginDivisor: Int = 16
+    private static let overdraftDivisor: Int = 4
     private static let minCacheBase: Int = 8 << 10
 
     /// The limit of the whole namespace; 0 for none.
     package var maxBytes: Int = 0
     /// The shard accepts new data while it is below this size. The shares of all shards add up to the limit.
     package var share: Int = 0
+    /// By how much one write may cross the share.
+    package var overdraft: Int = 0
     /// The size of the other shards, as last reported.
     package var otherShards: Int = 0
     /// The root group's log index from which these values were computed.
@@ -28,12 +31,14 @@ package struct SizeLimit: FieldCodable, ActionResult {
         let sizePart: Double = totalBytes > 0 ? Double(shardBytes) / Double(totalBytes) : equalPart
         self.maxBytes = maxBytes
         share = max(0, shardBytes + Int(Double(free) * (free > 0 ? (equalPart + sizePart) / 2 : sizePart)))
+        overdraft = maxBytes / shardCount / Self.overdraftDivisor
         otherShards = totalBytes - shardBytes
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&maxBytes)
         try f.hidden(&share)
+        try f.hidden(&overdraft)
         try f.hidden(&otherShards)
         try f.hidden(&version)
     }
@@ -47,9 +52,9 @@ package struct SizeLimit: FieldCodable, ActionResult {
         isSet ? 1 << (Int.bitWidth - 1 - max(share, Self.minCacheBase).leadingZeroBitCount) : .max
     }
 
-    /// A write may cross the share, or else a value larger than the share could never be stored.
+    /// A write may cross the share, or else the last free space would be in pieces too small to use.
     package func admits(_ added: Int, used: Int) -> Bool {
-        !isSet || added <= 0 || used < share && used + added + otherShards <= maxBytes
+        !isSet || added <= 0 || used < share && used + added <= min(share + overdraft, maxBytes - otherShards)
     }
 
     /// Whether the difference to the committed limit is worth a log entry.
@@ -124,6 +129,9 @@ extension Keyspace {
     mutating func sizeRejection(of command: CoordinationCommand) -> Rejection? {
         let operation: Operation = .coordinate(command)
         guard !(operation.action is any KeyWritingAction) else { return nil }
+        if LeaseTraffic.includes(operation, in: self), operation.storedBytes <= LeaseTraffic.maxBytes {
+            return nil
+        }
         if operation.consumesSpace { return sizeRejection(adding: operation.storedBytes) }
         guard storedBytes > sizeLimit.share + sizeLimit.margin, usesReserve(operation),
             operation.storedBytes > Self.smallUpdateBytes
