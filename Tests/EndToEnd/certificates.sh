@@ -138,6 +138,9 @@ same "it gets no more data" 404 "$(as alice 3 '/kv/secret?consistency=stale' -o 
 check "the command line rejects it" grep -q 'certificate revoked' <<<"$(cli get first --timeout 1s --endpoints "$(url 3)" || true)"
 same "also on a watch that was open" 0 "$(grep -c after-revocation stream.out || true)"
 same "but not the others" 1 "$(cli get secret --endpoints "$(url 2)")"
+end TERM 2
+start_tls 2
+check "a restarted node does not wait for the revoked one" within 30 as alice 2 /readyz -f -o /dev/null
 
 end KILL 3
 NODES="1 4"

@@ -18,6 +18,8 @@ final class ReplicaSurvey: EnvironmentAccess {
     static let timeout: Instant.TimeAmount = .seconds(3)
     /// A replica lags if its leader has not confirmed it for this many election timeouts.
     private static let maxLagInTimeouts: Int = 4
+    /// libcurl's text for a revoked, expired or untrusted certificate.
+    private static let certificateError: String = "SSL certificate problem"
 
     let environment: NodeEnvironment
     private let root: RootReplica
@@ -27,8 +29,8 @@ final class ReplicaSurvey: EnvironmentAccess {
     private var inFlight: [NodeID: (number: UInt64, sentAt: Instant)] = [:]
     /// The result of the last query to each peer.
     private(set) var results: [NodeID: (observation: NodeObservation, sentAt: Instant)] = [:]
-    /// The peers that run with data of another bootstrap or restore, and so belong to no quorum.
-    private(set) var foreignPeers: Set<NodeID> = []
+    /// The peers that run, but belong to no quorum: they have another history or an invalid certificate.
+    private(set) var excludedPeers: Set<NodeID> = []
     /// Whether this node reports itself as ready.
     var isReady: Bool = false
 
@@ -92,13 +94,14 @@ final class ReplicaSurvey: EnvironmentAccess {
     func handleReport(_ event: PeerReport) -> Bool {
         switch event {
         case .responded(let peer, let number, let status, let body) where Self.queryNumbers.contains(number):
-            foreignPeers.remove(peer)
-            if network.validator.isHistoryRejected(status, body, by: peer) { foreignPeers.insert(peer) }
+            excludedPeers.remove(peer)
+            if network.validator.isHistoryRejected(status, body, by: peer) { excludedPeers.insert(peer) }
             if status == ProblemCode.misdirectedHost.status { root.locator.relocate(peer) }
             let report: ReplicaReport? = status == 200 ? try? ReplicaReport(decoding: body) : nil
             let failure: NodeObservation = PeerRouter.isUnknownRoute(status, body) ? .unsupported : .down
             record(report.map { .report($0) } ?? failure, of: peer, number: number)
-        case .failed(let peer, let number, _, _) where Self.queryNumbers.contains(number):
+        case .failed(let peer, let number, let reason, _) where Self.queryNumbers.contains(number):
+            if reason.contains(Self.certificateError) { excludedPeers.insert(peer) }
             root.locator.relocate(peer)
             record(.down, of: peer, number: number)
         default: return false

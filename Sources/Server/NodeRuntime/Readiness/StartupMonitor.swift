@@ -129,7 +129,7 @@ final class StartupMonitor: EnvironmentAccess {
                 peer, at: root.core.leaderHint == nil ? ReplicaSurvey.path : ReplicaSurvey.startupPath)
             let last: NodeObservation = survey.results[peer]?.observation ?? .silent
             let mayBeRunning: Bool =
-                !survey.foreignPeers.contains(peer) && (isResolving || !unreachable.contains(peer))
+                !survey.excludedPeers.contains(peer) && (isResolving || !unreachable.contains(peer))
             nodes[peer] = last == .down && mayBeRunning ? .silent : last
             // Followers of the first release send each other no requests.
             if last == .unsupported, root.level == .first { callers.insert(peer) }
