@@ -135,9 +135,9 @@ import Testing
             guard ProcessLimits.raiseDescriptorLimit(100) == 200 else { exit(2) }
             guard ProcessLimits.raiseDescriptorLimit(250) == 250 else { exit(3) }
             guard ProcessLimits.raiseDescriptorLimit(1000) == 300 else { exit(4) }
-            var last: Int32 = 0
-            while case let next = open("/dev/null", O_RDONLY), next >= 0 { last = next }
-            guard last == 299 else { exit(5) }
+            // The child inherits descriptors with arbitrary numbers, so the last one opened need not be 299.
+            while open("/dev/null", O_RDONLY) >= 0 {}
+            guard errno == EMFILE, fcntl(299, F_GETFD) >= 0, dup2(299, 300) < 0 else { exit(5) }
         }
     }
 }
