@@ -54,6 +54,10 @@ final class FaultyDisk: Disk, Sendable {
         try check(.allocate, file.path)
         try disk.allocate(file, count: count)
     }
+    func truncate(_ file: DiskFile, to length: Int) throws(DiskError) {
+        try check(.write, file.path)
+        try disk.truncate(file, to: length)
+    }
     func sync(_ file: DiskFile) throws(DiskError) {
         try checkSync(file.path)
         try disk.sync(file)

@@ -1,4 +1,5 @@
 import NodeCore
+import Platform
 import Primitives
 import Replication
 import Store
@@ -53,6 +54,25 @@ import Testing
         let empty: DiskBudget = DiskBudget(checkpoint: 0, largestNamespace: 0, relativeSize: 1)
         #expect(!empty.isShort(free: 5 << 20, wasShort: true))
         #expect(48 * empty.logLimit(usual: 64 << 20, volume: 1 << 40, replicas: 48) <= 64 << 20)
+    }
+
+    @Test func `a node with many replicas starts to free space earlier`() {
+        func level(replicas: Int) -> DiskBudget.Level {
+            let node = ResourceUsage(replicas: replicas)
+            return DiskBudget(checkpoint: 0, largestNamespace: 0, relativeSize: 1, node: node)
+                .level(free: 100 << 20)
+        }
+        #expect(level(replicas: 1) == .ample && level(replicas: 48) == .low)
+    }
+
+    @Test func `the log and large checkpoints leave a reserve for the checkpoint after a deletion`() throws {
+        let directory = "/tmp/parley-reserve-\(Entropy.seed())"
+        try Files.createDirectory(directory)
+        defer { try? Files.removeRecursively(directory) }
+        var reserve = DiskReserve(in: directory)
+        reserve.allocate()
+        let releases = [Int.max, .max, 40 << 20, 1_000, 1_000].map { reserve.release(forCheckpointOf: $0) }
+        #expect(releases == [true, false, false, true, false])
     }
 
     @Test func `the history of all shards counts`() {

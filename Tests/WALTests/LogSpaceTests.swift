@@ -29,13 +29,15 @@ import WAL
         while try wal.prepareSpare() {}
         disk.capacity = disk.usedBytes
         try wal.resizeSegments(to: small.segmentBytes)
+        #expect(disk.usedBytes <= 2 * small.segmentBytes)
+        #expect(try contents(wal) == entries(1...5))
         try wal.append(entries: entries(6...7))
         try wal.compact(below: index(6))
         #expect(disk.usedBytes == small.segmentBytes)
         #expect(try contents(openLog(disk.afterCrash(seed: 1), limits: large)) == entries(6...7))
     }
 
-    @Test(arguments: 0..<16) func `a crash while resizing loses nothing`(step: Int) throws {
+    @Test(arguments: 0..<20) func `a crash while resizing loses nothing`(step: Int) throws {
         let disk: SimulatedDisk = try makeDisk(limits: large)
         var wal = try openLog(disk, limits: large)
         let state: HardState = HardState(term: Term(1), vote: NodeID(2), commit: index(5))

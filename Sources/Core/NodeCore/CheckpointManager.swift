@@ -13,6 +13,8 @@ public enum CheckpointCommand: Sendable {
     case abort
     /// The disk is full: remove the checkpoints before this one, and keep only the next one that is written.
     case dropFallback(newest: LogPosition)
+    /// Turn the rate limit for writing on or off.
+    case throttle(Bool)
     /// Read a part of a checkpoint for a peer.
     case serve(PeerRequestID, LogPosition, offset: UInt64, count: UInt64)
     /// Prepare to receive the leader's snapshot.
@@ -57,6 +59,7 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
     private var served = ServedCheckpoints()
     /// Whether the previous checkpoint and its log stay after the next checkpoint, in case that is damaged.
     private var keepsFallback: Bool = true
+    private var isThrottled: Bool = true
 
     /// A checkpoint being written.
     private struct Writing: ~Copyable {
@@ -104,6 +107,7 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
                 keepsFallback = false
                 // After a failure, the next checkpoint removes them or reports the error.
                 if !served.isDamaged(newest) { try? removeCheckpoints(before: newest) }
+            case .throttle(let isOn): isThrottled = isOn
             case .serve(let request, let position, let offset, let count):
                 let isServed = serve(request, position, offset, count, into: &reports)
                 if !isServed, let reason = served.report(position, at: now) {
@@ -154,7 +158,7 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
                 return
             }
             try current.file.append(chunk)
-            deadline = max(now, current.started + Self.time(for: current.file.bytes))
+            deadline = isThrottled ? max(now, current.started + Self.time(for: current.file.bytes)) : now
             writing = consume current
         } catch {
             try? current.file.abandon()

@@ -33,6 +33,8 @@ public protocol Disk {
     func write(_ bytes: [UInt8], to file: DiskFile, at offset: Int) throws(DiskError)
     /// Makes the file `count` bytes long and reserves the space for it, as far as the file system can.
     func allocate(_ file: DiskFile, count: Int) throws(DiskError)
+    /// Shortens the file to `length` bytes, a multiple of 512.
+    func truncate(_ file: DiskFile, to length: Int) throws(DiskError)
     /// Makes the file's data and length durable. After a failure its state is unknown, and a retry would
     /// falsely succeed (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
     func sync(_ file: DiskFile) throws(DiskError)

@@ -10,7 +10,7 @@ struct Segment {
     /// Only the newest segment stays open, so that a long log needs no more descriptors than a short one.
     private(set) var file: DiskFile
     /// The file's length.
-    let size: Int
+    private(set) var size: Int
     /// The log's last position when this segment was started.
     let base: LogPosition
     private(set) var isOpen: Bool = true
@@ -19,6 +19,15 @@ struct Segment {
         guard !isOpen else { return }
         file = try disk.open(file.path)
         isOpen = true
+    }
+
+    /// Frees the unused end of a segment whose successor is durable.
+    mutating func truncate(to length: Int, on disk: some Disk) throws(DiskError) {
+        guard length < size else { return }
+        try open(on: disk)
+        defer { close(on: disk) }
+        try disk.truncate(file, to: length)
+        size = length
     }
 
     mutating func close(on disk: some Disk) {

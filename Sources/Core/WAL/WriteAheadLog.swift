@@ -216,7 +216,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     // MARK: - Segments
 
     /// Changes the size of future segments, which frees the spares. A larger current segment ends early if
-    /// there is space for the next one, so that compaction can free it too.
+    /// there is space for the next one, which frees its unused part too.
     public mutating func resizeSegments(to bytes: Int) throws(WALError) {
         try checkUsable()
         do {
@@ -227,8 +227,14 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         guard tail.capacity > bytes, bytesPending == 0 else { return }
         while try prepareSpare() {}
         guard !segmentDirectory.spares.isEmpty else { return }
+        let end: Int = aligned(tail.end, to: SegmentHeader.byteCount)
         rollOver(needing: 0)
         try sync()
+        do {
+            try segments[segments.count - 2].truncate(to: end, on: segmentDirectory.disk)
+        } catch {
+            throw failed(error)
+        }
     }
 
     private mutating func addSegment(_ batch: Batch) throws(DiskError) {

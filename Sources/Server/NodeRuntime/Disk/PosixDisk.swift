@@ -130,7 +130,7 @@ public struct PosixDisk: Disk, Sendable {
     }
 
     /// Shortens a file (`ftruncate`).
-    func truncate(_ file: DiskFile, to length: Int) throws(DiskError) {
+    public func truncate(_ file: DiskFile, to length: Int) throws(DiskError) {
         try check(.write, file.path) { ftruncate(file.number, length) }
     }
 

@@ -39,6 +39,7 @@ struct ReadOnlyDisk: Disk, Sendable {
 
     func write(_ bytes: [UInt8], to file: DiskFile, at offset: Int) {}
     func allocate(_ file: DiskFile, count: Int) {}
+    func truncate(_ file: DiskFile, to length: Int) {}
     func sync(_ file: DiskFile) {}
     func syncAndDropCache(_ file: DiskFile) {}
     func syncDirectory(_ path: String) {}

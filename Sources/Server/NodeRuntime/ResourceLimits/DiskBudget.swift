@@ -13,8 +13,11 @@ struct DiskBudget {
     static let minFree: Int = 4 << 20
     /// The most that the largest namespace leaves to the smaller ones.
     private static let maxHeadroom: Int = 64 << 20
-    private static let criticalMargin: Int = 8 << 20
-    private static let lowMargin: Int = 32 << 20
+    private static let minMargin: Int = 8 << 20
+    private static let maxMargin: Int = 64 << 20
+    private static let marginPerReplica: Int = 1 << 20
+    /// How many margins of free space are ample.
+    private static let ampleMargins: Int = 4
     private static let minSegment: Int = 256 << 10
 
     /// The size of the replica's next checkpoint.
@@ -22,21 +25,26 @@ struct DiskBudget {
     /// The free space below which the replica rejects writes. It is larger for a larger namespace, so the one
     /// that fills the disk stops first, and deleting data lowers it.
     let needed: Int
+    /// The space for the writes that arrive while the node frees space, which takes longer with more data
+    /// and more replicas.
+    private let margin: Int
 
-    init(checkpoint: Int, largestNamespace: Int, relativeSize: Double) {
+    init(checkpoint: Int, largestNamespace: Int, relativeSize: Double, node: ResourceUsage = ResourceUsage())
+    {
+        margin = min(Self.maxMargin, max(Self.minMargin, node.state + node.replicas * Self.marginPerReplica))
         self.checkpoint = checkpoint
         let headroom: Int = Int(Double(min(Self.maxHeadroom, largestNamespace)) * relativeSize)
         needed = Self.minFree + checkpoint + headroom
     }
 
     func level(free: Int) -> Level {
-        if free < needed + Self.criticalMargin { return .critical }
-        return free < needed + Self.lowMargin ? .low : .ample
+        if free < needed + margin { return .critical }
+        return free < needed + Self.ampleMargins * margin ? .low : .ample
     }
 
     /// Once writes are rejected, extra space must be free before they resume.
     func isShort(free: Int, wasShort: Bool) -> Bool {
-        free < needed + (wasShort ? min(Self.criticalMargin, needed / 4) : 0)
+        free < needed + (wasShort ? min(Self.minMargin, needed / 4) : 0)
     }
 
     /// Returns whether all logs can preallocate as usual without making space low again.

@@ -1,38 +1,32 @@
 import WAL
 
-/// A file that reserves a few MB of disk space. If other programs fill the disk, deleting it frees space for
-/// the checkpoint that allows the log to be compacted.
+/// A file that reserves disk space, so that deleting data leads out of a disk that other programs have
+/// filled. One part lets the log reach the deletion, and the other fits the checkpoint that compacts the log.
 struct DiskReserve {
-    static let bytes = 4 << 20
+    static let partBytes: Int = 4 << 20
+    static let bytes: Int = 2 * partBytes
 
-    let directory: String
-    private var isAllocated = false
+    private let path: String
+    private let disk: PosixDisk = PosixDisk()
+    private var isComplete: Bool = false
 
-    init(in directory: String) { self.directory = directory }
+    init(in directory: String) { path = directory + "/reserve" }
 
-    private var path: String { directory + "/reserve" }
-
-    /// Creates the reserve if it does not exist. Does nothing if there is not enough free space.
+    /// Creates or completes the reserve, as far as there is space.
     mutating func allocate() {
-        guard !isAllocated else { return }
-        do throws(DiskError) {
-            let file = try PosixDisk().create(path)
-            defer { PosixDisk().close(file) }
-            try PosixDisk().allocate(file, count: Self.bytes)
-            isAllocated = true
-        } catch {
-            try? PosixDisk().remove(path)
-        }
+        guard !isComplete, let file = (try? disk.open(path)) ?? (try? disk.create(path)) else { return }
+        defer { disk.close(file) }
+        isComplete = (try? disk.allocate(file, count: Self.bytes)) != nil
     }
 
-    /// Deletes the reserve. Returns false if there was none.
-    @discardableResult mutating func release() -> Bool {
-        isAllocated = false
-        do throws(DiskError) {
-            try PosixDisk().remove(path)
-            return true
-        } catch {
-            return false
-        }
+    /// Frees the first part, or both if the checkpoint is small enough to be completed in the second.
+    /// Returns whether any space was freed.
+    @discardableResult mutating func release(forCheckpointOf bytes: Int = .max) -> Bool {
+        let kept: Int = bytes <= Self.partBytes ? 0 : Self.partBytes
+        guard let file = try? disk.open(path) else { return false }
+        defer { disk.close(file) }
+        guard let size = try? disk.size(of: file), size > kept else { return false }
+        isComplete = false
+        return (try? disk.truncate(file, to: kept)) != nil
     }
 }

@@ -62,7 +62,7 @@ final class DiskSpaceMonitor: EnvironmentAccess {
         guard let disk = FileSystemSpace(of: configuration.dataDirectory) else { return }
         let budget: DiskBudget = DiskBudget(
             checkpoint: core.node.replica.keyspace.checkpointBytes, largestNamespace: ledger.largest(\.state),
-            relativeSize: account.relativeSize(\.state))
+            relativeSize: account.relativeSize(\.state), node: ledger.total)
         assess(budget, free: disk.free)
         let level: DiskBudget.Level = ledger.diskLevel
         ledger.checkpoints.capacity = level == .ample ? ResourceLedger.concurrentCheckpoints : 1
@@ -74,9 +74,12 @@ final class DiskSpaceMonitor: EnvironmentAccess {
         {
             shrunkAt = nil
             queues.disk.deliver(.resize(segmentBytes: segment))
+            queues.checkpoints.deliver(.throttle(true))
         }
         if environment.isRoot {
-            if disk.free > budget.needed + 2 * DiskReserve.bytes { ledger.reserve.allocate() }
+            if !budget.isShort(free: disk.free - DiskReserve.bytes, wasShort: true) {
+                ledger.reserve.allocate()
+            }
         } else if disk.free > budget.checkpoint {
             let limit: Int = budget.logLimit(
                 usual: configuration.checkpointLogBytes, volume: disk.total,
@@ -130,6 +133,8 @@ final class DiskSpaceMonitor: EnvironmentAccess {
         let small: Int = DiskBudget.smallSegment(usual: segment)
         guard shrunkAt != nil else {
             shrunkAt = now
+            // Otherwise a fast writer fills the disk before a checkpoint can free the log.
+            queues.checkpoints.deliver(.throttle(false))
             return queues.disk.deliver(.resize(segmentBytes: small))
         }
         // Deletions may be queued behind a write that waits for space.
@@ -152,7 +157,9 @@ final class DiskSpaceMonitor: EnvironmentAccess {
         // A checkpoint that can't be completed would take the last space from all logs.
         let missing: Int = budget.checkpoint + 2 * small - free
         guard
-            missing <= 0 || missing <= DiskReserve.bytes && ledger.reserve.release()
+            missing <= 0
+                || missing <= DiskReserve.partBytes
+                    && ledger.reserve.release(forCheckpointOf: budget.checkpoint)
                 || budget.checkpoint < free
         else { return }
         lastAttempt = isLogShort ? nil : attempt

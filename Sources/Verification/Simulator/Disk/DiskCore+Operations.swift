@@ -325,6 +325,12 @@ extension DiskCore {
         if isFull { throw noSpaceError(.allocate, file.path) }
     }
 
+    mutating func truncate(_ file: DiskFile, to length: Int) throws(DiskError) {
+        let crashes: Bool = try beginMutation(.write, file.path)
+        state.change(try number(file, .write)) { $0.truncate(to: length) }
+        if crashes { throw crashError(.write, file.path) }
+    }
+
     mutating func sync(_ file: DiskFile) throws(DiskError) {
         _ = try syncFile(file)
     }

@@ -246,6 +246,10 @@ extension SimulatedDisk: Disk {
     public func allocate(_ file: DiskFile, count: Int) throws(DiskError) {
         try core.allocate(file, count: count)
     }
+    /// Shortens a file.
+    public func truncate(_ file: DiskFile, to length: Int) throws(DiskError) {
+        try core.truncate(file, to: length)
+    }
     /// Makes a file's contents and size durable.
     public func sync(_ file: DiskFile) throws(DiskError) { try core.sync(file) }
     /// Syncs a file and drops its cached data. Sectors that a failed sync or lost write left only in the

@@ -106,11 +106,11 @@ struct SimulatedFile: Sendable {
         growFlags(Self.sectors(count))
     }
 
-    mutating func truncate() {
-        save(0, through: Self.sectors(bytes.count) - 1, marking: [])
-        bytes.removeAll()
-        unreadable.removeAll()
-        lowestSize = 0
+    mutating func truncate(to length: Int = 0) {
+        save(Self.sectors(length), through: Self.sectors(bytes.count) - 1, marking: [])
+        bytes.removeLast(bytes.count - length)
+        unreadable.removeAll { $0 >= Self.sectors(length) }
+        lowestSize = min(lowestSize, length)
     }
 
     private mutating func growFlags(_ count: Int) {

@@ -125,6 +125,7 @@ enum TraceText {
         case .write(_, let reference): "write checkpoint \(reference.position)"
         case .abort: "abort checkpoint"
         case .dropFallback: "drop older checkpoints"
+        case .throttle(let isOn): "throttle \(isOn ? "on" : "off")"
         case .serve(_, let position, let offset, _): "serve snapshot \(position) from offset \(offset)"
         case .beginReceiving(let reference): "begin receiving snapshot \(reference.position)"
         case .receive(_, let offset, let bytes, let isLast):
