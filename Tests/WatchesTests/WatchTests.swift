@@ -89,6 +89,17 @@ import WatchProtocol
         #expect(lines[0]["bookmark"] == nil)
     }
 
+    @Test func `a watch from the first revision of an empty store waits without work`() {
+        var account = ReferenceLog()
+        var member = Member()
+        member.add(1, .prefix("", from: .from(Revision(1))))
+        _ = member.settle()
+        #expect(member.watches.deadline > .zero)
+        account.put("k", "v")
+        member.apply(account.log)
+        #expect(member.settle().revisions(1) == [2])
+    }
+
     @Test func `a watch from a past revision replays the retained history`() {
         var account = ReferenceLog()
         var member = Member()

@@ -152,6 +152,8 @@ extension WatchTable {
             guard countSentRevision(to: slot, into: &effects) else { return .finished }
             changeIndex = end
         }
+        // A store's first revision has no change. Without this the stream would be queued again forever.
+        if watchers[Int(slot)].next <= frontier { finishRevision(slot, frontier) }
         unsyncedCount -= 1
         join(slot)
         return .finished
