@@ -72,6 +72,7 @@ let package = Package(
         .executable(name: "parley", targets: ["parley"]),
         .library(name: "ParleyClient", targets: ["ParleyClient"]),
         .executable(name: "parley-lab", targets: ["parley-lab"]),
+        .library(name: "parley-simulation", type: .dynamic, targets: ["CSimulationPreload"]),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
@@ -182,11 +183,16 @@ let package = Package(
                 "Linearizability",
                 "WatchProtocol", "Watches",
             ], pure + uncheckedExclusivity),
+        target("Verification/CSimulation"),
+        target("Verification/CSimulationPreload", ["CSimulation"]),
+        target(
+            "Verification/NodeSimulator",
+            ["Primitives", "JSON", "Platform", "Linearizability", "Simulator", "CSimulation"]),
         program(
             "Verification/parley-lab",
             [
                 "Primitives", "JSON", "Platform", "ParleyClient", "Linearizability", "Simulator",
-                "CLISupport",
+                "NodeSimulator", "CLISupport",
                 "Commands",
                 arguments,
             ]),

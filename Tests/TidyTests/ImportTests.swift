@@ -11,9 +11,10 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "CChecksum": ([], []), "CPlatform": ([], []), "CCurl": ([], []), "COpenAPI": ([], []),
         "CWebUI": ([], []), "CMemory": ([], []), "COpenSSL": ([], []), "CNghttp2": ([], []),
+        "CSimulation": ([], []),
     ],
     [
-        "Primitives": (["CChecksum"], [])
+        "Primitives": (["CChecksum"], []), "CSimulationPreload": (["CSimulation"], []),
     ],
     [
         "Clocks": (["Primitives"], []),
@@ -111,6 +112,12 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         )
     ],
     [
+        "NodeSimulator": (
+            ["Primitives", "JSON", "Platform", "Linearizability", "Simulator", "CSimulation"],
+            ["Glibc", "Synchronization"]
+        )
+    ],
+    [
         "parley": (
             [
                 "Primitives", "JSON", "Links", "Platform", "Telemetry", "TLS", "NodeRuntime",
@@ -121,7 +128,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "parley-lab": (
             [
                 "Primitives", "JSON", "Platform", "ParleyClient", "Linearizability", "Simulator",
-                "CLISupport",
+                "NodeSimulator", "CLISupport",
                 "Commands",
                 "ArgumentParser",
             ], ["Glibc", "Synchronization"]

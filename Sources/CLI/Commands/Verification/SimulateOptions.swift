@@ -19,7 +19,8 @@ package struct SimulateOptions: ParsableArguments {
             changes), scarce (low bandwidth, little memory), wide (50 voters), long (5 nodes, 24 h, few \
             faults), lifecycle (bootstraps, joins, replacements, lost disks and restores, so that several \
             histories meet), placement (12 machines whose namespaces move while they fail), planner (500 \
-            machines with 5,000 modelled groups).
+            machines with 5,000 modelled groups), node (real parley processes with all APIs and an \
+            operator; its runs depend on the build).
 
             Exits with 1 if any run fails. Each failure is reported with the command that reproduces it, \
             its last steps, and a smaller run that fails in the same way.
@@ -56,8 +57,8 @@ package struct SimulateOptions: ParsableArguments {
         @Option(
             help: ArgumentHelp(
                 """
-                The simulation profile: lite, std, members, scarce, wide, long, lifecycle, placement or \
-                planner.
+                The simulation profile: lite, std, members, scarce, wide, long, lifecycle, placement, \
+                planner or node.
                 """,
                 valueName: "name"))
         package var profile = ProfileName.std
@@ -110,5 +111,5 @@ package struct SimulateOptions: ParsableArguments {
 
 /// The values of `--profile`.
 package enum ProfileName: String, CaseIterable, ExpressibleByArgument {
-    case lite, std, members, scarce, wide, long, lifecycle, placement, planner
+    case lite, std, members, scarce, wide, long, lifecycle, placement, planner, node
 }

@@ -82,7 +82,7 @@ enum ScheduledEvent: Sendable {
 }
 
 /// A priority queue of events, ordered by time. Events with the same time are in insertion order.
-struct EventQueue<Event> {
+package struct EventQueue<Event> {
     private struct Entry {
         var time: Int64
         var order: UInt64
@@ -100,7 +100,9 @@ struct EventQueue<Event> {
     var count: Int { heap.count }
     var nextTime: Int64? { heap.first?.time }
 
-    mutating func add(_ event: Event, at time: Int64) {
+    package init() {}
+
+    package mutating func add(_ event: Event, at time: Int64) {
         lastOrder += 1
         let entry = Entry(time: time, order: lastOrder, event: event)
         var index = heap.count
@@ -114,7 +116,7 @@ struct EventQueue<Event> {
         heap[index] = entry
     }
 
-    mutating func popFirst() -> (time: Int64, due: Event)? {
+    package mutating func popFirst() -> (time: Int64, due: Event)? {
         guard let first = heap.first, let last = heap.popLast() else { return nil }
         let count = heap.count
         guard count > 0 else { return (first.time, first.event) }

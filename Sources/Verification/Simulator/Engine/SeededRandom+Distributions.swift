@@ -1,34 +1,35 @@
 // Random distributions for the simulator. They use only integers, because floating point can differ between
 // machines and a seed must produce the same run everywhere.
 
-import Primitives
+package import Primitives
 
 extension SeededRandom {
     /// Returns a number in `0..<bound`, or 0 if that range is empty.
-    mutating func below(_ bound: Int) -> Int { bound > 0 ? Int(next(below: UInt64(bound))) : 0 }
+    package mutating func below(_ bound: Int) -> Int { bound > 0 ? Int(next(below: UInt64(bound))) : 0 }
 
     /// Returns a uniformly distributed number in the range.
-    mutating func number(in range: ClosedRange<Int>) -> Int {
+    package mutating func number(in range: ClosedRange<Int>) -> Int {
         range.lowerBound + below(range.upperBound - range.lowerBound + 1)
     }
 
     /// Returns true with a probability of `perMillion` in a million.
-    mutating func happens(_ perMillion: Int) -> Bool {
+    package mutating func happens(_ perMillion: Int) -> Bool {
         perMillion > 0 && below(1_000_000) < perMillion
     }
 
     /// Returns true with probability one half.
-    mutating func coinFlip() -> Bool { next() & 1 == 0 }
+    package mutating func coinFlip() -> Bool { next() & 1 == 0 }
 
     /// Returns a uniformly distributed duration between the bounds, inclusive.
-    mutating func duration(_ from: Instant.TimeAmount, _ to: Instant.TimeAmount) -> Instant.TimeAmount {
+    package mutating func duration(_ from: Instant.TimeAmount, _ to: Instant.TimeAmount) -> Instant.TimeAmount
+    {
         Instant.TimeAmount(
             nanoseconds: from.nanoseconds + Int64(below(Int(to.nanoseconds - from.nanoseconds) + 1)))
     }
 
     /// Returns a log-uniformly distributed number in the range, so that each order of magnitude is equally
     /// likely. The lower bound must be positive.
-    mutating func logUniform(_ range: ClosedRange<Int>) -> Int {
+    package mutating func logUniform(_ range: ClosedRange<Int>) -> Int {
         // Returns approximately 16 * log2(number), interpolating linearly between powers of two.
         func logarithm(_ number: Int) -> Int {
             let exponent = 63 - number.leadingZeroBitCount
@@ -46,7 +47,9 @@ extension SeededRandom {
     }
 
     /// Returns a log-uniformly distributed duration between the bounds.
-    mutating func logUniform(_ from: Instant.TimeAmount, _ to: Instant.TimeAmount) -> Instant.TimeAmount {
+    package mutating func logUniform(_ from: Instant.TimeAmount, _ to: Instant.TimeAmount)
+        -> Instant.TimeAmount
+    {
         Instant.TimeAmount(nanoseconds: Int64(logUniform(Int(from.nanoseconds)...Int(to.nanoseconds))))
     }
 
@@ -64,5 +67,5 @@ extension SeededRandom {
     }
 
     /// Returns a random element.
-    mutating func pick<Element>(_ elements: [Element]) -> Element { elements[below(elements.count)] }
+    package mutating func pick<Element>(_ elements: [Element]) -> Element { elements[below(elements.count)] }
 }

@@ -1,27 +1,27 @@
 /// Statistics of one or more runs.
 public struct Statistics: Sendable {
     /// The number of runs.
-    public internal(set) var runs = 0
+    public package(set) var runs = 0
     /// Virtual time, in nanoseconds.
-    public internal(set) var virtualTime: Int64 = 0
+    public package(set) var virtualTime: Int64 = 0
     /// Events taken from the event queue.
-    public internal(set) var events: UInt64 = 0
+    public package(set) var events: UInt64 = 0
     /// Steps emitted to observers.
     public internal(set) var steps: UInt64 = 0
     /// Event loop iterations.
-    public internal(set) var turns = 0
+    public package(set) var turns = 0
     /// Requests between nodes.
     public internal(set) var peerRequests = 0
     /// Bytes of requests and responses between nodes.
-    public internal(set) var bytes = 0
+    public package(set) var bytes = 0
     /// Client operations.
-    public internal(set) var operations = 0
+    public package(set) var operations = 0
     /// Operations that returned a result from the store.
-    public internal(set) var completed = 0
+    public package(set) var completed = 0
     /// Operations that were definitely rejected.
-    public internal(set) var rejected = 0
+    public package(set) var rejected = 0
     /// Operations with an unknown outcome.
-    public internal(set) var unknown = 0
+    public package(set) var unknown = 0
     /// Elections won.
     public internal(set) var elections = 0
     /// Checkpoints written.
@@ -41,7 +41,7 @@ public struct Statistics: Sendable {
     /// Creates empty statistics.
     public init() {}
 
-    mutating func count(_ kind: String) {
+    package mutating func count(_ kind: String) {
         if let index = faults.firstIndex(where: { $0.kind == kind }) {
             faults[index].count += 1
         } else {

@@ -14,6 +14,13 @@ public class ProcessSimulation {
         public let hash: TraceHash
         /// The run's statistics. `faults` holds the number of times that each situation occurred.
         public let statistics: Statistics
+
+        package init(violation: Violation?, at: Instant, hash: TraceHash, statistics: Statistics) {
+            self.violation = violation
+            self.at = at
+            self.hash = hash
+            self.statistics = statistics
+        }
     }
 
     /// Something that happens in a node, to which a profile may react.

@@ -1,12 +1,10 @@
 import ArgumentParser
 import CLISupport
 import Commands
+import NodeSimulator
 import Platform
+import Primitives
 import Simulator
-
-#if PARLEY_PLANTED
-    import Primitives
-#endif
 
 /// Runs simulated clusters.
 struct SimulateCommand: ParsableCommand {
@@ -28,7 +26,8 @@ struct SimulateCommand: ParsableCommand {
         }
         let trial = SimulateTrial(
             name: clusters.profile, nodes: clusters.nodes, reduction: reduction,
-            plant: clusters.plant)
+            plant: clusters.plant,
+            programs: clusters.profile == .node ? try .find(plant: clusters.plant) : nil)
         if failures.worker {
             return SimulateWorker(trial: trial, countsMarks: failures.marks).run(
                 from: runs.from?.number ?? 0, count: runs.seeds ?? 1)
@@ -55,6 +54,7 @@ struct SimulateCommand: ParsableCommand {
     private func plant() throws(CommandFailure) {
         guard let name = clusters.plant else { return }
         #if PARLEY_PLANTED
+            if clusters.profile == .node, PlantedMachineBug(rawValue: name) != nil { return }
             guard let bug = PlantedBug.allCases.first(where: { "\($0)" == name }) else {
                 throw .usage("--plant: there is no bug named \(name)")
             }
@@ -66,7 +66,7 @@ struct SimulateCommand: ParsableCommand {
 }
 
 extension Profile {
-    /// Converts a profile name. Returns nil for those that a ``ProcessSimulation`` runs.
+    /// Converts a profile name. Returns nil for those that have no plan.
     init?(_ name: ProfileName) {
         switch name {
         case .lite: self = .lite
@@ -75,7 +75,7 @@ extension Profile {
         case .scarce: self = .scarce
         case .wide: self = .wide
         case .long: self = .long
-        case .lifecycle, .placement, .planner: return nil
+        case .lifecycle, .placement, .planner, .node: return nil
         }
     }
 }
@@ -86,16 +86,25 @@ struct SimulateTrial {
     var nodes: Int?
     var reduction: Reduction
     var plant: String?
+    /// Set for the profile `node`.
+    var programs: NodeSimulation.Programs?
 
-    /// The simulation profile; nil for those that a ``ProcessSimulation`` runs.
+    /// The simulation profile; nil for those that have no plan.
     var profile: Profile? { Profile(name) }
 
     func plan(_ seed: UInt64) -> Plan? {
         profile.map { Plan(seed: seed, profile: $0, nodes: nodes, reduction: reduction) }
     }
 
-    /// Prepares a run of a profile that has no plan.
-    func processSimulation(_ seed: UInt64, trace: ((String) -> Void)? = nil) -> ProcessSimulation {
+    /// Runs a profile that has no plan.
+    func runProcesses(_ seed: UInt64, trace: ((String) -> Void)? = nil) -> ProcessSimulation.Result {
+        guard let programs else { return processSimulation(seed, trace: trace).run() }
+        return NodeSimulation.run(
+            seed: seed, programs: programs,
+            trace: trace.map { print in { print("\(secondsText($0)) \($1)") } })
+    }
+
+    private func processSimulation(_ seed: UInt64, trace: ((String) -> Void)?) -> ProcessSimulation {
         switch name {
         case .placement: PlacementSimulation(seed: seed, trace: trace)
         case .planner: PlannerSimulation(seed: seed, trace: trace)

@@ -215,18 +215,21 @@ struct SimulateMany: ~Copyable {
     }
 
     private func summarize() {
+        let seesInsideNodes: Bool = trial.name != .node
         let hours = total.virtualTime / 1_000_000_000
         Terminal.line(
             "\(total.runs) seeds, \(failures.count) failed, \(rate) a minute; \(hours / 3600) h "
                 + "\(hours / 60 % 60) min \(hours % 60) s of virtual time")
         Terminal.line(
             "\(total.operations) operations: \(total.completed) answered, \(total.rejected) refused, "
-                + "\(total.unknown) unknown; \(total.events) events, \(total.turns) turns, "
-                + "\(total.peerRequests) requests between nodes")
-        Terminal.line(
-            "\(total.elections) elections, \(total.checkpoints) checkpoints, \(total.installs) snapshots "
-                + "installed, \(total.failedStarts) starts refused, \(total.silentLosses) silent losses, "
-                + "\(total.rejoined) rejoined")
+                + "\(total.unknown) unknown; \(total.events) events, \(total.turns) turns"
+                + (seesInsideNodes ? ", \(total.peerRequests) requests between nodes" : ""))
+        if seesInsideNodes {
+            Terminal.line(
+                "\(total.elections) elections, \(total.checkpoints) checkpoints, \(total.installs) snapshots "
+                    + "installed, \(total.failedStarts) starts refused, \(total.silentLosses) silent losses, "
+                    + "\(total.rejoined) rejoined")
+        }
         Terminal.line("faults: " + total.faults.map { "\($0.kind) \($0.count)" }.joined(separator: ", "))
         if !toRepeat.isEmpty { Terminal.line("\(toRepeat.count) seeds were run twice and compared") }
         Terminal.line("hash of all: \(hexadecimal(hashes, digits: 16))")

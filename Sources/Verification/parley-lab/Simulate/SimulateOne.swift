@@ -45,7 +45,7 @@ struct SimulateOne {
 
     private func runProcesses(trace: Bool) -> Bool {
         var lines: [String] = []
-        let result = trial.processSimulation(seed) { trace ? Terminal.line($0) : lines.append($0) }.run()
+        let result = trial.runProcesses(seed) { trace ? Terminal.line($0) : lines.append($0) }
         if result.violation != nil { for line in lines { Terminal.line(line) } }
         Terminal.line(result.statistics.faults.map { "\($0.kind) \($0.count)" }.joined(separator: ", "))
         Terminal.line("trace hash \(result.hash)")

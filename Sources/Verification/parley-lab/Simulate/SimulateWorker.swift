@@ -66,7 +66,7 @@ struct SimulateWorker {
             let seed = first &+ number
             emit(.begins(seed: seed))
             guard let plan = trial.plan(seed) else {
-                let result = trial.processSimulation(seed).run()
+                let result = trial.runProcesses(seed)
                 report(seed, result.violation, at: result.at, result.hash, result.statistics)
                 continue
             }

@@ -1,0 +1,44 @@
+// The protocol between the simulator and the library that it preloads into each simulated process, and the
+// system calls that the simulator can't make from Swift.
+#pragma once
+#include <stdint.h>
+
+/// The descriptor of a simulated process's control socket.
+#define SIMULATION_CONTROL 3
+#define SIMULATION_MAX_DATAGRAM 65536
+/// The Unix socket, in the working directory, at which the simulator accepts all connections.
+#define SIMULATION_NETWORK "network"
+
+enum simulation_call { simulation_wait, simulation_preempted, simulation_connect, simulation_datagram };
+
+/// From a process. The payload of a datagram follows it; the other calls get a reply.
+struct simulation_request {
+    enum simulation_call call;
+    /// The destination, in host byte order.
+    uint32_t address, port;
+    /// When a waiting process must run again, even without input.
+    int64_t deadline;
+    int64_t memory_bytes, disk_bytes;
+};
+
+/// From the simulator: the state of the machine. Times are in nanoseconds.
+struct simulation_reply {
+    int64_t now, wall_offset, sync_latency, disk_capacity;
+    uint64_t seed;
+    uint32_t address;
+    /// The errno of a connection attempt.
+    int32_t error;
+};
+
+/// Starts a program in `directory`, with fixed addresses where the kernel allows that. Returns its pid or -1.
+int simulation_spawn(const char *directory, char *const *arguments, char *const *environment, int control,
+                     int output);
+
+/// These return a non-blocking Unix socket, or -1.
+int simulation_listen(const char *path);
+int simulation_accept(int listener);
+int simulation_dial(const char *path, int type);
+
+/// Keeps this process and its children on the current CPU, or undoes that. Only one of them runs at a time,
+/// and waking another CPU is several times slower than a context switch.
+void simulation_pin(int is_pinned);

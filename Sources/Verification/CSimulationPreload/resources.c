@@ -1,0 +1,130 @@
+// Gives the directory in SIMULATION_VOLUME a capacity, makes syncs take virtual time, and reports the heap's
+// size as the process's memory. The files are real, but sparse and never synced.
+#define _GNU_SOURCE
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <limits.h>
+#include <malloc.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "CSimulationPreload.h"
+
+enum { block_bytes = 4096, max_depth = 8, memory_granularity = 1 << 18 };
+static const int64_t other_volume_bytes = INT64_C(1) << 40;
+/// Measuring the heap is slow.
+static const int64_t memory_interval = 5 * MILLISECOND;
+
+int64_t memory_bytes, disk_bytes;
+static bool is_disk_measured;
+static int statm = -1;
+
+static int add_file(const char *path, const struct stat *status, int kind) {
+    if (kind == FTW_F) disk_bytes += status->st_size;
+    return 0;
+}
+
+static const char *volume(void) { return getenv("SIMULATION_VOLUME"); }
+
+static int64_t free_bytes(void) {
+    if (!is_disk_measured) {
+        disk_bytes = 0;
+        ftw(volume(), add_file, max_depth);
+        is_disk_measured = true;
+    }
+    return disk_bytes < machine.disk_capacity ? machine.disk_capacity - disk_bytes : 0;
+}
+
+static bool is_on_volume(const char *path) {
+    char target[PATH_MAX] = "";
+    return strstr(path, volume()) || (readlink(path, target, sizeof target - 1) > 0 && strstr(target, volume()));
+}
+
+/// Returns whether there is space for a file to have this size.
+static bool reserve(int file, off_t size) {
+    struct stat status;
+    if (fstat(file, &status) != 0 || size <= status.st_size) return true;
+    char link[NAME_MAX];
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    if (is_on_volume(link)) {
+        if (size - status.st_size > free_bytes()) return false;
+        disk_bytes += size - status.st_size;
+    }
+    return REAL(ftruncate)(file, size) == 0;
+}
+
+int statvfs(const char *path, struct statvfs *result) {
+    bool is_limited = is_on_volume(path);
+    *result = (struct statvfs){
+        .f_frsize = block_bytes,
+        .f_blocks = (is_limited ? machine.disk_capacity : other_volume_bytes) / block_bytes,
+        .f_bavail = (is_limited ? free_bytes() : other_volume_bytes) / block_bytes,
+    };
+    return 0;
+}
+
+int posix_fallocate(int file, off_t offset, off_t count) { return reserve(file, offset + count) ? 0 : ENOSPC; }
+
+ssize_t pwrite(int file, const void *buffer, size_t count, off_t offset) {
+    if (!reserve(file, offset + (off_t)count)) {
+        errno = ENOSPC;
+        return -1;
+    }
+    const char *bytes = buffer;
+    bool is_zero = count > block_bytes && bytes[0] == 0 && memcmp(bytes, bytes + 1, count - 1) == 0;
+    if (is_zero && fallocate(file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, (off_t)count) == 0) {
+        return (ssize_t)count;
+    }
+    return REAL(pwrite)(file, buffer, count, offset);
+}
+
+int ftruncate(int file, off_t size) {
+    is_disk_measured = false;
+    return REAL(ftruncate)(file, size);
+}
+
+int unlink(const char *path) {
+    is_disk_measured = false;
+    return REAL(unlink)(path);
+}
+
+int rename(const char *path, const char *target) {
+    if (is_on_volume(target)) is_disk_measured = false;
+    return REAL(rename)(path, target);
+}
+
+int fsync(int file) {
+    sleep_for(machine.sync_latency / 2 + (int64_t)(next_random() % (uint64_t)machine.sync_latency));
+    return 0;
+}
+
+int fdatasync(int file) { return fsync(file); }
+int sync_file_range(int file, off64_t offset, off64_t count, unsigned flags) { return 0; }
+int posix_fadvise(int file, off_t offset, off_t count, int advice) { return 0; }
+
+int open(const char *path, int flags, ...) {
+    va_list list;
+    va_start(list, flags);
+    int file = REAL(open)(path, flags, flags & O_CREAT ? va_arg(list, int) : 0);
+    va_end(list);
+    if (strcmp(path, "/proc/self/statm") == 0) statm = file;
+    return file;
+}
+
+ssize_t pread(int file, void *buffer, size_t count, off_t offset) {
+    static int64_t next_measurement;
+    if (file != statm) return REAL(pread)(file, buffer, count, offset);
+    if (machine.now >= next_measurement) {
+        struct mallinfo2 heap = mallinfo2();
+        memory_bytes = (int64_t)(heap.uordblks + heap.hblkhd) / memory_granularity * memory_granularity;
+        next_measurement = machine.now + memory_interval;
+    }
+    return snprintf(buffer, count, "0 %ld 0", (long)(memory_bytes / getpagesize()));
+}

@@ -1,0 +1,63 @@
+import JSON
+import Primitives
+
+/// An API and its port. etcd's is used through its JSON gateway.
+enum API: Int, CaseIterable {
+    case native = 7071
+    case etcd = 2379
+    case consul = 8500
+}
+
+struct Request: CustomStringConvertible {
+    /// The method and the target.
+    let line: String
+    let body: String
+
+    init(_ line: String, _ body: String = "") {
+        self.line = line
+        self.body = body
+    }
+
+    var api: API { line.contains(" /v3/") ? .etcd : line.contains(" /v1/") ? .consul : .native }
+    var description: String { "\(line) \(abbreviated(body))" }
+
+    func encoded(token: String?) -> [UInt8] {
+        var lines: [String] = ["\(line) HTTP/1.1", "Host: localhost", "Content-Length: \(body.utf8.count)"]
+        if let token { lines.append("Authorization: Bearer \(token)") }
+        if body.hasPrefix("{") { lines.append("Content-Type: application/json") }
+        return Array((lines + ["", body]).joined(separator: "\r\n").utf8)
+    }
+}
+
+struct Response: CustomStringConvertible {
+    /// Zero if no complete response arrived.
+    var status: Int = 0
+    /// By lower-case name.
+    var headers: [String: String] = [:]
+    var body: [UInt8] = []
+
+    var json: JSONValue { (try? JSONValue(parsing: body)) ?? .null }
+    var code: String? { json["code"]?.string }
+    /// etcd's gateway reports the error of a stream in the body.
+    var isSuccess: Bool { status / 100 == 2 && !body.starts(with: #"{"error""#.utf8) }
+    /// Whether clients try again, at another node.
+    var isTransient: Bool { !isSuccess && (status / 100 != 4 || status == 408 || status == 429) }
+    var description: String { status == 0 ? "no response" : "\(status) \(abbreviated(text(body)))" }
+}
+
+private func abbreviated(_ body: String) -> String {
+    let maxCharacters: Int = 400
+    return body.prefix(maxCharacters).split(separator: "\n").joined(separator: " ")
+}
+
+func base64(_ plain: String) -> String {
+    var bytes: [UInt8] = []
+    Base64.encode(Array(plain.utf8), into: &bytes)
+    return text(bytes)
+}
+
+extension JSONValue {
+    var decodedBase64: String? { string.flatMap { Base64.decode($0.utf8) }.map(text) }
+    /// etcd's gateway puts numbers in strings.
+    var wholeNumber: Int64? { integer ?? string.flatMap { Int64($0) } }
+}

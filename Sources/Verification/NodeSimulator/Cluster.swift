@@ -1,0 +1,133 @@
+import Glibc
+import Primitives
+import Simulator
+
+/// The machines of a run, and the processes on them.
+final class Cluster {
+    static let memoryLimit: Int = 64 << 20
+    static let backupDirectory: String = "backups"
+    /// The URL prefixes of the namespaces that exist for the whole run.
+    static let namespaces: [String] = ["", "/ns/orders", "/ns/carts"]
+    /// How long a change of `default` may take to reach a connected node, including an election.
+    static let propagationDelay: Instant.TimeAmount = .seconds(3)
+    private static let voterCount: Int = 3
+    private static let recoveryTimeout: Instant.TimeAmount = .seconds(90)
+    /// Kubernetes' default.
+    private static let stopTimeout: Instant.TimeAmount = .seconds(30)
+
+    let scheduler: Scheduler
+    let network: Network
+    /// Runs the clients and the operator's commands.
+    let workstation: Machine = Machine(number: 200)
+    let takesBackups: Bool
+    /// The nodes that clients use.
+    var members: [Machine] = []
+    var name: String = "simulated"
+    var adminToken: String?
+    var appToken: String?
+    /// When the last fault ended; never during one.
+    var healedAt: Instant = .zero
+    /// The same for the faults that can keep a running node from learning of a change.
+    var reconnectedAt: Instant = .zero
+    private let programs: NodeSimulation.Programs
+    private let snapshotLogSize: String
+    private var processes: [SimulatedProcess] = []
+
+    init(scheduler: Scheduler, programs: NodeSimulation.Programs, directory: String) throws {
+        self.scheduler = scheduler
+        self.programs = programs
+        network = try Network(scheduler: scheduler, directory: directory)
+        takesBackups = scheduler.random.coinFlip()
+        snapshotLogSize = scheduler.pick(["1MiB", "64MiB"])
+        members = (0..<Self.voterCount).map { _ in addMachine() }
+    }
+
+    var voters: [Machine] { Array(network.machines.prefix(Self.voterCount)) }
+
+    func addMachine() -> Machine {
+        let machine: Machine = Machine(number: network.machines.count + 1)
+        machine.clockError = scheduler.random.duration(.zero, .milliseconds(50))
+        network.machines.append(machine)
+        return machine
+    }
+
+    /// Returns by when something that began at `start` must have succeeded, unless more faults occur.
+    func recoveryDeadline(since start: Instant) -> Instant {
+        healedAt == .never ? .never : max(start, healedAt) + Self.recoveryTimeout
+    }
+
+    private func url(of machine: Machine) -> String { "http://\(machine.host):\(API.native.rawValue)" }
+
+    /// The options that `serve` and `restore` share.
+    func identity(of machine: Machine) -> [String] {
+        let peers: [String] =
+            machine.number <= Self.voterCount
+            ? ["--cluster", voters.map { "\($0.name)=\(url(of: $0))" }.joined(separator: ",")]
+            : ["--join", voters.map(url).joined(separator: ","), "--as", "host"]
+        return peers + [
+            "--name", machine.name, "--listen", "\(machine.host):\(API.native.rawValue)",
+            "--data-dir", machine.dataDirectory, "--cluster-name", name,
+        ]
+    }
+
+    func start(_ machine: Machine) throws {
+        var options: [String] = [
+            "--listen-etcd", "\(machine.host):\(API.etcd.rawValue)",
+            "--listen-consul", "\(machine.host):\(API.consul.rawValue)",
+            "--memory-limit", "\(Self.memoryLimit)", "--snapshot-log-size", snapshotLogSize,
+            "--max-connections", "500", "--check-networks", "127.77.0.0/24", "--audit-log",
+            "audit-\(machine.name)",
+        ]
+        if takesBackups { options += ["--backup-to", Self.backupDirectory, "--backup-every", "5m"] }
+        let server: SimulatedProcess = try launch(["serve"] + identity(of: machine) + options, on: machine)
+        machine.server = server
+        server.onExit = { [scheduler] process in
+            guard process.machine.server === process else { return }
+            scheduler.fail(Invariant.noCrash.violation("\(process.machine.name) ended: \(process.lastLines)"))
+        }
+        if server.status != nil { server.onExit(server) }
+    }
+
+    func kill(_ machine: Machine) {
+        scheduler.trace("operator: kill \(machine.name)")
+        machine.server.take()?.signal(SIGKILL)
+    }
+
+    func stop(_ machine: Machine) async throws {
+        guard let server = machine.server else { return }
+        scheduler.trace("operator: stop \(machine.name)")
+        server.onExit = { $0.machine.server = nil }
+        server.signal(SIGTERM)
+        let status: Int32? = try await server.waitForExit(within: Self.stopTimeout)
+        try Invariant.noCrash.require(
+            status == 0, "\(machine.name) did not stop cleanly: \(server.lastLines)")
+    }
+
+    /// Runs a command, and returns its last output if it fails.
+    func run(_ arguments: [String], on machine: Machine? = nil) async throws -> String? {
+        let process: SimulatedProcess = try launch(arguments, on: machine ?? workstation)
+        let status: Int32? = try await process.waitForExit(within: Self.recoveryTimeout)
+        return status == 0 ? nil : process.lastLines.joined(separator: " ")
+    }
+
+    private func launch(_ arguments: [String], on machine: Machine) throws -> SimulatedProcess {
+        scheduler.trace("operator: parley " + arguments.joined(separator: " "))
+        var environment: [String] =
+            programs.environment + [
+                "LD_PRELOAD=\(programs.library)", "SIMULATION_VOLUME=\(machine.dataDirectory)",
+                "SWIFT_DETERMINISTIC_HASHING=1", "SWIFT_BACKTRACE=enable=no", "MALLOC_ARENA_MAX=1",
+                "PARLEY_ENDPOINTS=" + voters.map(url).joined(separator: ","),
+            ]
+        if let adminToken { environment.append("PARLEY_AUTH_TOKEN=\(adminToken)") }
+        let process: SimulatedProcess = try SimulatedProcess(
+            [programs.server] + arguments, environment: environment, on: machine, in: network)
+        processes.append(process)
+        return process
+    }
+
+    func shutDown() {
+        for machine in network.machines { machine.server = nil }
+        for process in processes { process.signal(SIGKILL) }
+        network.sockets.closeAll()
+    }
+}

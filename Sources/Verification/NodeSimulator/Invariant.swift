@@ -1,0 +1,14 @@
+import Simulator
+
+/// The manual's promises that the profile checks. `NodeSimulator.md` states each one.
+enum Invariant: String {
+    case linearizable, durable, watch, exclusion, leaseKept, leaseExpires, revocation, deletion, budget,
+        backup
+    case recovery, response, noCrash, busyLoop
+
+    func violation(_ details: String) -> Violation { Violation(invariant: rawValue, details: details) }
+
+    func require(_ condition: Bool, _ details: @autoclosure () -> String) throws {
+        if !condition { throw violation(details()) }
+    }
+}

@@ -1,0 +1,104 @@
+import JSON
+import Primitives
+import Simulator
+
+/// Injects a fault, and ends it after a while.
+struct Faults {
+    private enum Kind: String, CaseIterable {
+        case crash, outage, pause, isolation, brokenLink, slowDisk, fullDisk, fullTenant, rateLimit
+    }
+
+    private static let maxDuration: Instant.TimeAmount = .seconds(24)
+    private static let bulkValue: String = String(repeating: "x", count: 200_000)
+
+    private let cluster: Cluster
+    private let scheduler: Scheduler
+
+    init(_ cluster: Cluster) {
+        self.cluster = cluster
+        scheduler = cluster.scheduler
+    }
+
+    func injectOne() async throws {
+        let kind: Kind = scheduler.pick(Kind.allCases)
+        let victim: Machine = scheduler.pick(cluster.members)
+        let others: [Machine] = cluster.members.filter { $0 !== victim }
+        let duration: Instant.TimeAmount = scheduler.random.logUniform(.milliseconds(500), Self.maxDuration)
+        scheduler.statistics.count(kind.rawValue)
+        scheduler.trace("fault: \(kind) on \(victim.name) for \(duration.milliseconds) ms")
+        switch kind {
+        case .crash: try await crash([victim], for: duration, disconnects: false)
+        case .outage:
+            try await crash(scheduler.pick([others, cluster.members]), for: duration, disconnects: true)
+        case .pause:
+            victim.pausedUntil = scheduler.now + duration
+            try await last(duration)
+        case .isolation, .brokenLink:
+            victim.unreachable = Set((kind == .isolation ? others : [scheduler.pick(others)]).map(\.number))
+            try await last(duration)
+            victim.unreachable = []
+        case .slowDisk:
+            victim.syncLatency = scheduler.random.logUniform(.milliseconds(20), .milliseconds(300))
+            try await last(duration)
+            victim.syncLatency = Machine.usualSyncLatency
+        case .fullDisk:
+            let capacity: Int = victim.diskCapacity
+            victim.diskCapacity = victim.server?.diskBytes ?? 0
+            try await last(duration)
+            victim.diskCapacity = capacity
+        case .fullTenant: try await fillTenant()
+        case .rateLimit:
+            let admin: Client = Client(cluster, token: cluster.adminToken)
+            try await admin.require("PUT /auth/limits/app", #"{"requests_per_s":1}"#)
+            try await last(duration)
+            try await admin.retry(Request("DELETE /auth/limits/app"))
+        }
+        scheduler.trace("fault: ended")
+    }
+
+    private func last(_ duration: Instant.TimeAmount, disconnects: Bool = true) async throws {
+        cluster.healedAt = .never
+        if disconnects { cluster.reconnectedAt = .never }
+        try await scheduler.sleep(for: duration)
+        cluster.healedAt = scheduler.now
+        if disconnects { cluster.reconnectedAt = scheduler.now }
+    }
+
+    private func crash(_ machines: [Machine], for duration: Instant.TimeAmount, disconnects: Bool)
+        async throws
+    {
+        for machine in machines { cluster.kill(machine) }
+        try await last(duration, disconnects: disconnects)
+        for machine in machines { try cluster.start(machine) }
+    }
+
+    /// Writes until memory or the disks are full. Deleting the data must give the space back.
+    private func fillTenant() async throws {
+        let client: Client = Client(cluster, token: cluster.adminToken)
+        let namespace: String = scheduler.pick(Cluster.namespaces)
+        let capacities: [Int] = cluster.members.map(\.diskCapacity)
+        if scheduler.random.coinFlip() {
+            for machine in cluster.members { machine.diskCapacity = Cluster.memoryLimit + (8 << 20) }
+        }
+        var rejections: Int = 0
+        var count: Int = 0
+        while rejections < cluster.members.count {
+            let response: Response = try await client.retry(
+                Request("PUT \(namespace)/kv/bulk/\(count)", Self.bulkValue)
+            ) {
+                !$0.isTransient || $0.code == "memory_full" || $0.code == "storage_full"
+            }
+            rejections = response.isSuccess ? 0 : rejections + 1
+            if response.isSuccess { count += 1 }
+            try await scheduler.sleep(upTo: .milliseconds(response.isSuccess ? 20 : 500))
+            for machine in cluster.members {
+                let used: Int = machine.server?.memoryBytes ?? 0
+                try Invariant.budget.require(
+                    used <= Cluster.memoryLimit, "\(machine.name) uses \(used) bytes of memory")
+            }
+        }
+        try await client.require("DELETE \(namespace)/kv?prefix=bulk/")
+        try await client.require("PUT \(namespace)/kv/bulk/again", Self.bulkValue)
+        for (machine, capacity) in zip(cluster.members, capacities) { machine.diskCapacity = capacity }
+    }
+}

@@ -1,0 +1,128 @@
+import JSON
+import Platform
+import Primitives
+import Simulator
+
+/// An operator who follows the manual, and waits for nothing that it does not mention.
+final class Procedures {
+    private enum Kind: String, CaseIterable {
+        case rollingRestart, diskReplacement, hostReplacement, drain, move, leaderTransfer, backup
+    }
+
+    private let cluster: Cluster
+    private let scheduler: Scheduler
+    private let admin: Client
+
+    init(_ cluster: Cluster) {
+        self.cluster = cluster
+        scheduler = cluster.scheduler
+        admin = Client(cluster, token: nil)
+    }
+
+    /// Starts three voters and a host, with users and namespaces.
+    func install() async throws {
+        for machine in cluster.members { try cluster.start(machine) }
+        for machine in cluster.members {
+            try await admin.retry(Request("GET /cluster"), to: machine) {
+                $0.json["level"]?.integer ?? 0 >= 3
+            }
+        }
+        admin.token = try await admin.require("POST /auth/bootstrap").json["token"]?.string
+        cluster.adminToken = admin.token
+        let grants: [String] = ["*", "orders/*", "carts/*", "scratch/*"].map {
+            #"{"resource":"\#($0)","actions":["read","write","watch","acquire"]}"#
+        }
+        try await admin.require("PUT /auth/roles/app", #"{"grants":[\#(grants.joined(separator: ","))]}"#)
+        try await admin.require("PUT /auth/users/app", #"{"roles":["app"],"password":"correct-horse"}"#)
+        cluster.appToken = try await admin.require("POST /auth/tokens", #"{"user":"app"}"#).json["token"]?
+            .string
+        try await admin.require("PUT /auth?enabled=true")
+        try await addHost()
+        try await admin.require("PUT /ns/orders")
+        try await admin.require("PUT /ns/carts", #"{"shards":\#(scheduler.random.number(in: 2...3))}"#)
+        try await awaitPlacement()
+    }
+
+    func performOne() async throws {
+        let kind: Kind = scheduler.pick(Kind.allCases)
+        let machine: Machine = scheduler.pick(cluster.members)
+        scheduler.statistics.count(kind.rawValue)
+        scheduler.trace("operator: \(kind)")
+        for member in cluster.members { try await awaitReady(member) }
+        switch kind {
+        case .rollingRestart, .diskReplacement: try await roll(replacesDisks: kind == .diskReplacement)
+        case .hostReplacement: try await replaceHost()
+        case .drain:
+            try await admin.retry(Request("PATCH /members/\(machine.name)", #"{"drain":true}"#))
+            try await scheduler.sleep(upTo: .seconds(8))
+            try await admin.require("PATCH /members/\(machine.name)", #"{"drain":false}"#)
+        case .move:
+            let nodes: [String] = cluster.members.filter { $0 !== machine }.map(\.name)
+            try await admin.retry(Request("PATCH /ns/orders", #"{"nodes":\#(nodes)}"#))
+        case .leaderTransfer:
+            try await admin.send(Request("POST \(scheduler.pick(["", "/ns/orders"]))/leader/transfer"))
+        case .backup:
+            // It fails while a namespace is unavailable or is being deleted.
+            guard try await cluster.run(["backup", "archive"]) == nil else { return }
+            let failure: String? = try await cluster.run(["backup", "verify", "archive"])
+            try Invariant.backup.require(failure == nil, failure ?? "")
+        }
+    }
+
+    func awaitReady(_ machine: Machine) async throws {
+        try await admin.retry(Request("GET /readyz"), to: machine, until: \.isSuccess)
+    }
+
+    /// Waits until any node may be stopped and no replica is moving.
+    func awaitHealth() async throws {
+        try await awaitPlacement()
+        for machine in cluster.members {
+            try await awaitReady(machine)
+            try await checkStop(machine)
+        }
+    }
+
+    private func awaitPlacement() async throws {
+        try await admin.retry(Request("GET /ns")) {
+            $0.json["items"]?.elements?.allSatisfy { $0["state"]?.string == "ready" } == true
+        }
+    }
+
+    private func checkStop(_ machine: Machine) async throws {
+        // Earlier releases lack the route.
+        try await admin.retry(Request("GET /members/\(machine.name)/check-stop")) {
+            $0.isSuccess || $0.code == "no_such_route"
+        }
+    }
+
+    private func roll(replacesDisks: Bool) async throws {
+        let order: [Machine] = scheduler.pick([cluster.members, cluster.members.reversed()])
+        try await checkStop(order[0])
+        for machine in order {
+            try await cluster.stop(machine)
+            if replacesDisks {
+                try Files.removeRecursively("\(cluster.network.directory)/\(machine.dataDirectory)")
+            }
+            try await scheduler.sleep(upTo: .seconds(1))
+            try cluster.start(machine)
+            try await awaitReady(machine)
+        }
+    }
+
+    private func addHost() async throws {
+        let host: Machine = cluster.addMachine()
+        try cluster.start(host)
+        try await awaitReady(host)
+        cluster.members.append(host)
+    }
+
+    private func replaceHost() async throws {
+        let old: Machine = cluster.members[cluster.members.count - 1]
+        try await addHost()
+        try await admin.retry(Request("DELETE /members/\(old.name)")) {
+            $0.json["status"]?.string == "committed" || $0.status == 404
+        }
+        cluster.members.removeAll { $0 === old }
+        try await cluster.stop(old)
+    }
+}

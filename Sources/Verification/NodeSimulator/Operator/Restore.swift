@@ -1,0 +1,54 @@
+import Platform
+import Primitives
+import Simulator
+
+/// Stops the cluster, and restores a new one from its scheduled backups.
+struct Restore {
+    private let cluster: Cluster
+    private let procedures: Procedures
+
+    init(_ cluster: Cluster, procedures: Procedures) {
+        self.cluster = cluster
+        self.procedures = procedures
+    }
+
+    /// The new cluster must have every write that the old one acknowledged.
+    func check(_ journal: JournalWorkload) async throws {
+        cluster.scheduler.statistics.count("restore")
+        try await journal.appendToAll()
+        for machine in cluster.members { try await cluster.stop(machine) }
+        try await cluster.scheduler.sleep(for: .seconds(1))
+        let now: WallTime = WallTime(
+            milliseconds: (cluster.scheduler.now - .zero + SimulatedProcess.epoch).milliseconds)
+        var arguments: [String] = [
+            "restore", try newestBackup(in: Cluster.backupDirectory), "--at", now.rfc3339, "--assume-idle",
+        ]
+        for name in try list(Cluster.backupDirectory) where name == "ns-orders" || name.hasPrefix("ns-carts")
+        {
+            let file: String = try newestBackup(in: "\(Cluster.backupDirectory)/\(name)")
+            arguments += ["--namespace", "\(name.dropFirst("ns-".count))=\(file)"]
+        }
+        cluster.name = "restored"
+        cluster.members = cluster.voters
+        for machine in cluster.members {
+            machine.dataDirectory = "restored-\(machine.number)"
+            let failure: String? = try await cluster.run(
+                arguments + cluster.identity(of: machine), on: machine)
+            try Invariant.backup.require(failure == nil, failure ?? "")
+        }
+        for machine in cluster.members { try cluster.start(machine) }
+        for machine in cluster.members { try await procedures.awaitReady(machine) }
+        try await journal.requireAllEntries(.backup)
+    }
+
+    private func list(_ directory: String) throws -> [String] {
+        try Files.list("\(cluster.network.directory)/\(directory)").sorted()
+    }
+
+    private func newestBackup(in directory: String) throws -> String {
+        guard let name = try list(directory).last(where: { $0.hasSuffix(".parley") }) else {
+            throw Invariant.backup.violation("\(directory) has no full backup")
+        }
+        return "\(directory)/\(name)"
+    }
+}
