@@ -43,7 +43,7 @@ last "nor watch, as a browser" '[.user, .route, .status]' '["zoe","/watch",403]'
 same "who is no node" 403 "$(status -X POST "$a/peer/messages" -d x)"
 last "is refused before he has sent much" '[.address, .route, .name, .problem]' '["127.0.0.1",null,"/peer/messages","unproven_peer"]'
 same "nobody without the right reads it" 403 "$(status -u 'zoe:sesame open' "$a/audit")"
-same "the other node has a record of its own" 0 "$(json "${R[@]}" "$(url 2)/audit" | jq '.items|length')"
+same "the other node has a record of its own" 0 "$(get "${R[@]}" "$(url 2)/audit" | jq '.items | arrays | length')"
 
 # Many refusals leave the changes in place.
 curl -s -o /dev/null "$a/kv/[1-5500]"
@@ -66,7 +66,7 @@ check "the command line shows a table" eval '"$PARLEY_BIN" audit --table --user 
 # The file.
 check "the file has it all" grep -q '"name":"new"' "$FILE"
 same "and nobody else can read it" 600 "$(stat -c %a "$FILE")"
-check "every line is JSON" eval 'jq -e . "$FILE" >/dev/null'
+check "every line is JSON" json_holds . "$FILE"
 many 270 "$a/kv/$(printf %04000d 0)" "${R[@]}" -X PUT -d 1
 full() { [ -s "$FILE.1" ] && [ "$(stat -c %s "$FILE.1")" -le 1048576 ]; }
 check "it begins anew when it is full" within 5 full
@@ -79,8 +79,9 @@ json "${R[@]}" -X PUT "$a/kv/seen" -d 1 >/dev/null
 told() { [ "$(head -1 "$FILE" 2>/dev/null | jq .lost)" = 3 ] && grep -q '"seen"' "$FILE"; }
 check "and the file tells of it" within 5 told
 check "the log says why" grep -q "cannot write the audit log .*No such file" "$WORK/n1.log"
-check "no value and no secret is in any of it" \
-    eval '! grep -rqaF -e "hidden value" -e "sesame open" -e "wrong guess" -e "${root##*-}" "$WORK/logs" "$WORK/away" "$WORK/followed" "$WORK"/n?.log && ! json "${R[@]}" "$a/audit?wait=0s" | grep -qF -e "hidden value" -e "sesame open" -e "wrong guess" -e "${root##*-}"'
+secrets="hidden value|sesame open|wrong guess|${root##*-}"
+check "no value and no secret is in any file" no_match -rE "$secrets" "$WORK/logs" "$WORK/away" "$WORK/followed" "$WORK"/n?.log
+check "nor in a response" omits "$secrets" get "${R[@]}" "$a/audit?wait=0s"
 
 end TERM 1
 same "the last lines are there when the node has stopped" '"seen"' "$(tail -1 "$FILE" | jq -c .name)"

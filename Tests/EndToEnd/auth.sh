@@ -92,7 +92,7 @@ json "${R[@]}" -X PUT "$a/kv/app/secret/y" -d 1 >/dev/null
 json "${R[@]}" -X PUT "$a/kv/app/c" -d 1 >/dev/null
 told() { [ "$(grep -c '"events"' "$WORK/watch")" = 2 ]; }
 check "a watch tells what may be seen" within 5 told
-check "and nothing else" eval '! grep -q secret "$WORK/watch"'
+check "and nothing else" omits secret cat "$WORK/watch"
 began=${EPOCHREALTIME/./}
 role app '[{"resource":"kv:app/*","actions":["write"]}]'
 wait "$watching" || true
@@ -112,9 +112,11 @@ T=(-H "$(bearer "$(jq -r .token <<<"$token")")")
 same "a token writes within its prefix" 201 "$(status "${T[@]}" -X PUT "$b/kv/app/ci/1" -d 1)"
 same "and not beside it" 403 "$(status "${T[@]}" -X PUT "$b/kv/app/other" -d 1)"
 check "the error names the token as the cause" grep -q "with this token" <<<"$(curl -s -m 10 "${T[@]}" -X PUT "$b/kv/app/other" -d 1)"
+tokens=$(get "${R[@]}" "$a/auth/tokens")
+check "the token is listed" grep -qF "\"$(jq -r .id <<<"$token")\"" <<<"$tokens"
+check "without its secret" no_match -F "$(jq -r .token <<<"$token" | cut -d- -f3)" <<<"$tokens"
 json "${R[@]}" -X DELETE "$c/auth/tokens/$(jq -r .id <<<"$token")" >/dev/null
 same "until it is ended" 401 "$(status "${T[@]}" -X PUT "$b/kv/app/ci/1" -d 1)"
-same "no list tells a secret" 0 "$(json "${R[@]}" "$a/auth/tokens" | grep -c "$(jq -r .token <<<"$token" | cut -d- -f3)" || true)"
 short=$(json "${R[@]}" "$a/auth/tokens" --json '{"ttl":"2s"}' | jq -r .token)
 curl -sN -m 20 -H "$(bearer "$short")" "$b/watch" >"$WORK/short" & watching=$!
 began=$SECONDS
@@ -158,7 +160,8 @@ PARLEY_ENDPOINTS=$(endpoints)
 echo 'correct horse' | PARLEY_TOKEN= "$PARLEY_BIN" login zoe --token-file "$WORK/token"
 same "a login leaves a file that nobody else can read" 600 "$(stat -c %a "$WORK/token")"
 check "it is good for what zoe may do" "$PARLEY_BIN" put app/x 1 --token-file "$WORK/token"
-check "and for nothing else" eval '! "$PARLEY_BIN" get app/x --token-file "$WORK/token" 2>/dev/null'
+check "and for nothing else" exits_with 1 "$PARLEY_BIN" get app/x --token-file "$WORK/token" 2>"$WORK/denied"
+check "because the permission is missing" grep -qE 'permission|may not' "$WORK/denied"
 check "the environment is good for the administrator" "$PARLEY_BIN" status
 same "users are listed" '["poor","root","zoe"]' "$("$PARLEY_BIN" user list | jq -c '[.items[].name]')"
 "$PARLEY_BIN" logout --token-file "$WORK/token"
@@ -183,7 +186,8 @@ same "who can read a node's data folder finds a way in" '"keeper" ["admin"]' "$(
 same "which nobody else can" 600 "$(stat -c %a "$WORK/n2/recovery-token")"
 same "nor is it good at another node" 401 "$(status -H "$(bearer "$(cat "$WORK/n2/recovery-token")")" "$a/kv/free")"
 
-check "no secret is in any log or in any file in the clear" eval '! grep -rqaF -e "${root##*-}" -e "correct horse" -e "nothing at all" -e "${way_in##*-}" "$WORK"/n?.log "$WORK"/n1 "$WORK"/n2'
+check "no secret is in any log or in any file in the clear" \
+    no_match -rlF -e "${root##*-}" -e "correct horse" -e "nothing at all" -e "${way_in##*-}" "$WORK"/n?.log "$WORK"/n1 "$WORK"/n2
 check "everybody is let in again" get -o /dev/null "${R[@]}" -X PUT "$c/auth?enabled=false"
 open() { [ "$(status "$a/kv/free")" = 200 ]; }
 check "at every node" within 5 open

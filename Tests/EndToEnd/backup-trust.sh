@@ -8,7 +8,7 @@ now() { date -u +%FT%T.%3NZ; }
 metric_is() { [ "$(get "$(url "$1")/metrics" | sed -n "s/^parley_backup_$2 //p")" = "$3" ]; }
 holds() { grep -rqs --include="${2#*/}" "$1" "$WORK/${2%/*}"; }
 is_found() { [[ $(curl -s -m 10 "$(url "$1")/doctor") == *backup_failed* ]]; }
-fails() { ! "$@" 2>"$WORK/error"; }
+fails() { exits_with 1 "$@" 2>"$WORK/error"; }
 
 # These run beside the rest. Node 13 will be removed, and node 11 will lose its majority.
 NODES="11 12 13"
@@ -20,7 +20,7 @@ put 11 a shared-directory
 check "two nodes share a directory" within 15 holds shared-directory 'three/*.n11.parley'
 check "and each keeps its own backup" within 15 holds shared-directory 'three/*.n13.parley'
 within 15 parley members remove n13 --endpoints "$(url 11)" >/dev/null
-is_removed() { [ "$(status "$(url 13)/readyz/member")" != 200 ]; }
+is_removed() { differs 200 "$(status "$(url 13)/readyz/member")"; }
 check "one of them is removed" within 20 is_removed
 end KILL 12
 

@@ -60,7 +60,7 @@ refused "what is no data folder is refused" "is not a node's data directory" "$P
 holds() {
     same "$1 has the keys" paid "$(get "$(url 1)/kv/order")"
     same "and large ones" 1000000 "$(get "$(url 1)/kv/large" | wc -c)"
-    check "keys with a ttl go on" [ "$(get "$(url 1)/kv/short?meta" | jq -r .lease)" != null ]
+    check "keys with a ttl go on" is_value "$(get "$(url 1)/kv/short?meta" | jq -r .lease)"
     same "so do locks" me "$(get "$(url 1)/locks/deploy" | jq -r .holder.owner)"
     same "and queues" hello "$(get -X POST "$(url 1)/queues/mail/receive")"
     check "a watch from before is told at once" grep -q compacted <<<"$(curl -sN -m 3 "$(url 1)/watch?prefix=&from=$((known + 1))" || true)"
@@ -100,7 +100,7 @@ kept() { { ls "$WORK"/kept/*.n1.parley 2>/dev/null || true; } | sort; }
 for write in 1 2 3 4; do
     before=$(kept | tail -1)
     get -X PUT "$(url 1)/kv/order" -d "kept $write" >/dev/null
-    newer() { [ "$(kept | tail -1)" != "$before" ]; }
+    newer() { differs "${before:-none}" "$(kept | tail -1)"; }
     check "backup $write is kept" within 10 newer
 done
 same "and the two newest stay" 2 "$(kept | wc -l)"

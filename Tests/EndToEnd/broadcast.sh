@@ -43,7 +43,7 @@ a=$((l % 3 + 1))
 b=$((a % 3 + 1))
 has_last() { [ "$(heard "$1" all | tail -n 1)" = last ]; }
 for i in $a $b; do within 20 has "$i" all 120 || true; done
-applied_all() { [ "$(get "$(url "$l")/raft" | jq .applied_index)" = "$(get "$(url "$a")/raft" | jq .applied_index)" ]; }
+applied_all() { equals "$(get "$(url "$l")/raft" | jq .applied_index)" "$(get "$(url "$a")/raft" | jq .applied_index)"; }
 within 20 applied_all || true
 for i in $NODES; do heard "$i" all >"$WORK/all.$i"; done
 same "each of the 120 was heard once" "120 120" "$(wc -l <"$WORK/all.$a") $(sort -u "$WORK/all.$a" | wc -l)"
@@ -100,7 +100,8 @@ for i in $NODES; do [ "$i" = "$f" ] || end 9 "$i"; done
 for kind in best_effort reliable uniform causal; do spread "$f" "$kind" alone >/dev/null || bad "$kind is not taken alone"; done
 sleep 1
 for kind in best_effort reliable causal; do same "$kind is heard by its sender alone" alone "$(heard "$f" "$kind" | tail -n 1)"; done
-check "uniform is not, without a majority" [ "$(heard "$f" uniform | tail -n 1)" != alone ]
+heard "$f" uniform >"$WORK/uniform"
+check "uniform is not, without a majority" no_match -x alone "$WORK/uniform"
 same "without a majority nothing is said" 503 "$(status -X POST "$(url "$f")/broadcast?abstraction=atomic&timeout=2s" -d x)"
 same "without an abstraction" 400 "$(status -X POST "$(url "$f")/broadcast" -d x)"
 same "one that is none" 400 "$(status -X POST "$(url "$f")/broadcast?abstraction=magic" -d x)"

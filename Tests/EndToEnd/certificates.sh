@@ -33,7 +33,11 @@ replace() { cat "${@:2}" >new.pem && mv new.pem "$1"; } # replace FILE PART...
 start_tls() { start "$1" --tls-cert "n$1.crt" --tls-key "n$1.key" --tls-ca "nodes$1.pem" --tls-client-ca users.pem --tls-peer-name '*.nodes.test'; }
 as() { curl -s -m 5 --cert "$1.crt" --key "$1.key" "$(url "$2")$3" "${@:4}"; } # as NAME NODE PATH [ARG...]
 code() { as "$@" | jq -r .code; }
-rejected() { ! as "$1" 1 /version >/dev/null; }
+rejected() { # by the node, during or just after the handshake; not for a closed port, a timeout or a missing file
+    local code=0
+    as "$1" 1 /version >/dev/null || code=$?
+    [[ $code =~ ^(35|52|55|56)$ ]]
+}
 logged() { within 10 grep -qsE "$2" "n$1.log"; }
 finding() { as alice "$1" /doctor | jq -e --arg code "$2" --arg text "$3" 'any(.findings[]; .code == $code and (.detail | test($text)))' >/dev/null; }
 metric() { as alice 1 /metrics | awk -v name="$1" '$1 == name { print $2 }'; }
@@ -136,7 +140,7 @@ check "they log why they don't connect" within 10 grep -q "n3 can't be reached: 
 check "the revoked node logs it too" logged 3 'alert certificate revoked'
 same "it gets no more data" 404 "$(as alice 3 '/kv/secret?consistency=stale' -o /dev/null -w '%{http_code}')"
 check "the command line rejects it" grep -q 'certificate revoked' <<<"$(cli get first --timeout 1s --endpoints "$(url 3)" || true)"
-same "also on a watch that was open" 0 "$(grep -c after-revocation stream.out || true)"
+check "also on a watch that was open" omits after-revocation cat stream.out
 same "but not the others" 1 "$(cli get secret --endpoints "$(url 2)")"
 end TERM 2
 start_tls 2

@@ -15,7 +15,7 @@ judged() {
         bad "check $*: wanted exit $code and $field $value, got $got: $(cat "$WORK/verdict" "$WORK/told")"
     fi
 }
-holds() { jq -e "$1" "$2" >/dev/null; } # holds FILTER FILE
+holds() { json_holds "$1" "$2"; } # holds FILTER FILE
 refused() { # refused CODE PATTERN FLAG...: exits with CODE and says one line that fits
     local code=$1 pattern=$2 out got=0
     shift 2

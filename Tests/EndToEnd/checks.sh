@@ -42,6 +42,36 @@ no_output() {
     fi
 }
 
+# The following are conditions for `check` and `within`. Use them instead of `!`, `!=` or a count of 0, all of which a
+# command that failed satisfies, too.
+
+# omits PATTERN COMMAND...: the command succeeds and prints something, but no match of the extended regular expression.
+omits() {
+    local output
+    output=$("${@:2}") && [ -n "$output" ] && no_match -E -- "$1" <<<"$output"
+}
+
+# no_match GREP_ARGUMENT...: grep can read all its input, and finds nothing.
+no_match() { exits_with 1 grep -a -m 3 "$@"; }
+
+# exits_with CODE COMMAND...
+exits_with() {
+    local code=0
+    "${@:2}" || code=$?
+    [ "$code" = "$1" ] || { say "$2 exited with $code instead of $1"; return 1; }
+}
+
+# Nothing, jq's null and curl's status 000 are what a failed request leaves.
+is_value() { [ -n "$1" ] && [ "$1" != null ] && [ "$1" != 000 ]; }
+differs() { is_value "$1" && is_value "$2" && [ "$1" != "$2" ]; }
+equals() { is_value "$1" && [ "$1" = "$2" ]; }
+
+# json_holds JQ_ARGUMENT...: like `jq -e`, which in version 1.6 succeeds on empty input.
+json_holds() {
+    local output
+    output=$(jq -e "$@") && [ -n "$output" ]
+}
+
 # Prints the counts. Fails if a check failed, or if the script neither checked nor skipped anything.
 summary() {
     [ $((passed + failed + skipped)) -gt 0 ] || bad "the script ran no checks"

@@ -143,7 +143,7 @@ check "a stream's head carries the time" grep -qi '^parley-clock: 20' <<<"$hold"
 before=$(leader)
 check "transfer" "$PARLEY_BIN" transfer
 sleep 0.3
-check "another node leads" [ "$(leader)" != "$before" ]
+check "another node leads" differs "$before" "$(leader)"
 
 l=$(leader)
 end 9 "$l"

@@ -84,8 +84,8 @@ same "exit code of $old" 0 "$(inspect "$old" '{{.State.ExitCode}}')"
 check "start it again" engine start "$(container "$old")"
 check "$old is ready again" until_true ready "${old#n}"
 
-check "it does not run as root" [ "$("$ENGINE" exec "$(container n1)" id -u)" != 0 ]
-check "the image holds no compiler" engine exec "$(container n1)" sh -c '! command -v swift swiftc clang gcc cc ld && ! ls /usr/lib/swift* 2>/dev/null'
+check "it does not run as root" differs 0 "$("$ENGINE" exec "$(container n1)" id -u)"
+check "the image holds no compiler" engine exec "$(container n1)" bash -c '! command -v swift swiftc clang gcc cc ld && ! ls /usr/lib/swift* 2>/dev/null'
 for i in $NODES; do
     same "memory of n$i is limited" $((1 << 30)) "$(inspect "n$i" '{{.HostConfig.Memory}}')"
 done

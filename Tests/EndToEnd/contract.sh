@@ -118,7 +118,7 @@ semaphore() {
 barrier() {
     local jobs=() i
     for i in 1 2 3; do curl -s -X POST "$P/barriers/$K/arrive?member=w$i&parties=3&wait=60s" >"$K.$i" & jobs+=($!); done; wait "${jobs[@]}"
-    [ "$(jq -s 'map(.released) | all' "$K".[123])" = true ]
+    [ "$(jq -sc 'map(.released)' "$K".[123])" = '[true,true,true]' ]
 }
 queue() {
     local R

@@ -81,7 +81,7 @@ sleep 0.3
 check "and still does, once" stands b
 post "$a/locks/again/release?token=$token" >/dev/null
 wait "$B"
-same "it has the lock, whoever asks" "$(jq .token "$WORK/again")" "$(post -H 'Idempotency-Key: again' "$a/locks/again/acquire?owner=b&ttl=60s&wait=60s" | jq .token)"
+check "it has the lock, whoever asks" equals "$(jq .token "$WORK/again")" "$(post -H 'Idempotency-Key: again' "$a/locks/again/acquire?owner=b&ttl=60s&wait=60s" | jq .token)"
 same "and the answer is the same" "$(cat "$WORK/again")" "$(post -H 'Idempotency-Key: again' "$a/locks/again/acquire?owner=b&ttl=60s&wait=60s")"
 
 # A receiver may be there before the queue.
@@ -122,7 +122,7 @@ check "a follower's watch sees who gets it" until_true said '.holder.owner // "n
 post "$g/locks/seen/acquire?owner=two&ttl=60s&wait=60s" >"$WORK/two" & TWO=$!
 check "and who waits for it" until_true said '.queue_length' seen "0 1"
 end KILL "$l"
-released() { [ "$(post "$f/locks/seen/release?token=$first&timeout=10s" | jq .released)" != null ]; }
+released() { is_value "$(post "$f/locks/seen/release?token=$first&timeout=10s" | jq .released)"; }
 until_true released
 wait "$TWO" || true
 second=$(jq .token "$WORK/two")

@@ -3,7 +3,7 @@
 # is stopped, and refuses clusters that nobody may disturb.
 . "$(dirname "$0")/lib.sh"
 export PARLEY_ENDPOINTS; PARLEY_ENDPOINTS=$(url 2)
-holds() { jq -e "$1" "$WORK/result" >/dev/null; } # holds FILTER
+holds() { json_holds "$1" "$WORK/result"; } # holds FILTER
 drill() { # drill WORD...: the result is in the file, the exit code in CODE
     CODE=0
     timeout 60 "$PARLEY_BIN" drill --json "$@" >"$WORK/result" 2>"$WORK/told" </dev/null || CODE=$?

@@ -64,7 +64,7 @@ wait_ready
 up_with_ports 4 --join "$(url 1)" --cluster-name second
 check "a node that joins the restored cluster lists its port" within 60 has_ports 4
 after=$(AT=$(etcd_url 4) alice get app/k -w json)
-same "it serves the imported key unchanged" "$(jq -c .kvs <<<"$before")" "$(jq -c .kvs <<<"$after")"
+check "it serves the imported key unchanged" equals "$(jq -c .kvs <<<"$before")" "$(jq -c .kvs <<<"$after")"
 check "at a higher revision" test "$(jq .header.revision <<<"$after")" -gt "$(jq .header.revision <<<"$before")"
 AT=$(etcd_url 4) check "and enforces the imported role" fails_with "permission denied" alice get other
 

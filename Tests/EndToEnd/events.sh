@@ -12,7 +12,7 @@ for i in $NODES; do check "n$i has it" within 10 has "$i" deploy v42; done
 everywhere() { [ "$(get "$(url 1)/events/$id" | jq -c .reached)" = '["n1","n2","n3"]' ]; }
 check "the origin is told by all" within 10 everywhere
 get "$(url 1)/events/$id" >"$WORK/shown"
-shown() { jq -e "$1" "$WORK/shown" >"$WORK/true"; }
+shown() { json_holds "$1" "$WORK/shown"; }
 same "over how many datagrams it came" 0 "$(jq .hops.n1 "$WORK/shown")"
 check "to the others over one or two" shown '.hops.n2 >= 1 and .hops.n2 <= 2 and .hops.n3 >= 1 and .hops.n3 <= 2'
 check "within seconds" shown '.infection_ms.p99 < 5000 and .infection_ms.p50 <= .infection_ms.p99'

@@ -9,7 +9,7 @@ code() { curl -s -m 15 "$@" | jq -r '.code // "none"'; }
 declare -A CLIENT=()
 open_request() { curl -sN -m 60 "${@:2}" >"$WORK/$1" & CLIENT[$1]=$!; } # open_request NAME ARG...
 has() { grep -qs "$2" "$WORK/$1"; }
-lacks() { ! has "$@"; }
+lacks() { omits "$2" cat "$WORK/$1"; }
 ended() { ! kill -0 "${CLIENT[$1]}" 2>/dev/null; }
 ends_with() { within 5 ended "$1" && has "$1" "$2"; }
 listens() { [ "$(status "$1/livez")" = 200 ]; }
@@ -118,7 +118,7 @@ awk -v count="$IMPORT_LINES" 'BEGIN { for (n = 0; n < count; n++) printf "{\"key
 unfinished() { head -c 200000 "$WORK/lines" | status -H 'Content-Length: 1000000' -H 'Expect:' --data-binary @- "$@" "$a/kv"; }
 same "a stranger's large body is rejected before it is complete" "401 401" "$(unfinished) $(unfinished -H 'Authorization: Bearer parley-ab-cd')"
 open_request import "${R[@]}" --data-binary "@$WORK/lines" "$a/kv?timeout=60s"
-until ended import; do curl -s -m 20 -o /dev/null -w '%{time_total}\n' "$a/livez"; sleep 0.05; done >"$WORK/times"
+until ended import; do get -m 20 -o /dev/null -w '%{time_total}\n' "$a/livez"; sleep 0.05; done >"$WORK/times"
 same "a large import is applied" "$IMPORT_LINES" "$(tail -1 "$WORK/import" | jq .applied)"
 longest=$(sort -n "$WORK/times" | tail -1)
 check "and does not stall the node (${longest:=0} s)" awk -v s="$longest" 'BEGIN { exit !(s < 0.5) }'

@@ -105,10 +105,11 @@ same "5: with all of them" 100 "$(get "$F/kv?prefix=away/&count&consistency=stal
 wait_ready
 slow_disk() { curl -s -X POST "$G/faults/nodes/n$1/disk?delay=300ms&ttl=60s" | names; }
 for n in 1 2 3; do same "6: the disk of n$n is slow" "$all" "$(slow_disk "$n")"; done
-read -r _ took < <(time_of -X PUT "$L/kv/a" -d slow)
+read -r slow_status took < <(time_of -X PUT "$L/kv/a" -d slow)
+same "a write to slow disks succeeds" 200 "$slow_status"
 check "6: a write waits for them ($took ms)" [ "$took" -ge 300 ]
 same "6: they are healed" "$all" "$(curl -s -X DELETE "$F/faults" | names)"
-is_quick() { local took; read -r _ took < <(time_of -X PUT "$L/kv/a" -d quick); [ "$took" -lt 300 ]; }
+is_quick() { local code took; read -r code took < <(time_of -X PUT "$L/kv/a" -d quick); [[ $code == 20? && $took -lt 300 ]]; }
 check "6: and quick again" until_true is_quick
 
 # What is refused.

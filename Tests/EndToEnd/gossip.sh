@@ -10,14 +10,14 @@ about() { get "$(url "$1")/$2" | jq -r --arg n "n$3" ".members[] | select(.name 
 is() { [ "$(about "$1" "$2" "$3" "$4")" = "$5" ]; }
 all_alive() { local i j; for i in $NODES; do for j in $NODES; do [ "$i" = "$j" ] || { is "$i" gossip "$j" state alive && is "$i" detector "$j" reach direct; } || return 1; done; done; }
 check "everybody sees everybody" within 20 all_alive
-same "a first start is not logged as a restart" 0 "$(cat "$WORK"/n?.log | grep -cE 'alive -> alive|started a new process' || true)"
+check "a first start is not logged as a restart" omits 'alive -> alive|started a new process' cat "$WORK"/n?.log
 check "the datagrams are taken" [ "$(get "$(url 1)/gossip" | jq .datagrams.received)" -gt 0 ]
 
 # What time it is at the others.
 offsets() { [ "$(get "$(url 1)/clock/skew" | jq '[.skew[].offsets[]] | length')" = 6 ]; }
 check "every node knows how far the others' clocks are off, and tells" within 20 offsets
 skew=$(get "$(url 2)/clock/skew")
-check "on one machine that is nothing, within the error" jq -e '[.skew[].offsets[] | (.offset_ms | fabs) <= .error_ms + 1] | all' <<<"$skew" >/dev/null
+check "on one machine that is nothing, within the error" json_holds '[.skew[].offsets[] | (.offset_ms | fabs) <= .error_ms + 1] | any and all' <<<"$skew"
 same "and all three agree" '3 of 3' "$(jq -r '.agreement | "\(.agreeing) of \(.clocks)"' <<<"$skew")"
 
 # A crash.

@@ -47,6 +47,13 @@ expect "no_output passes for a silent command" 0 "1 passed" directly 'no_output 
 expect "but not if it prints" 1 "got 'text'" directly 'no_output x echo text'
 expect "nor if it fails" 1 "exited with 1" directly 'no_output x false'
 expect "nor if a part of its pipeline fails" 1 "exited with 1" directly 'f() { false | cat; }; no_output x f'
+expect "the conditions pass" 0 "6 passed, 0 failed" directly 'check x omits b echo a; check x no_match b <<<a
+    check x exits_with 1 false; check x differs 1 2; check x equals 1 1; check x json_holds . <<<1'
+expect "but not if they are false" 1 "0 passed, 6 failed" directly 'check x omits a echo a; check x no_match a <<<a
+    check x exits_with 1 true; check x differs 1 1; check x equals 1 2; check x json_holds . <<<false'
+expect "nor if their command failed" 1 "0 passed, 9 failed" directly 'check x omits b sh -c "echo a; exit 1"
+    check x omits b true; check x no_match b missing; check x exits_with 1 ./missing; check x differs 1 ""
+    check x differs null 1; check x differs 200 000; check x equals "" ""; check x json_holds . </dev/null'
 expect "a script without checks fails" 1 "ran no checks" directly true
 expect "a skip is counted" 0 "0 passed, 0 failed, 1 skipped" directly 'skip "needs a tool"'
 

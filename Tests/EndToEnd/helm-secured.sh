@@ -49,7 +49,7 @@ pipes_backup() {
 check "a pod writes a backup of all namespaces to standard output" within 60 quietly pipes_backup
 test_quorum_loss
 test_rolling_upgrade "${client[@]}" -u "root:$password" $service
-same "no log has the password or a token" 0 "$(cat "$WORK"/logs/* | grep -cE 'quoted|parley-[[:alnum:]]+-[[:alnum:]]{32}' || true)"
+check "no log has the password or a token" omits 'quoted|parley-[[:alnum:]]+-[[:alnum:]]{32}' cat "$WORK"/logs/*
 
 quietly helm uninstall parley
 within 120 prints 0/0 ready_pods

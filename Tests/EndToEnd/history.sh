@@ -36,7 +36,7 @@ rm -rf "$WORK/n1" "$WORK/n2"
 start_all
 wait_ready
 within 15 is_identified 1
-check "another bootstrap has another identity" test "$(history_of 1)" != "$first"
+check "another bootstrap has another identity" differs "$first" "$(history_of 1)"
 put 1 config new >/dev/null
 end KILL 3
 rm -rf "$WORK/n3"

@@ -21,7 +21,7 @@ for keys in "$old $new" "$new $old" "$new"; do
     for i in 1 2 3; do get -o /dev/null -X PUT "$(url "$i")/kv/a" -d "$round"; done
     same "and write on" "$round" "$(get "$(url 2)/kv/a")"
 done
-same "no node was refused" 0 "$(grep -h "rejected messages with status 403" "$WORK"/n?.log | wc -l)"
+check "no node was refused" omits "rejected messages with status 403" cat "$WORK"/n?.log
 end_all
 
 start 1; start 2; start 3 --cluster-key-file "$WORK/key"

@@ -52,4 +52,4 @@ first_term=$(term)
 get -m 120 --no-progress-meter --parallel --parallel-max 16 -X PUT "$(url 1)/kv/k/[1-1000]" -d x >/dev/null
 check "1,000 writes reach the last member" within 30 has_caught_up "$MEMBERS"
 same "no election under writes" "$first_term" "$(term)"
-same "no follower saw its leader's connections close" 0 "$(cat "$WORK"/n*.log | grep -c 'connections.*closed' || true)"
+check "no follower saw its leader's connections close" omits 'connections.*closed' cat "$WORK"/n*.log

@@ -30,7 +30,7 @@ has_no_leaks() {
         -c leak_check full definiteleak any -c v.info n_errs_found >"$WORK/leaks" 2>&1 &&
         grep -q '^n_errs_found' "$WORK/leaks" && ! grep -m 10 -A 8 'definitely lost in' "$WORK/leaks"
 }
-has_no_invalid_access() { ! grep -m 10 -A 20 -E 'Invalid (read|write|free)' "$WORK/memcheck"; }
+has_no_invalid_access() { no_match -A 20 -E 'Invalid (read|write|free)' "$WORK/memcheck"; }
 
 check "the cluster has agreed on its format level" within 60 has_newest_level
 check "mixed traffic is served" python3 -B "$scripts/soak.py" traffic 15 $((PORT + 2))

@@ -32,7 +32,7 @@ each_way() { # each_way NODE
     same "$name renews" 30000 "$(curl -fsX POST "$P/leases/$L/renew" | jq .remaining_ms)"
     same "$name renews for another time" 60000 "$(curl -fsX POST "$P/leases/$L/renew?ttl=1m" | jq .remaining_ms)"
     same "$name shows its keys" "[\"alive/$h\"]" "$(curl -fs "$P/leases/$L?keys" | jq -c .keys)"
-    check "$name lists it" jq -e --arg l "$L" '.items | any(.id == $l and .remaining_ms > 50000)' <(curl -fs "$P/leases") >"$WORK/out"
+    check "$name lists it" json_holds --arg l "$L" '.items | any(.id == $l and .remaining_ms > 50000)' <(curl -fs "$P/leases")
     same "$name keeps the lease of a key" "$L" "$(curl -fsX PUT "$P/kv/alive/$h?keep_lease" -d up2 | jq -r .lease)"
     same "$name revokes" 1 "$(curl -fsX DELETE "$P/leases/$L" | jq .deleted_keys)"
     same "$name has no key then" 404 "$(status "$P/kv/alive/$h")"

@@ -61,7 +61,7 @@ sleep 0.3
 same "two connections are busy, the third is refused" connections "$(limited "$a/kv/k")"
 same "but for what must get through" 200 "$(status "${Z[@]}" -X POST "$a/leases/zoes/renew")"
 kill "$first"; wait "$first" 2>/dev/null || true
-gone() { [ "$(limited "$a/kv/k")" != connections ]; }
+gone() { [ "$(status "${Z[@]}" "$a/kv/k")" = 200 ]; }
 check "when one has ended there is room again" within 5 gone
 json "${M[@]}" -X POST "$a/locks/l/acquire?ttl=60s&owner=max" >/dev/null
 same "one answer is held back: no other" waiters "$(limited -X POST "$a/locks/l/acquire?ttl=9s&wait=5s&owner=zoe")"

@@ -132,7 +132,7 @@ same "until something was taken" 202 "$(status -X POST "$(url 1)/messages/d?deli
 
 # Without a majority nothing is promised.
 end KILL 2; end KILL 3
-check "without a majority it is not taken" [ "$(status -m 8 "$(url 1)/messages/a?delivery=logged&timeout=1s" -d x)" != 202 ]
+check "without a majority it is not taken" grep -qx '50[34]' <<<"$(status "$(url 1)/messages/a?delivery=logged&timeout=1s" -d x)"
 start 2; start 3
 wait_ready
 

@@ -9,7 +9,7 @@ join() { # join NODE AT [FLAG...]: with an empty folder, admitted by the node at
 }
 voters() { get "$(url "$1")/raft" 2>/dev/null | jq -r '.configuration | if .outgoing == [] then .voters | join(" ") else "joint" end'; }
 vote() { [ "$(voters "$1")" = "$2" ]; }
-settled() { ! get "$(url "$1")/members" | jq -e '.items[] | select(.wanted)' >/dev/null; }
+settled() { get "$(url "$1")/members" | json_holds 'all(.items[]; .wanted | not)'; }
 
 start_all
 wait_ready

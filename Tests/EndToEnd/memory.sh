@@ -8,7 +8,7 @@ uses() { metric "$1" "parley_memory_category_bytes{category=\"$2\"}"; }
 has_budget() { [ "$(metric "$1" 'parley_memory_budget_bytes{category="finished_tasks"}')" = $(($2 << 16)) ]; } # NODE LIMIT_MIB
 peak() { awk '/VmHWM/ { most = $2 } /RssFile/ { print int((most - $2) / 1024) }' "/proc/${PID[$1]}/status"; }
 keyed() { curl -s -m 20 -X POST -H "Idempotency-Key: $1" "$(url 1)$2"; }
-writes() { [ "$(status -X PUT "$(url 1)/kv/after" -d 1)" -lt 300 ]; }
+writes() { [[ $(status -X PUT "$(url 1)/kv/after" -d 1) == 20? ]]; }
 cat >"$WORK/work.py" <<'PY'
 """work.py PORT cycle COUNT PAYLOAD RESULT | fill PAYLOAD | drain RESULT: prints how many tasks it handled."""
 import http.client, json, sys, time, uuid
@@ -48,7 +48,7 @@ check "writes are still accepted" within 5 writes
 check "idempotency records are within their budget" [ "$(uses 1 idempotency_records)" -le $((12 << 20)) ]
 check "and so are results" [ "$(uses 1 finished_tasks)" -le $((6 << 20)) ]
 caches() { echo "$(uses "$1" idempotency_records) $(uses "$1" finished_tasks) $(uses "$1" evicted_idempotency_keys)"; }
-alike() { [ "$(caches 1)" = "$(caches 2)" ] && [ "$(caches 1)" = "$(caches 3)" ]; }
+alike() { [[ $(caches 1) =~ ^[0-9]+\ [0-9]+\ [0-9]+$ ]] && [ "$(caches 1)" = "$(caches 2)" ] && [ "$(caches 1)" = "$(caches 3)" ]; }
 check "all nodes have evicted the same" within 10 alike
 same "a small response is still replayed" 1 "$(keyed order '/kv/orders?op=incr' | jq -r .value)"
 same "a retry of an evicted claim says so" "504 unknown expired" \
@@ -70,7 +70,8 @@ same "a page of large values ends early" "6 true" "$(get "$(url 3)/kv?prefix=big
 check "the smallest node never exceeded its 96 MiB ($(peak 3))" [ "$(peak 3)" -le 96 ]
 
 get -o /dev/null -X POST "$(url 1)/leader/transfer?to=n1"
-is_refused() { [ "$(status -X PUT "$(url 1)/kv/big/$RANDOM$RANDOM" --data-binary "@$WORK/value")" = 507 ] && ! writes; }
+is_refused() { [ "$(status -X PUT "$(url 1)/kv/big/$RANDOM$RANDOM" --data-binary "@$WORK/value")" = 507 ] &&
+    [ "$(status -X PUT "$(url 1)/kv/after" -d 1)" = 507 ]; }
 fills() { for _ in $(seq 20); do is_refused && return; done; return 1; }
 check "values fill the follower's memory" within 30 fills
 get -o /dev/null -X DELETE "$(url 1)/kv?prefix=big/"

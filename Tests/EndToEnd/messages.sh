@@ -9,14 +9,14 @@ bodies() { get "$(url "$1")/inbox/n$1?channel=$2&max=1000" | jq -r '.items[].bod
 has() { bodies "$1" "$2" | grep -qxF "$3"; }
 state() { get "$(url "$1")/messages/$2" | jq -r ".deliveries.n$3"; }
 is() { [ "$(state "$1" "$2" "$3")" = "$4" ]; }
-count() { bodies "$1" "$2" | wc -l; }
+count() { get "$(url "$1")/inbox/n$1?channel=$2&max=1000" | jq '.items | arrays | length'; }
 
 # One message, and what becomes of it.
 id=$(send 1 2 channel=c "hello")
 check "it comes" within 5 has 2 c hello
 check "and the sender knows that" within 5 is 1 "$id" 2 delivered
 get "$(url 2)/inbox/n2?channel=c" >"$WORK/seen"
-check "with the sender's clocks" jq -e '.items[0] | .lamport > 0 and (.hlc | length > 20)' "$WORK/seen"
+check "with the sender's clocks" json_holds '.items[0] | .lamport > 0 and (.hlc | length > 20)' "$WORK/seen"
 clock() { get "$(url "$1")/clock" | jq .lamport; }
 check "the receiver's clock is beyond them" [ "$(clock 2)" -gt "$(jq '.items[0].lamport' "$WORK/seen")" ]
 same "it was only looked at" delivered "$(state 1 "$id" 2)"
@@ -78,7 +78,8 @@ check "reliable: all come" within 30 complete reliable
 check "fifo: all come" within 30 complete fifo
 same "reliable: each once" 100 "$(count 2 reliable)"
 same "fifo: each once, in order" "$(seq -f 'f%g' 100 | xargs)" "$(bodies 2 fifo | xargs)"
-check "unreliable: some are lost, or come twice ($(count 3 unreliable) came)" [ "$(bodies 3 unreliable | sort -u | wc -l)" -lt 100 ]
+distinct=$(bodies 3 unreliable | sort -u | wc -l)
+check "unreliable: some are lost, or come twice ($(count 3 unreliable) came)" [ "$distinct" -lt 100 ]
 more() { [ "$(count 3 stubborn)" -ge 3 ]; }
 check "stubborn: comes again and again" within 20 more
 get "$(url 3)/inbox/n3?channel=stubborn&ack=auto&max=1000" >/dev/null

@@ -10,7 +10,7 @@ header() { curl -s -m 15 -o /dev/null -w "%header{$1}" "${@:2}"; }
 placement() { call "$(url "${2:-1}")/ns/$1" | jq -r '.state + " " + (.nodes | sort | join(","))'; }
 is_placed() { [ "$(placement "$1" "${3:-1}")" = "ready $2" ]; }
 reads() { [ "$(call "$(url "$1")$2")" = "$3" ]; }
-writes() { [ "$(status -L -X PUT "$(url "$1")$2?timeout=1s" -d x)" -lt 300 ]; }
+writes() { [[ $(status -L -X PUT "$(url "$1")$2?timeout=1s" -d x) == 20? ]]; }
 finds() { call "$(url "$1")/doctor" | jq -e --arg code "$2" 'any(.findings[]; .code == $code)' >/dev/null; }
 is_healthy() { call "$(url 1)/doctor" | jq -e 'all(.findings[]; .code | startswith("namespace") | not)' >/dev/null; }
 directories() { find "$WORK/n$1/groups" -mindepth 1 -maxdepth 1 -name "$2-*" | wc -l; }

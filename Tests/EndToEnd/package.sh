@@ -142,7 +142,7 @@ dpkg-deb --root-owner-group -Znone -b "$WORK/next" "$root/opt/next.deb" >>"$log"
 check "deb: upgrade" quietly inside dpkg --force-confdef --force-confold -i /opt/next.deb
 check "deb: changed settings stay" grep -qx PARLEY_LOG_LEVEL=debug "$root/etc/default/parley"
 same "deb: and are closed to other users" 640 "$(stat -c %a "$settings")"
-check "deb: the node goes on with the new program" [ "$(inside systemctl show -P MainPID parley)" != "$before" ]
+check "deb: the node goes on with the new program" omits "^(0|$before)\$" inside systemctl show -P MainPID parley
 serves "deb after the upgrade"
 
 check "deb: removal" quietly inside dpkg -r parley

@@ -90,7 +90,7 @@ done
 start_all --cluster-name restored
 for i in $NODES; do check "restored node $i serves" within 20 serves "$i"; done
 check "they share a secret" within 5 shares_secret 1 2
-check "which is new" test "$(secret_of 1)" != "$secret"
+check "which is new" differs "$secret" "$(secret_of 1)"
 check "which it requires" is_closed 1
 parley auth disable >/dev/null
 is_open() { [ "$(status "$(url 1)/peer/cluster")" = 200 ]; }

@@ -25,7 +25,7 @@ post "a vote asked for in the last of all terms" 200 "$(envelope "$id" 2 1 '{"ty
 sleep 0.3
 same "nothing of that changed term or leader" "$before" "$(get "$(url 1)/raft" | jq -c '[.term, .leader]')"
 post "a pre-vote of an old term, by hand" 200 "$(envelope "$id" 2 1 '{"type":"pre_vote_request","term":0,"last":{"index":0,"term":0},"transfer":false}')"
-check "is answered in JSON" jq -e .messages "$WORK/answer"
+check "is answered in JSON" json_holds .messages "$WORK/answer"
 same "a part of a snapshot that is not there" 404 "$(status -H 'Range: bytes=0-10' "$(url 1)/peer/snapshots/7-7")"
 same "a snapshot without a range" 400 "$(status "$(url 1)/peer/snapshots/7-7")"
 same "an unknown path" 404 "$(status "$(url 1)/peer/other")"

@@ -42,7 +42,8 @@ check "also in a namespace" succeeds -X POST "$P/ns/shared/leases/live/renew"
 check "as does a Consul session" succeeds -X PUT "$CONSUL/session/renew/$session"
 check "a task's claim" succeeds -X POST "$P/tasks/$claim"
 check "and a message's visibility timeout" succeeds -X POST "$P/queues/q/extend?receipt=$receipt&visibility=6s"
-same "a hold waits for the quorum while its TTL allows" 0 "$(grep -c error "$WORK/hold" || true)"
+check "a hold waits for the quorum while its TTL allows" omits error cat "$WORK/hold"
+check "and stays connected" kill -0 "${PID[99]}"
 end TERM 99
 expires_under_new_leader() {
     status -X POST "$P/leader/transfer" >/dev/null

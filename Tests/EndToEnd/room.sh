@@ -13,7 +13,7 @@ fill() { # fill COUNT: so many values of 1 MB, until one is refused; prints its 
     jq -r '.code // "taken"' "$WORK/answer"
 }
 empty() { get -X DELETE "$(url 1)/kv?prefix=fill/" >/dev/null && get -X POST "$(url 1)/compact?keep=1" >/dev/null; }
-writes() { [ "$(status -X PUT "$(url 1)/kv/after" -d 1)" -lt 300 ]; }
+writes() { [[ $(status -X PUT "$(url 1)/kv/after" -d 1) == 20? ]]; }
 head -c 1000000 /dev/zero | tr '\0' x >"$WORK/value"
 
 # One follower has less memory than the others.

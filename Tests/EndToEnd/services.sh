@@ -28,7 +28,7 @@ watch=$!
 within 30 test -s "$WORK/watch"
 entries=$(metric parley_wal_entries_total)
 many 30 "$AT/services/web/a/pass" -X POST
-check "heartbeats stay out of the log" test $(($(metric parley_wal_entries_total) - entries)) -lt 15
+check "heartbeats stay out of the log" test "$(metric parley_wal_entries_total)" -lt $((entries + 15))
 same "and keep the index" "$index" "$(index_of "web?after=$index&wait=10ms")"
 same "a heartbeat changes the status" warning "$(outcome POST '/services/web/b/warn?note=busy')"
 wait "$poll" "$watch"
@@ -50,7 +50,7 @@ register silent/a '{"ttl_ms":200}' >/dev/null
 register silent/b '{"ttl_ms":200,"deregister_after_ms":200}' >/dev/null
 check "an HTTP check passes" within 30 is probed/plain passing
 check "and sends its headers" grep -q 'X-Key: secret' "$WORK/probes"
-same "which readers do not see" false "$(call GET /services/probed | jq 'tostring | contains("secret")')"
+check "which readers do not see" omits secret call GET /services/probed --fail
 echo 429 >"$WORK/plain"
 check "429 is a warning" within 30 is probed/plain warning
 check "a redirect is not followed" within 30 explains probed/redirect "critical HTTP 302"

@@ -38,7 +38,7 @@ import() { call "$1/kv" -H 'Content-Type: application/x-ndjson' --data-binary "@
 same "an import reports the same lines as without shards" "$(import "$(url 1)" | jq -c 'del(.revision)' | digest)" \
     "$(import "$S" | jq -c 'del(.revision)' | digest)"
 import "$U" >/dev/null
-same "every shard gets keys" true "$(for i in 0 1 2 3 4; do call "$S.$i/kv?count"; done | jq -s 'all(.count > 80)')"
+same "every shard gets keys" true "$(for i in 0 1 2 3 4; do call "$S.$i/kv?count"; done | jq -s 'length == 5 and all(.count > 80)')"
 same "the counts add up" 702 "$(call "$S/kv?count" | jq .count)"
 for i in 1 2 3 4; do same "n$i serves any key" "$(seq 7 7 70 | xargs)" "$(for n in $(seq 7 7 70); do call "$(url "$i")/ns/s/kv/d0/k$(printf %03d "$n")"; echo; done | xargs)"; done
 entries='(.items[] | .key // .key_b64, .value), .common_prefixes[]?'

@@ -34,7 +34,7 @@ admin token make --user deployer --prefix locks:other/ >"$WORK/narrow"
 same "a token for other locks is rejected with the lock's name" \
     "parley: permission_denied: this user or token has no permission to acquire locks:deploy" \
     "$("$PARLEY_BIN" lock deploy --endpoints "$a" --token-file "$WORK/narrow" -- echo deployed 2>&1 || true)"
-same "the lock is released" null "$(as "$root" /locks/deploy | jq .holder)"
+same "the lock is released" null "$(as "$root" /locks/deploy --fail | jq .holder)"
 lease=$(as "$deployer" '/workers/w1?ttl=60s' -X PUT | jq -r .lease)
 same "a worker finds itself and its lease" "w1 200" \
     "$(as "$deployer" /workers | jq -r '[.items[].worker] | join(",")') $(status_as "$deployer" "/leases/$lease")"

@@ -27,7 +27,7 @@ has_all() { [ "$(curl -s -m 2 -o /dev/null -w '%{http_code}' "$(url 3)/readyz")"
 check "a node that is $BEHIND MB behind catches up over 10 Mbit/s" within $((BEHIND * 3)) has_all
 say "it took $((SECONDS - began)) s"
 end TERM client
-same "writes beside it that failed, of $(wc -l <"$WORK/beside")" 0 "$(awk '!/^20/ {n++} END {print n + 0}' "$WORK/beside")"
+same "writes beside it that failed, of $(wc -l <"$WORK/beside")" 0 "$(awk '!/^20/ {n++} END {if (NR) print n + 0}' "$WORK/beside")"
 check "and that all is well again" within 5 is_told "ok 1 ok"
 
 end KILL 3
@@ -45,6 +45,6 @@ for role in 1 3; do
     same "values of 300 kB are written over 2 Mbit/s, n$role leads" "201 201 201 201 " \
         "$(curl -s -m 20 -w '%{stderr}%{http_code} ' -X PUT --data-binary "@$WORK/small" "$(url 2)/kv/thin$role/[1-4]?timeout=15s" 2>&1 >/dev/null)"
     now=$(get "$(url 1)/leader" | jq .term)
-    if [ "$role" = 1 ]; then same "and n1 still leads" "$term" "$now"; else check "and n1 or n2 leads" [ "$(leader)" != 3 ]; fi
+    if [ "$role" = 1 ]; then same "and n1 still leads" "$term" "$now"; else check "and n1 or n2 leads" differs 3 "$(leader)"; fi
     widen
 done

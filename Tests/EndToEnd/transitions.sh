@@ -43,7 +43,7 @@ get -X POST "$(url "$l")/locks/cron/release?token=$token" >/dev/null
 wait "$waiter"
 in_turn() { [ "$(told "$1" "algorithm=lock&subject=cron" | xargs)" = "outside>holding granted outside>waiting queued holding>outside released waiting>holding turn" ]; }
 for i in $NODES; do check "n$i tells the lock's whole story" within 5 in_turn "$i"; done
-same "with the token that b was given" "$(jq .token "$WORK/b")" "$(get "$(url "$l")/transitions?algorithm=lock&wait=0s" | jq 'select(.cause == "turn").token')"
+check "with the token that b was given" equals "$(jq .token "$WORK/b")" "$(get "$(url "$l")/transitions?algorithm=lock&wait=0s" | jq 'select(.cause == "turn").token')"
 expired() { tells "$1" "algorithm=lease&subject=short" "running>absent expired"; }
 for i in $NODES; do check "n$i tells that a lease expired" within 10 expired "$i"; done
 sorted() { get "$(url "$1")/transitions?wait=0s" | jq -r .hlc >"$WORK/hlc" && [ -s "$WORK/hlc" ] && sort -uc "$WORK/hlc"; }

@@ -101,7 +101,7 @@ told "$P" "a late name server" "takes .* to resolve n3.parley, the host of n3" "
 wait_ready
 sleep 3 # until the lookups are over that its absence has caused
 echo 0 >"$WORK/late"
-check "a name server that is quick again is noticed soon" within 20 eval '! grep -q "to resolve" <<<"$(doctor "$P")"'
+check "a name server that is quick again is noticed soon" within 20 omits "to resolve" doctor "$P"
 well "$P"
 
 say "nodes that are missing"

@@ -77,7 +77,7 @@ wait "$checker" || true
 sleep 6
 touch "$WORK/watched"
 wait "$watcher"
-gap=$(awk 'NR > 1 && $1 - last > gap {gap = $1 - last} {last = $1} END {printf "%.2f", gap}' "$WORK/written")
+gap=$(awk 'NR > 1 && $1 - last > gap {gap = $1 - last} {last = $1} END {if (NR < 2) exit 1; printf "%.2f", gap}' "$WORK/written")
 say "$(jq -c '{operations, answered, refused, unknown}' "$WORK/verdict"); $(wc -l <"$WORK/written") writes, longest gap $gap s"
 same "the history is linearizable" linearizable "$(jq -r .verdict "$WORK/verdict")"
 check "no gap of 2 s" jq -en "$gap < 2"

@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib.sh"
 cluster() { echo "n1=$(url 11),n2=$(url 12),n3=$(url 13)"; }
 put() { get -X PUT "$(url 1)/kv/k" -d v | jq -e .revision; }
-has_level_3() { [ "$(status -X PUT "$(url 1)/services/s/a" --json '{"address":"10.0.0.1","port":1}')" -lt 300 ]; }
+has_level_3() { [[ $(status -X PUT "$(url 1)/services/s/a" --json '{"address":"10.0.0.1","port":1}') == 20? ]]; }
 
 # The relays drop the clock probes, which are datagrams.
 for i in $NODES; do
