@@ -1,15 +1,11 @@
 #!/usr/bin/env bash
-# The acceptance suite in ../shared, through a follower: Consul's command line, Prometheus, Traefik, OpenTofu, Vault, py-consul
+# The suite in Tests/Acceptance, through a follower: Consul's command line, Prometheus, Traefik, OpenTofu, Vault, py-consul
 # and Patroni. CONSUL_TOOLS names a directory with those programs in bin, and the Python packages in venv.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=Tests/EndToEnd/consul-lib.sh
 . "$(dirname "$0")/consul-lib.sh"
-suites=${SUITES:-$(dirname "$0")/../../../shared/acceptance}
-if [ ! -d "$suites" ]; then
-    skip "no ../shared/acceptance"
-    exit
-fi
+suites=$(dirname "$0")/../Acceptance
 tools=${CONSUL_TOOLS:-$WORK/tools}
 if [ ! -d "$tools" ]; then
     micromamba create -qy -p "$tools" -c conda-forge consul traefik prometheus vault opentofu

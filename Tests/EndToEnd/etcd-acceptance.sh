@@ -1,16 +1,12 @@
 #!/usr/bin/env bash
-# The acceptance suites in ../shared with etcdctl and a real Kubernetes control plane, plain and with mutual TLS, and a long
+# The suites in Tests/Acceptance with etcdctl and a real Kubernetes control plane, plain and with mutual TLS, and a long
 # differential test. The leader is killed under Kubernetes' load. KUBERNETES names a directory with its programs.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=Tests/EndToEnd/etcd-lib.sh
 . "$(dirname "$0")/etcd-lib.sh"
-suites=${SUITES:-$(dirname "$0")/../../../shared/acceptance}
+suites=$(dirname "$0")/../Acceptance
 check "20,000 random requests" env REQUESTS=20000 SEED=2 bash "$(dirname "$0")/etcd-differential.sh"
-if [ ! -d "$suites" ]; then
-    skip "no ../shared/acceptance"
-    exit
-fi
 if [ -z "${KUBERNETES:-}" ]; then
     micromamba create -qy -p "$WORK/kubernetes" -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3
     KUBERNETES=$WORK/kubernetes/bin
