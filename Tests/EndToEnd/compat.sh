@@ -2,7 +2,8 @@
 # Clients, data, backups and nodes of earlier releases keep working. Tests/Compatibility/README.md describes the fixtures.
 # shellcheck source=lib.sh
 source "$(dirname "$0")/lib.sh"
-repository=$(cd "$(dirname "$0")/../.." && pwd -P)
+# shellcheck source=releases-lib.sh
+source "$(dirname "$0")/releases-lib.sh"
 fixtures=$repository/Tests/Compatibility
 openapi=$repository/openapi/openapi.json
 old=$WORK/old-parley
@@ -20,7 +21,7 @@ check_api() { # check_api RELEASE
     no_output "$1: the API is still there" sed '/: [^ ]* is newly required$/d' <<<"$differences"
     differences=$(sed -n '/: [^ ]* is newly required$/p' <<<"$differences")
     [ -n "$differences" ] || return 0
-    [ -e "$old" ] || { skip "$1: newly required parameters need the release's program in ../shared"; return; }
+    [ -e "$old" ] || { skip "$1: newly required parameters need the release's program, which .ci/extended upgrades builds"; return; }
     NODES=1 PARLEY_BIN=$old start 1
     wait_ready
     while IFS= read -r line; do
@@ -143,7 +144,7 @@ replace() { # replace RELEASE NODE PROGRAM STEP
 has_namespaces() { [ -e "$fixtures/$1/level3.tar.xz" ]; }
 is_settled() { [ "$(get "$(url 2)/ns/solo" | jq -r .state)" = ready ]; }
 check_upgrade() { # check_upgrade RELEASE
-    [ -e "$old" ] || { skip "$1: the rolling upgrade needs the release's program in ../shared"; return; }
+    [ -e "$old" ] || { skip "$1: the rolling upgrade needs the release's program, which .ci/extended upgrades builds"; return; }
     PARLEY_BIN=$old start_all
     wait_ready
     check "$1: rolling upgrade, all-old" serves all-old
@@ -167,12 +168,9 @@ check_upgrade() { # check_upgrade RELEASE
 
 for document in "$fixtures"/*/openapi.json.xz; do
     release=$(basename "$(dirname "$document")")
-    archive=$repository/../shared/compat/$release/parley.xz
     rm -f "$old"
-    if [ -e "$archive" ]; then
-        xz -dc "$archive" >"$old"
-        chmod +x "$old"
-    fi
+    # A build takes too long for .ci/integration.
+    if [ -n "${BUILD_RELEASES:-}" ] || is_release_built "$release"; then install_release "$release" "$old"; fi
     check_api "$release"
     no_output "$release: its commands and options are still accepted" \
         python3 "$fixtures/commands_diff.py" "$fixtures/$release/commands.json.xz" "$PARLEY_BIN"

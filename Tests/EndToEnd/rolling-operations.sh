@@ -6,9 +6,10 @@
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=Tests/EndToEnd/secured.sh
 . "$(dirname "$0")/secured.sh"
+# shellcheck source=Tests/EndToEnd/releases-lib.sh
+. "$(dirname "$0")/releases-lib.sh"
 : "${RUNS:=replace upgrade}" "${SHARDS:=48}" "${LOCKS:=1000}" "${LOCK_TTL:=15}" "${WRITERS:=8}" "${READY_TIMEOUT:=180}"
 NODES="1 2 3 4 5"
-archive=$(dirname "$0")/../../../shared/compat/c806835/parley.xz
 etcd_port=$((PORT + 10))
 consul_port=$((PORT + 20))
 
@@ -86,10 +87,8 @@ if [[ $RUNS == *replace* ]]; then
 fi
 if [[ $RUNS == *upgrade* ]]; then
     if [ -z "${OLD_BIN:-}" ]; then
-        [ -e "$archive" ] || { skip "the upgrade needs the release's program in ../shared"; exit; }
         OLD_BIN=$WORK/old-parley
-        xz -dc "$archive" >"$OLD_BIN"
-        chmod +x "$OLD_BIN"
+        install_release "$PREVIOUS_RELEASE" "$OLD_BIN"
     fi
     PARLEY_BIN=$OLD_BIN start_cluster_and_load
     check "upgrade: every group starts at level 3" all_groups '.level == 3'
