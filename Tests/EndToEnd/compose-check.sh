@@ -5,8 +5,8 @@
 # (parley); what needs it is left out where it does not know them.
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 read -ra PORTS <<<"${*:-${PORTS:-7071 7072 7073}}"
-ENGINE=${ENGINE:-docker}
-PROJECT=${PROJECT:-parley}
+# shellcheck source=compose-lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/compose-lib.sh"
 
 url() { echo "http://127.0.0.1:${PORTS[$1 - 1]}"; }
 others() { local i; for i in $NODES; do [ "$i" = "$1" ] || echo "$i"; done; }
@@ -67,7 +67,10 @@ check "all agree on a leader" until_true agreed $NODES
 
 # A crash that the engine did not ask for: it starts the node again by itself.
 old=${LEADER%% *}
-if kill -9 "$(inspect "$old" '{{.State.Pid}}')" 2>/dev/null; then
+process=$(inspect "$old" '{{.State.Pid}}')
+id=$(inspect "$old" '{{.Id}}')
+# If the engine runs in a virtual machine, that pid belongs to an unrelated process here.
+if grep -qsF "$id" "/proc/$process/cgroup" && kill -9 "$process" 2>/dev/null; then
     restarted() { [ "$(inspect "$old" '{{.RestartCount}}')" -ge 1 ] && ready "${old#n}"; }
     check "after a crash the engine starts $old again" until_true restarted
     same "read through $old" "survived (linearizable)" "$(read_back "${old#n}" "$$/after-kill")"

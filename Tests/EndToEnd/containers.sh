@@ -1,41 +1,29 @@
 #!/usr/bin/env bash
-# Builds docker/Dockerfile and runs docker/compose.yaml with a real container engine that is started for this alone,
-# in a network namespace of its own, then puts compose-check.sh, workers-check.sh and hosts-check.sh to it; and
-# secure-check.sh runs docker/secure.yaml beside them. Needs root, some 6 GB and the tool next to the repository; says
-# so and passes over it otherwise. Debian's packages of the engine stay installed.
-# ENGINE and COMPOSE_V2 are the tool's; with STATE=FOLDER KEEP_IMAGES=1 the next run finds the images there.
-set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd -P)
-repository=$(cd "$here/../.." && pwd -P)
-tool=$repository/../shared/tools/containers/try-compose.sh
-namespace=parley-${ENGINE:-docker}
+# Builds docker/Dockerfile as parley:dev, and tests the Compose files with this machine's Docker engine.
+# They publish the ports 7071 to 7073 and 7081 to 7083. If no engine runs, containers-offline.sh takes over.
+here=$(dirname "$0")
+timeout 30 "${ENGINE:-docker}" info >/dev/null 2>&1 || exec bash "$here/containers-offline.sh"
+# A project of its own, because the clean-up deletes the project's volumes.
+export PROJECT=parley-test-$$
+# shellcheck source=lib.sh
+. "$here/lib.sh"
+# shellcheck source=compose-lib.sh
+. "$here/compose-lib.sh"
 
-. "$here/checks.sh"
-leave_out() { skip "$*"; exit 0; }
-[ -r "$tool" ] || leave_out "no ../shared/tools/containers/try-compose.sh beside the repository"
-[ "$(id -u)" = 0 ] || leave_out "needs root"
-[ ! -e "/run/netns/$namespace" ] || leave_out "another run of it is under way (network namespace $namespace)"
-
-work=$(mktemp -d "${TMPDIR:-/tmp}/parley-containers.XXXXXX")
-state=${STATE:-$work/state}
-finish() { # whatever the tool did not get to when it was cut short
-    local code=$? pid
-    trap - EXIT
-    if pid=$(cat "$state/dockerd.pid" 2>/dev/null) && grep -qaF "$state" "/proc/$pid/cmdline" 2>/dev/null; then
-        kill "$pid" 2>/dev/null || true
-        for _ in $(seq 100); do kill -0 "$pid" 2>/dev/null || break; sleep 0.1; done
-    fi
-    grep -o " $state/[^ ]*" /proc/mounts | sort -r | xargs -r -n1 umount -l || true
-    [ ! -e "/run/netns/$namespace" ] || ip netns del "$namespace" || true
-    rm -rf --one-file-system "$work"
-    exit "$code"
+compose() { run_compose -p "$PROJECT" -f "$FILES/compose.yaml" "$@"; }
+clean_up() { # clean_up EXIT_CODE
+    check "the cluster is removed" compose -f "$FILES/hosts.yaml" -f "$FILES/workers.yaml" down -v
+    check "and the secured one" run_compose -p "$PROJECT-secure" -f "$FILES/secure.yaml" down -v
+    finish "$1"
 }
-trap finish EXIT
-mkdir -p "$state" "$work/tmp"
-# In the background, so that a signal reaches the tool at once and leaves it time to clean up.
-checks="export TMPDIR=$(printf %q "$work/tmp"); cd $(printf %q "$here"); bash compose-check.sh && bash workers-check.sh && bash hosts-check.sh && bash secure-check.sh"
-CHECK=$checks STATE=$state \
-    timeout --kill-after=120 "${LIMIT:-2700}" bash "$tool" "$repository" &
-tool_pid=$!
-trap 'kill "$tool_pid"; wait "$tool_pid"; exit 143' TERM INT
-wait "$tool_pid"
+is_healthy() { [ "$("$ENGINE" inspect --format '{{.State.Health.Status}}' "$(compose ps -q "$1")")" = healthy ]; }
+trap 'clean_up $?' EXIT
+trap 'exit 143' TERM INT
+
+compose build n1
+compose up -d --no-build
+for i in $NODES; do check "n$i passes the image's health check" within 60 is_healthy "n$i"; done
+check "three nodes" bash "$here/compose-check.sh"
+check "workers" bash "$here/workers-check.sh"
+check "hosts" bash "$here/hosts-check.sh"
+check "TLS and authentication" bash "$here/secure-check.sh"

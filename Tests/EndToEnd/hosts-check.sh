@@ -3,16 +3,15 @@
 # containers are removed and created again.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
-ENGINE=${ENGINE:-docker}
-FILES=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../docker" && pwd)
+# shellcheck source=compose-lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/compose-lib.sh"
 P=http://127.0.0.1:7071
 
-compose() { "$ENGINE-compose" -p "${PROJECT:-parley}" -f "$FILES/compose.yaml" -f "$FILES/hosts.yaml" "$@"; }
+compose() { run_compose -p "$PROJECT" -f "$FILES/compose.yaml" -f "$FILES/hosts.yaml" "$@"; }
 is_balanced() { [ "$(get "$P/placement" | jq -c '[.nodes[].replicas, .moves]')" = '[2,2,2,2,2,2,[]]' ]; }
 has_key() { [ "$(curl -s -m 10 "$P/ns/scaled/kv/k")" = v ]; }
 is_healthy() { get "$P/gossip" | jq -e '[.members[] | select(.state == "alive" and .rtt_ms)] | length == 5' >/dev/null; }
 
-command -v "$ENGINE-compose" >/dev/null || { skip "needs $ENGINE-compose"; exit; }
 get -X PUT "$P/ns/scaled" --json '{"shards":4}' >/dev/null
 same "a key is written" 201 "$(status -X PUT "$P/ns/scaled/kv/k" -d v)"
 check "three hosts start" compose up -d --no-deps --no-build host{1,2,3}
@@ -24,4 +23,4 @@ check "they return as the same members" within 60 is_healthy
 check "with the same replicas" is_balanced
 check "and the data" within 30 has_key
 compose rm --stop --force -v host{1,2,3} >/dev/null
-"$ENGINE" volume rm "${PROJECT:-parley}"_host{1,2,3} >/dev/null
+"$ENGINE" volume rm "$PROJECT"_host{1,2,3} >/dev/null

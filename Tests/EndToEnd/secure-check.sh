@@ -1,10 +1,9 @@
 #!/usr/bin/env bash
 # docker/secure.yaml with the image that compose-check.sh has tried: encrypted nodes that let only users in.
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
-ENGINE=${ENGINE:-docker}
-FILE=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../docker" && pwd)/secure.yaml
-compose() { "$ENGINE-compose" -p parley-secure -f "$FILE" "$@"; }
-command -v "$ENGINE-compose" >/dev/null || { skip "needs $ENGINE-compose"; exit; }
+# shellcheck source=compose-lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/compose-lib.sh"
+compose() { run_compose -p "$PROJECT-secure" -f "$FILES/secure.yaml" "$@"; }
 
 url() { echo "https://127.0.0.1:$((7080 + $1))"; }
 show() { compose run --rm -T users "cat /authority/$1" 2>/dev/null; }

@@ -3,9 +3,8 @@
 # result is counted once. For the cluster that docker/compose.yaml runs, as compose-check.sh.
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 read -ra PORTS <<<"${PORTS:-7071 7072 7073}"
-ENGINE=${ENGINE:-docker}
-PROJECT=${PROJECT:-parley}
-FILES=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../docker" && pwd)
+# shellcheck source=compose-lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/compose-lib.sh"
 COUNT=1000
 
 url() { echo "http://127.0.0.1:${PORTS[$1 - 1]}"; }
@@ -13,10 +12,9 @@ containers() { "$ENGINE" ps -q --filter "label=com.docker.compose.project=$PROJE
 done_count() { local i; for i in $NODES; do get "$(url "$i")/tasks?kind=square&state=completed&limit=1000" 2>/dev/null | jq '.items | length' && return; done; echo 0; }
 reaches() { [ "$(done_count)" -ge "$1" ]; }
 
-command -v "$ENGINE-compose" >/dev/null || { skip "needs $ENGINE-compose"; exit; }
 jq -nc --argjson count "$COUNT" '{tasks: [range(1; $count + 1) | {kind: "square", payload: ., timeout_ms: 3000, max_attempts: 50}]}' >"$WORK/tasks"
 check "$COUNT tasks are added" [ "$(status "$(url 1)/tasks" --json "@$WORK/tasks")" = 201 ]
-check "three workers begin" "$ENGINE-compose" -p "$PROJECT" -f "$FILES/compose.yaml" -f "$FILES/workers.yaml" \
+check "three workers begin" run_compose -p "$PROJECT" -f "$FILES/compose.yaml" -f "$FILES/workers.yaml" \
     up -d --no-deps --no-build --scale worker=3 worker
 began=$SECONDS
 for victim in worker n1 worker n2; do
