@@ -9,14 +9,17 @@ let wholeModule: [SwiftSetting] = [
     .unsafeFlags(["-wmo", "-num-threads", "2", "-disable-batch-mode"], .when(configuration: .debug))
 ]
 
+/// Only CI treats warnings as errors, so that a newer compiler's warnings do not break a user's build.
+let warnings: [SwiftSetting] =
+    Context.environment["WARNINGS_AS_ERRORS"] == nil ? [] : [.treatAllWarnings(as: .error)]
+
 /// Settings shared by all targets.
 let common: [SwiftSetting] =
     (Context.environment["WHOLE_MODULE_BUILD"] == nil ? [] : wholeModule) + [
         .enableUpcomingFeature("ExistentialAny"),
         .enableUpcomingFeature("InternalImportsByDefault"),
         .enableUpcomingFeature("MemberImportVisibility"),
-        .treatAllWarnings(as: .error),
-    ]
+    ] + warnings
 
 /// Settings for targets that do no I/O: unsafe code must be marked.
 let pure: [SwiftSetting] = common + [.strictMemorySafety()]

@@ -16,10 +16,11 @@ install /dev/null .build-programs/release/parley
 install /dev/stdin "$WORK/bin/swift" <<'SWIFT'
 #!/bin/sh
 [ "$1" != test ] || echo "${UNIT_OUTPUT-✔ Test run with 3 tests in 1 suite passed after 0.1 seconds.}"
+[ "$1" != build ] || echo "warnings as errors: ${WARNINGS_AS_ERRORS:-0}"
 [ "$1" != "${FAILING:-}" ]
 SWIFT
 export PATH=$WORK/bin:$PATH TMPDIR=$WORK
-unset CI GITHUB_ACTIONS PARLEY_BIN
+unset CI GITHUB_ACTIONS PARLEY_BIN WARNINGS_AS_ERRORS
 
 printf 'helper %s\n' lib checks >.ci/stages
 script() { # script STAGE NAME BODY
@@ -78,6 +79,7 @@ expect "an unknown script is an error" 2 "no script 'other'" bash .ci/integratio
 script parallel sample 'ok x'
 script smoke quick 'ok x'
 expect "the quick tests pass" 0 "-- quick ended" bash .ci/test
+check "and tolerate warnings" grep -qx "warnings as errors: 0" "$WORK/output"
 expect "but not if the build fails" 1 "FAILED: debug build" env FAILING=build bash .ci/test
 expect "nor if a unit test fails" 1 "FAILED: unit tests" env FAILING=test bash .ci/test
 expect "nor if no unit test runs" 1 "no test run" env UNIT_OUTPUT='✔ Test run with 0 tests in 0 suites passed' bash .ci/test
@@ -93,6 +95,7 @@ for name in a b c d; do script parallel "$name" 'echo later >>order; ok x'; done
 script simulation simulate 'echo later >>order; ok x'
 script extended long 'ok x'
 expect "the whole run passes" 0 "== 0 failed" bash .ci/run
+same "with no warnings in any build" "warnings as errors: 1" "$(grep '^warnings' "$WORK/output" | sort -u)"
 same "and timed scripts run alone" "first first second second later later later later later" "$(xargs <order)"
 expect "so does the extended stage" 0 "-- long ended" env PARLEY_BIN=.build/debug/parley bash .ci/extended
 
