@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -25,3 +26,15 @@ jobs:
         with:
           persist-credentials: false
       - run: bash .ci/run
+
+  client-interfaces:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    container: swift:6.3-bookworm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # for the sources of the previous release
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: bash .ci/setup python3-venv && bash Tests/EndToEnd/client-interfaces.sh
