@@ -5,8 +5,11 @@ import PackageDescription
 // `--explicit-target-dependency-import-check error`.
 
 /// Compiles a target as a whole, which shortens a clean debug build and lengthens an incremental one.
+/// A separate job for the module file would check the declarations and expand their macros a second time.
 let wholeModule: [SwiftSetting] = [
-    .unsafeFlags(["-wmo", "-num-threads", "2", "-disable-batch-mode"], .when(configuration: .debug))
+    .unsafeFlags(
+        ["-wmo", "-num-threads", "2", "-disable-batch-mode", "-no-emit-module-separately-wmo"],
+        .when(configuration: .debug))
 ]
 
 /// Only CI treats warnings as errors, so that a newer compiler's warnings do not break a user's build.
@@ -260,3 +263,7 @@ let package = Package(
         .testTarget(name: "TidyTests", swiftSettings: testSettings),
     ]
 )
+
+// SwiftPM builds every test target, whatever the filter, so .ci/test names those that it does not run.
+let omittedTests: [Substring] = Context.environment["OMITTED_TEST_TARGETS"]?.split(separator: " ") ?? []
+package.targets.removeAll { $0.isTest && omittedTests.contains($0.name[...]) }

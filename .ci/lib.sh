@@ -18,8 +18,9 @@ trap 'exit 130' INT TERM
 debug_flags=(-debug-info-format none)
 # Unit tests that .ci/test leaves to later stages: those of the verification tools, and those that consist of long
 # randomised runs (links, gossip, Raft, and the store's models).
-# shellcheck disable=SC2034 # used by those two
-slow_unit_tests='^(Simulator|Linearizability|Links|Gossip)Tests\.|Tests\.(Random|[A-Za-z]+Model)Tests/'
+slow_test_targets='SimulatorTests LinearizabilityTests LinksTests GossipTests'
+# shellcheck disable=SC2034 # used by .ci/test and .ci/integration
+slow_unit_tests="^(${slow_test_targets// /|})\\.|Tests\\.(Random|[A-Za-z]+Model)Tests/"
 
 debug_build() { swift build --build-tests --explicit-target-dependency-import-check error "${debug_flags[@]}"; }
 record_failure() { echo "$1" >>"$results/failures"; }

@@ -17,10 +17,11 @@ install /dev/stdin "$WORK/bin/swift" <<'SWIFT'
 #!/bin/sh
 [ "$1" != test ] || echo "${UNIT_OUTPUT-✔ Test run with 3 tests in 1 suite passed after 0.1 seconds.}"
 [ "$1" != build ] || echo "warnings as errors: ${WARNINGS_AS_ERRORS:-0}"
+[ "$2" != --build-tests ] || echo "omitted targets: ${OMITTED_TEST_TARGETS:-none}"
 [ "$1" != "${FAILING:-}" ]
 SWIFT
 export PATH=$WORK/bin:$PATH TMPDIR=$WORK
-unset CI GITHUB_ACTIONS PARLEY_BIN WARNINGS_AS_ERRORS
+unset CI GITHUB_ACTIONS PARLEY_BIN WARNINGS_AS_ERRORS OMITTED_TEST_TARGETS
 
 printf 'helper %s\n' lib checks >.ci/stages
 script() { # script STAGE NAME BODY
@@ -96,6 +97,7 @@ script simulation simulate 'echo later >>order; ok x'
 script extended long 'ok x'
 expect "the whole run passes" 0 "== 0 failed" bash .ci/run
 same "with no warnings in any build" "warnings as errors: 1" "$(grep '^warnings' "$WORK/output" | sort -u)"
+check "it builds every test target" grep -qx "omitted targets: none" "$WORK/output"
 same "and timed scripts run alone" "first first second second later later later later later" "$(xargs <order)"
 expect "so does the extended stage" 0 "-- long ended" env PARLEY_BIN=.build/debug/parley bash .ci/extended
 
