@@ -22,7 +22,9 @@ dump_swift() { # dump_swift old|new
     local build=$1/.build/debug
     swift build --quiet --package-path "$1" --target ParleyClient -debug-info-format none
     swift api-digester -dump-sdk -abort-on-module-fail -module ParleyClient -module JSON -module Primitives \
-        -I "$build/Modules" -I "$build/CChecksum.build" -I "$1/Sources/Server/CCurl" -o "$WORK/$1.json"
+        -I "$build/Modules" -I "$build/CChecksum.build" -I "$1/Sources/Server/CCurl" -o "$WORK/dump.json"
+    # The dump includes declarations with package access, which a user cannot call.
+    jq 'del(.. | objects | select(.isInternal))' dump.json >"$1.json"
 }
 swift_changes() {
     # The server shares JSON and Primitives. Of their types, only those that ParleyClient mentions or extends are public.
