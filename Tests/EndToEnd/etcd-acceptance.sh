@@ -20,6 +20,7 @@ run_suites() { # run_suites NAME [FLAG...]; NODE in a flag is the node's name
     sleep 3 # the nodes publish their URLs
     check "etcdctl, $1" bash "$suites/etcdctl.sh" "$(etcd_endpoints)"
     i=$(leader)
+    is_value "$i"
     PATH="$KUBERNETES:$PATH" PORT=$((PORT + 80)) DISTURB="kill -9 ${PID[$i]}" bash "$suites/kubernetes.sh" "$(etcd_endpoints)" &
     suite=$!
     check "the leader is killed" within 300 is_down "$i"
