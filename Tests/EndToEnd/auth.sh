@@ -186,7 +186,8 @@ same "who can read a node's data folder finds a way in" '"keeper" ["admin"]' "$(
 same "which nobody else can" 600 "$(stat -c %a "$WORK/n2/recovery-token")"
 same "nor is it good at another node" 401 "$(status -H "$(bearer "$(cat "$WORK/n2/recovery-token")")" "$a/kv/free")"
 
-check "no secret is in any log or in any file in the clear" \
+# A running node may rename a file before grep opens it.
+check "no secret is in any log or in any file in the clear" within 5 \
     no_match -rlF -e "${root##*-}" -e "correct horse" -e "nothing at all" -e "${way_in##*-}" "$WORK"/n?.log "$WORK"/n1 "$WORK"/n2
 check "everybody is let in again" get -o /dev/null "${R[@]}" -X PUT "$c/auth?enabled=false"
 open() { [ "$(status "$a/kv/free")" = 200 ]; }

@@ -40,7 +40,8 @@ for verbs in "create revoke" "make end"; do
     done
     said=$(curl -s -X DELETE --oauth2-bearer "$token" "$(url 1)/auth/tokens/$token")
     same "the node does not echo a secret" "token_not_found 0" "$(jq -r .code <<<"$said") $(grep -c "${token##*-}" <<<"$said")"
-    check "nor write it to its data directory" no_match -rlF "${token##*-}" "$WORK/n1"
+    # A running node may rename a file before grep opens it.
+    check "nor write it to its data directory" within 5 no_match -rlF "${token##*-}" "$WORK/n1"
     id=${token#parley-}
     admin token "$revoke" "${id%-*}" >/dev/null
     same "token $revoke invalidates it" 401 "$(status -H "Authorization: Bearer $token" "$(url 1)/auth/whoami")"
