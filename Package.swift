@@ -125,6 +125,7 @@ let package = Package(
             name: "CNghttp2", path: "Sources/Server/CNghttp2", pkgConfig: "libnghttp2",
             providers: [.apt(["libnghttp2-dev"])]),
         target("Server/GRPC", ["Primitives", "CNghttp2"]),
+        target("Server/Workers", ["Primitives", "Platform"]),
         target("Server/Telemetry", ["Primitives", "Platform", log]),
 
         // Node
@@ -150,7 +151,7 @@ let package = Package(
                 "ConsulAPI",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
                 "Watches", "Cryptography", "GRPC", "EtcdAPI",
-                "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics",
+                "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Workers",
             ]),
 
         // Client library and command line
@@ -220,6 +221,7 @@ let package = Package(
         tests("Wire", ["Clocks", "Replication", "Consensus", "JSON", "Primitives"]),
         tests("NodeCore", ["WAL", "Wire", "Replication", "Store", "Consensus", "Primitives"]),
         tests("Platform"),
+        tests("Workers", ["Platform", "Primitives"]),
         tests("HTTPServer", ["HTTP", "Platform", "Primitives", "TLS", "Curl"]),
         tests("Curl", ["PeerTransport", "HTTPServer", "HTTP", "Platform", "Primitives"]),
         tests(
@@ -247,7 +249,7 @@ let package = Package(
             [
                 "NodeCore", "API", "Clocks", "Consensus", "Curl", "FaultInjection", "Gossip", "HTTP",
                 "HTTPServer",
-                "Links", "Diagnostics", "PeerTransport",
+                "Links", "Diagnostics", "PeerTransport", "Workers",
                 "Platform", "Primitives", "Replication", "Cryptography", "Store", "WAL", "WatchProtocol",
                 "Watches",
                 "Wire", "TLS",

@@ -17,10 +17,14 @@ private func authority(of url: String) -> String {
         private var waiting: [PeerReport] = []
         private var authorities: [UInt64: String] = [:]
 
-        init(_ limits: PeerTransport.Limits = PeerTransport.Limits()) throws {
+        init(_ limits: PeerTransport.Limits = PeerTransport.Limits(), on threads: TransportThreads? = nil)
+            throws
+        {
             let reports = try Mailbox<PeerReport>(capacity: 100_000)
             self.reports = reports
-            transport = try PeerTransport(limits: limits, headers: ["X-Test: yes"]) { _ = reports.post($0) }
+            transport = try PeerTransport(limits: limits, headers: ["X-Test: yes"], on: threads) {
+                _ = reports.post($0)
+            }
         }
 
         /// Sends a batch. The peer's address is taken from the URL unless it was set before.
@@ -57,6 +61,24 @@ private func authority(of url: String) -> String {
     private func failure(_ report: PeerReport?) -> (batch: UInt64, reason: String, reached: Bool)? {
         guard case .failed(_, let batch, let reason, let reached) = report else { return nil }
         return (batch, reason, reached)
+    }
+
+    @Test func `transports that share a thread send, time out and stop independently`() throws {
+        let server = try EchoServer()
+        let threads: TransportThreads = TransportThreads(named: "shared", maxThreads: 1)
+        var impatient: PeerTransport.Limits = PeerTransport.Limits()
+        impatient.sendTimeout = .milliseconds(100)
+        let stalled: Subject = try Subject(impatient, on: threads)
+        stalled.send(1, "\(server.url)/never")
+        for batch: UInt64 in 2...10 {
+            let subject: Subject = try Subject(on: threads)
+            subject.send(batch, "\(server.url)/x")
+            #expect(subject.next() == .responded(peer: NodeID(1), batch: batch, status: 200, body: []))
+            subject.send(0, "\(server.url)/never")
+            subject.transport.stop()
+            #expect(failure(subject.next())?.batch == 0)
+        }
+        #expect(failure(stalled.next())?.batch == 1)
     }
 
     @Test func `a batch is posted and its response is reported`() throws {

@@ -24,6 +24,10 @@ say "each node uses $((more_cpu / 10)).$((more_cpu % 10)) % of a core, $more_mem
 check "CPU" test "$more_cpu" -le 20
 check "memory" test "$more_memory" -le 100
 check "disk" test "$more_disk" -le 1024
+for i in $NODES; do
+    threads=$(awk '/^Threads/ {print $2}' "/proc/${PID[$i]}/status")
+    check "n$i has at most 40 threads ($threads)" test "$threads" -le 40
+done
 
 signal STOP "$frozen"
 seconds=$(get -o /dev/null -w '%{time_total}' -X PUT "$(url $((frozen % 3 + 1)))/ns/g7/kv/k" -d w)

@@ -27,7 +27,9 @@ check "the answer names the node" grep -q 'n3 uses' "$WORK/answer"
 same "and it says that nothing was written" no "$(jq -r .applied "$WORK/answer")"
 same "reads go on" 200 "$(status "$(url 2)/kv/fill/0")"
 same "renewals go on" 200 "$(status -X POST "$(url 2)/leases/$lease/renew")"
-apart() { awk '{print int($1 / 1000000)}' "$(dirname "$(grep -l '^long reads' "/proc/${PID[2]}"/task/*/comm)")/schedstat"; }
+apart() {
+    grep -l '^long reads' "/proc/${PID[2]}"/task/*/comm | sed 's/comm$/schedstat/' | xargs cat | awk '{sum += $1} END {print int(sum / 1000000)}'
+}
 same "so does a list of 30 MB" 30 "$(get "$(url 2)/kv?prefix=fill/&limit=30" | jq '.items | length')"
 check "which is not made on the node's thread ($(apart) ms on another one)" [ "$(apart)" -ge 3 ]
 full=$(resident 3)

@@ -23,6 +23,15 @@ private func changes(_ first: UInt64, _ last: UInt64, at time: Int) -> BackupFil
 
 /// A destination in memory with a capacity in bytes.
 private final class MemoryDestination: BackupDestination {
+    private final class Upload: BackupUpload {
+        private let store: (Int) throws -> Void
+        private var size: Int = 0
+
+        init(store: @escaping (Int) throws -> Void) { self.store = store }
+        func append(_ chunk: [UInt8]) { size += chunk.count }
+        func finish() throws { try store(size) }
+    }
+
     var sizes: [String: Int] = [:]
     var capacity = Int.max
     var locked: Set<String> = []
@@ -32,11 +41,11 @@ private final class MemoryDestination: BackupDestination {
     func list() -> [String] { Array(sizes.keys) }
     func removeUnfinished(where isChosen: (String) -> Bool) {}
 
-    func write(_ name: String, from next: () throws -> [UInt8]?) throws {
-        var size = 0
-        while let chunk = try next() { size += chunk.count }
-        guard size <= freeBytes ?? 0 else { throw BackupError("full") }
-        sizes[name] = size
+    func create(_ name: String) -> any BackupUpload {
+        Upload { [self] size in
+            guard size <= freeBytes ?? 0 else { throw BackupError("full") }
+            sizes[name] = size
+        }
     }
 
     func remove(_ name: String) throws {
@@ -70,7 +79,9 @@ private final class MemoryDestination: BackupDestination {
             plan: try ScheduledBackups(to: "x", every: .seconds(600), count: keep) { _ in nil },
             owner: owner, time: minute(100), changesSince: minute(99))
         let copy = BackupCopy(source: try store.read(position), job: job, reports: try Reports().mailbox)
-        guard case .finished(_, let failure, _) = try copy.copy(to: destination) else {
+        var transfer: BackupCopy.Transfer = try copy.begin(in: destination)
+        while try transfer.upload?.advance(from: copy.source) != nil {}
+        guard case .finished(_, let failure, _) = copy.finish(transfer) else {
             return "not finished"
         }
         return failure

@@ -29,7 +29,7 @@ import Testing
             name: "n1", listen: "127.0.0.1:0", dataDirectory: temporary.path, members: [("n1", "http://n1:1")]
         )
         _ = try createReplica(configuration.forReplica(of: "a", in: directory), try MemberList(configuration))
-        #expect(throws: (any Error).self) { try directory.delete(of: ClusterID(7)) }
+        #expect(throws: (any Error).self) { try directory.delete(of: ClusterID(7), on: makePool()) }
         #expect(ReplicaDirectory.all(in: temporary.path) == [directory] && directory.exists)
     }
 }

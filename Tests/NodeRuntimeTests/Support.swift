@@ -11,6 +11,7 @@ import Replication
 import Store
 import Testing
 import WAL
+import Workers
 
 @testable import NodeRuntime
 
@@ -116,17 +117,29 @@ final class Reports {
     }
 }
 
-/// Runs a ``DiskLoop`` on its own thread.
-final class DiskRunner {
-    let inbox: Mailbox<LogCommand>
-    let reports: Reports
-    private var thread: OwnedThread?
+func makePool() throws -> WorkerPool { try WorkerPool(named: "test", maxThreads: 1) }
 
-    init<D: Disk & Sendable>(_ log: consuming WriteAheadLog<D>) throws {
-        inbox = try Mailbox(capacity: 1024)
+extension WorkQueue {
+    func takeAll() -> [Element] {
+        var elements: [Element] = []
+        drain(into: &elements)
+        return elements
+    }
+}
+
+/// Runs a ``LogWorker``, by default on its own thread.
+final class DiskRunner {
+    let inbox: WorkQueue<LogCommand>
+    let reports: Reports
+    private let worker: WorkerHandle
+
+    init<D: Disk & Sendable>(
+        _ log: consuming WriteAheadLog<D>, on pool: WorkerPool? = nil, delay: InjectedDiskDelay? = nil
+    ) throws {
+        inbox = WorkQueue(capacity: 1024)
         reports = try Reports()
-        let loop = DiskLoop(log: log, inbox: inbox, reports: reports.mailbox)
-        thread = try startThread(named: "disk", owning: loop) { $0.run() }
+        let loop = LogWorker(log: log, inbox: inbox, reports: reports.mailbox, injectedDelay: delay)
+        worker = try (pool ?? makePool()).start(loop, reading: inbox)
     }
 
     func post(_ command: LogCommand) { inbox.deliver(command) }
@@ -139,34 +152,34 @@ final class DiskRunner {
 
     func stop() {
         inbox.deliver(.stop)
-        thread.take()?.join()
+        worker.join()
     }
 
     deinit { stop() }
 }
 
-/// Runs a ``CheckpointLoop`` on its own thread, in its own directory.
+/// Runs a ``CheckpointWorker`` on its own thread, in its own directory.
 final class CheckpointRunner {
     let directory: TemporaryDirectory
     let store: CheckpointStore<PosixDisk>
-    let inbox: Mailbox<CheckpointCommand>
+    let inbox: WorkQueue<CheckpointCommand>
     let reports: Reports
-    private var thread: OwnedThread?
+    private let worker: WorkerHandle
 
     init(cluster: UInt64 = 7) throws {
         directory = try TemporaryDirectory()
         store = CheckpointStore(disk: PosixDisk(), directory: directory.path)
-        inbox = try Mailbox(capacity: 1024)
+        inbox = WorkQueue(capacity: 1024)
         reports = try Reports()
-        let loop = CheckpointLoop(
+        let loop = CheckpointWorker(
             store: store, cluster: ClusterID(cluster), inbox: inbox, reports: reports.mailbox)
-        thread = try startThread(named: "checkpoint", owning: loop) { $0.run() }
+        worker = try makePool().start(loop, reading: inbox)
     }
 
     func post(_ command: CheckpointCommand) { inbox.deliver(command) }
 
     deinit {
         inbox.deliver(.stop)
-        thread.take()?.join()
+        worker.join()
     }
 }

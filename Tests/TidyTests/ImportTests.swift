@@ -33,6 +33,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     ],
     [
         "Diagnostics": (["Primitives", "JSON"], []),
+        "Workers": (["Primitives", "Platform"], ["Synchronization"]),
         "TLS": (["Primitives", "Platform", "COpenSSL"], ["Glibc", "Synchronization"]),
     ],
     [
@@ -102,7 +103,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "NodeRuntime": (
             [
-                "DNS",
+                "DNS", "Workers",
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
                 "Watches", "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Cryptography",

@@ -136,7 +136,7 @@ package final class ProbeRunner {
     }
 
     deinit {
-        for easy in running.keys { curl_multi_remove_handle(multi, easy) }
+        cancel { _ in true }
         curl_multi_cleanup(multi)
     }
 
@@ -145,6 +145,15 @@ package final class ProbeRunner {
         running[transfer.easy.pointer] = transfer
         let code = curl_multi_add_handle(multi, transfer.easy.pointer)
         precondition(code == CURLM_OK, "curl_multi_add_handle failed with code \(code.rawValue)")
+    }
+
+    /// Ends the probes with the selected IDs, without results.
+    package func cancel(where isSelected: (UInt64) -> Bool) {
+        let selected: [Transfer] = running.values.filter { isSelected($0.probe.id) }
+        for transfer in selected.sorted(by: { $0.probe.id < $1.probe.id }) {
+            curl_multi_remove_handle(multi, transfer.easy.pointer)
+            running[transfer.easy.pointer] = nil
+        }
     }
 
     /// Waits up to a second for network activity or for `wakeup` to be readable. Returns the ended probes.

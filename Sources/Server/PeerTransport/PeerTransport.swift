@@ -63,50 +63,31 @@ public final class PeerTransport: Sendable {
     private let isStopping: StopFlag
     private let thread: Mutex<OwnedThread?>
 
-    /// Starts the thread.
+    /// Starts the transport on one of the `shared` threads, or else on a thread of its own.
     ///
     /// `headers` are sent with every request, e.g. `Authorization: Bearer x`, and must not contain control
     /// characters. `files` are used for peers with `https` URLs. `report` is called on the transport's
     /// thread.
     public init(
         limits: Limits = Limits(), headers: [String] = [], files: ClientFiles = ClientFiles(),
-        threadName: String = "peers",
+        threadName: String = "peers", on shared: TransportThreads? = nil,
         report: @escaping @Sendable (PeerReport) -> Void
     ) throws(SystemError) {
         commands = try Mailbox(capacity: limits.commands)
         isStopping = StopFlag()
         let loop = try TransportLoop(limits: limits, headers: headers, files: files)
         try loop.wake(on: commands.wakeup)
-        thread = Mutex(
-            try startThread(named: threadName, owning: loop) { [commands, isStopping] in
-                Self.run($0, commands, isStopping, report)
-            })
-    }
-
-    private static func run(
-        _ loop: consuming TransportLoop, _ commands: Mailbox<PeerCommand>, _ stop: StopFlag,
-        _ report: (PeerReport) -> Void
-    ) {
-        var batch: [PeerCommand] = []
-        var reports: [PeerReport] = []
-        while !stop.flag.load(ordering: .acquiring) {
-            if loop.wait(until: loop.deadline).isWoken { commands.drain(into: &batch) }
-            for command in batch {
-                if case .stop = command {
-                    stop.flag.store(true, ordering: .releasing)
-                    break
-                }
-                loop.perform(command)
+        let session: TransportSession = TransportSession(
+            loop: loop, commands: commands, stop: isStopping, report: report)
+        var ownThread: OwnedThread?
+        if let shared {
+            try shared.add(session)
+        } else {
+            ownThread = try startThread(named: threadName, owning: session) { session in
+                while session.turn(waitingUntil: session.deadline) {}
             }
-            batch.removeAll(keepingCapacity: true)
-            loop.advance()
-            loop.takeReports(into: &reports)
-            reports.forEach(report)
         }
-        commands.drain(into: &batch)
-        loop.finish(batch)
-        loop.takeReports(into: &reports)
-        reports.forEach(report)
+        thread = Mutex(ownThread)
     }
 
     /// Posts a command. Returns false, and drops the command, if the queue is full.
@@ -117,8 +98,8 @@ public final class PeerTransport: Sendable {
         commands.post(contentsOf: batch)
     }
 
-    /// Stops the thread and waits for it to exit. Pending transfers are reported as failed first, and later
-    /// commands are ignored.
+    /// Stops the transport, and waits for that if it has its own thread. Pending transfers are reported as
+    /// failed, and later commands are ignored.
     public func stop() {
         isStopping.flag.store(true, ordering: .releasing)
         commands.wakeup.signal()

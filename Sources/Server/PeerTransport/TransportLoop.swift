@@ -188,7 +188,9 @@ struct TransportLoop: ~Copyable {
             _ = multi.cancel(slot)
             report(.fetchFailed(id: fetch.id, reason: "the transport was stopped"))
         }
-        for id in pausedFetches.keys { report(.fetchFailed(id: id, reason: "the transport was stopped")) }
+        for id in pausedFetches.keys.sorted() {
+            report(.fetchFailed(id: id, reason: "the transport was stopped"))
+        }
         for command in rest {
             switch command {
             case .send(let peer, let batch, _, _):

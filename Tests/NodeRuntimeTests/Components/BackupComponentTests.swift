@@ -6,26 +6,27 @@ import Primitives
 import Replication
 import Store
 import Testing
+import Workers
 
 @testable import NodeRuntime
 
 @Suite struct BackupCoordinatorTests {
     private let harness: ComponentHarness
-    private let queue: Mailbox<BackupCommand>
+    private let queue: WorkQueue<BackupCommand>
 
     init() throws {
         harness = try ComponentHarness {
             $0.scheduledBackups = try ScheduledBackups(
                 to: $0.dataDirectory + "-backups", every: .seconds(3_600), count: 3, variables: { _ in nil })
         }
-        queue = try Mailbox(capacity: 4)
+        queue = WorkQueue(capacity: 4)
     }
 
     private func start(reasonNotCurrent: String? = nil) throws -> BackupCoordinator {
         let backups = BackupCoordinator(
             environment: harness.environment, core: harness.core, mailbox: try Mailbox(capacity: 4),
-            diskQueue: try Mailbox(capacity: 4),
-            backupQueue: queue, writer: 7, reasonNotCurrent: { reasonNotCurrent })
+            diskQueue: WorkQueue(capacity: 4),
+            backupQueue: queue, writer: 7, uploads: try makePool(), reasonNotCurrent: { reasonNotCurrent })
         backups.register(with: harness.scheduler)
         return backups
     }
@@ -59,7 +60,7 @@ import Testing
 @Suite struct BackupDownloadsTests {
     @Test func `concurrent downloads are limited, and a disconnect frees a slot`() throws {
         let harness = try ComponentHarness()
-        let queue = try Mailbox<BackupCommand>(capacity: 64)
+        let queue = WorkQueue<BackupCommand>(capacity: 64)
         let downloads = BackupDownloads(
             environment: harness.environment, core: harness.core, transport: harness.transport,
             backupQueue: queue,

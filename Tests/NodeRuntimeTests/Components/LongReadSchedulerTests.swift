@@ -6,14 +6,15 @@ import Primitives
 import Replication
 import Store
 import Testing
+import Workers
 
 @testable import NodeRuntime
 
 @Suite struct LongReadSchedulerTests {
     private let node: ComponentHarness
-    private let thread: Mailbox<LongRead?>
+    private let worker: WorkQueue<LongRead?> = WorkQueue(capacity: 2)
 
-    init() throws { (node, thread) = (try ComponentHarness(), try Mailbox(capacity: 2)) }
+    init() throws { node = try ComponentHarness() }
 
     private func makeRead() throws -> LongRead {
         let (request, handle) = try node.request(.get, "/kv?prefix=a")
@@ -23,10 +24,10 @@ import Testing
             context: node.core.responseContext(), deadline: .zero, isFinal: false)
     }
 
-    private var started: [RequestHandle?] { thread.takeAll().map { $0?.handle } }
+    private var started: [RequestHandle?] { worker.takeAll().map { $0?.handle } }
 
     @Test func `a read starts only after the event loop has received the previous result`() throws {
-        var scheduler = LongReadScheduler(thread: thread)
+        var scheduler = LongReadScheduler(worker: worker)
         let reads = try (0..<3).map { _ in try makeRead() }
         let accepted = reads.map { scheduler.submit($0) }
         #expect(accepted == [true, true, true])
@@ -38,7 +39,7 @@ import Testing
     }
 
     @Test func `nothing is rendered for a client that has left`() throws {
-        var scheduler = LongReadScheduler(thread: thread)
+        var scheduler = LongReadScheduler(worker: worker)
         let reads = try (0..<3).map { _ in try makeRead() }
         for read in reads { _ = scheduler.submit(read) }
         node.transport.close(reads[1].handle)
@@ -47,7 +48,7 @@ import Testing
     }
 
     @Test func `the number of waiting reads is limited`() throws {
-        var scheduler = LongReadScheduler(thread: thread)
+        var scheduler = LongReadScheduler(worker: worker)
         let read = try makeRead()
         let accepted = (0..<1_000).count { _ in scheduler.submit(read) }
         #expect(accepted == LongReadScheduler.capacity + 1)

@@ -8,6 +8,7 @@ import Primitives
 import Replication
 import Testing
 import WAL
+import Workers
 
 @testable import NodeRuntime
 
@@ -15,9 +16,9 @@ import WAL
 private final class RunningNode {
     let loop: NodeLoop
     let address: String
-    private let diskQueue: Mailbox<LogCommand>
+    private let diskQueue: WorkQueue<LogCommand>
     private let mailbox: Mailbox<NodeInput>
-    private var diskThread: OwnedThread?
+    private let logWorker: WorkerHandle
 
     init(in directory: TemporaryDirectory) throws {
         var configuration = NodeConfiguration(
@@ -52,21 +53,20 @@ private final class RunningNode {
             makeTransport: { try PeerTransport(headers: $0, report: $1) },
             makeRelayTransport: { try RelayTransport(files: ClientFiles(), idleConnections: $0) },
             resolver: try DNSResolver(for: [], onResolved: { _, _, _ in true }),
-            faultControl: FaultControl(),
+            faultControl: FaultControl(), workers: try NodeWorkers(configuration),
             queues: queues, passwordQueue: try Mailbox(capacity: 4), auditFile: nil,
             serverSecrets: nil,
             secretFiles: nil, machineToken: nil, persistedLevel: restored.directory.level, backupWriter: 0,
             processID: 1)
         loop = NodeLoop(core: core, process: process, poller: poller, signals: try SignalSource([]))
-        diskThread = try startThread(
-            named: "disk", owning: DiskLoop(log: restored.log, inbox: diskQueue, reports: mailbox)
-        ) { $0.run() }
+        logWorker = process.workers.rootLog.start(
+            LogWorker(log: restored.log, inbox: diskQueue, reports: mailbox), reading: diskQueue)
         try loop.prepare()
     }
 
     deinit {
         diskQueue.deliver(.stop)
-        diskThread.take()?.join()
+        logWorker.join()
     }
 
     /// Sends `request`, and runs turns until the bytes received contain `marker`.

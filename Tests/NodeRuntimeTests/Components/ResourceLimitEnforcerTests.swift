@@ -5,6 +5,7 @@ import Primitives
 import Replication
 import Store
 import Testing
+import Workers
 
 @testable import NodeRuntime
 
@@ -25,7 +26,7 @@ import Testing
         resources = ResourceLimitEnforcer(
             environment: environment, core: harness.core, transport: harness.transport,
             doctor: services.doctor, inboxes: services.inboxes,
-            checkpointQueue: try Mailbox(capacity: 4), buffers: services.buffers,
+            checkpointQueue: WorkQueue(capacity: 4), buffers: services.buffers,
             submitter: services.submitter,
             diskSpace: DiskSpaceMonitor(
                 environment: environment, core: harness.core, metrics: services.metrics,

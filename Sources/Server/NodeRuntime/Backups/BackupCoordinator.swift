@@ -7,6 +7,7 @@ import Primitives
 import Replication
 import Store
 import WAL
+import Workers
 
 /// Schedules the node's own backups (`--backup-to`): a full one at each interval, and incremental files in
 /// between.
@@ -14,8 +15,9 @@ final class BackupCoordinator: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let mailbox: Mailbox<NodeInput>
-    private let diskQueue: Mailbox<LogCommand>
-    private let backupQueue: Mailbox<BackupCommand>
+    private let diskQueue: WorkQueue<LogCommand>
+    private let backupQueue: WorkQueue<BackupCommand>
+    private let uploads: WorkerPool
     /// Returns why this node's state may be out of date; nil if it is up to date.
     private let reasonNotCurrent: () -> String?
     /// The schedule of full backups; nil if they are off.
@@ -29,14 +31,15 @@ final class BackupCoordinator: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, mailbox: Mailbox<NodeInput>,
-        diskQueue: Mailbox<LogCommand>, backupQueue: Mailbox<BackupCommand>, writer: UInt64,
-        reasonNotCurrent: @escaping () -> String?
+        diskQueue: WorkQueue<LogCommand>, backupQueue: WorkQueue<BackupCommand>, writer: UInt64,
+        uploads: WorkerPool, reasonNotCurrent: @escaping () -> String?
     ) {
         self.environment = environment
         self.core = core
         self.mailbox = mailbox
         self.diskQueue = diskQueue
         self.backupQueue = backupQueue
+        self.uploads = uploads
         self.reasonNotCurrent = reasonNotCurrent
         // After a restart, back up immediately, before compaction drops log entries that are not backed up
         // yet. A new cluster waits briefly, so that it can first commit its history ID (its random identity).
@@ -280,9 +283,7 @@ final class BackupCoordinator: LoopComponent {
         (clock.writingSince, clock.writingLink) = (name.time, IncrementalFile.PreviousEntry(last))
         clock.isUrgent = clock.isUrgent || !isComplete
         incremental = clock
-        do throws(SystemError) {
-            _ = try startThread(named: "backup copy", owning: copy) { $0.run() }
-        } catch { recordIncremental(upTo: nil, "\(error)") }
+        uploads.run { copy.run() }
     }
 
     /// Handles the result of writing an incremental file. After a failure its entries are read again.

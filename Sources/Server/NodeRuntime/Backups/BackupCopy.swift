@@ -1,10 +1,11 @@
-// The thread that copies one snapshot to the scheduled backup destination and applies the retention policy.
+// The worker that copies one snapshot to the scheduled backup destination and applies the retention policy.
 import Consensus
 import NodeCore
 import Platform
 import Primitives
 import Store
 import WAL
+import Workers
 
 /// A scheduled backup that is due.
 struct BackupJob: Sendable {
@@ -19,7 +20,19 @@ struct BackupJob: Sendable {
 }
 
 /// Copies one snapshot to the backup destination.
-struct BackupCopy: ~Copyable {
+struct BackupCopy: ~Copyable, PoolWorker {
+    /// A copy that has begun.
+    struct Transfer {
+        let destination: any BackupDestination
+        let base: BackupBase
+        /// Nil if the destination already has the backup.
+        var upload: SnapshotUpload?
+        /// The files to delete after a success.
+        let expired: [BackupFileName]
+        let retentionFailure: String?
+        let untagged: Int
+    }
+
     /// The copy is throttled, because the destination may be on the same disk as the log.
     private static var bytesPerSecond: Int { 16 << 20 }
     /// A retention pass stops after this many failed deletions.
@@ -28,18 +41,26 @@ struct BackupCopy: ~Copyable {
     let source: WAL.CheckpointReader<PosixDisk>
     let job: BackupJob
     let reports: Mailbox<NodeInput>
+    var transfer: Transfer?
 
-    consuming func run() {
-        try? CurrentThread.lowerPriority()
+    mutating func step() -> Instant? {
         do {
-            reports.deliver(.scheduledBackup(try copy(to: try job.plan.open()), failure: nil))
+            var current: Transfer = try transfer.take() ?? begin(in: job.plan.open())
+            if let bytes = try current.upload?.advance(from: source) {
+                transfer = current
+                return Clock.now() + .microseconds(bytes / (Self.bytesPerSecond / 1_000_000))
+            }
+            current.upload = nil
+            reports.deliver(.scheduledBackup(finish(current), failure: nil))
         } catch let error as CheckpointError {
             reports.deliver(.checkpoint(.damaged(job.position, "\(error)")))
             reports.deliver(.scheduledBackup(nil, failure: "the node's snapshot is damaged: \(error)"))
         } catch { reports.deliver(.scheduledBackup(nil, failure: "\(error)")) }
+        return nil
     }
 
-    func copy(to destination: any BackupDestination) throws -> BackupProgress {
+    /// Lists and cleans up the destination, and creates the file.
+    func begin(in destination: any BackupDestination) throws -> Transfer {
         let job: BackupJob = job
         let base: BackupBase = BackupBase(id: BaseID(try source.header()), bytes: source.checkpoint.bytes)
         var present: [BackupFileName] = []
@@ -60,19 +81,25 @@ struct BackupCopy: ~Copyable {
         reports.deliver(
             .scheduledBackup(
                 .began(base, coverage, isFirst: !ownFiles.contains(where: \.isFull)), failure: nil))
+        var upload: SnapshotUpload?
         // If the destination could not be listed, the backup is uploaded again, because a bucket lifecycle
         // rule may have deleted the earlier copy.
         if !ownFiles.contains(where: { $0.content == name.content }) {
             try freeSpace(in: destination, among: &ownFiles)
-            try destination.write(name.text, copying: source) { bytes in
-                CurrentThread.sleep(for: .microseconds(bytes / (Self.bytesPerSecond / 1_000_000)))
-            }
+            upload = try SnapshotUpload(name.text, in: destination)
             ownFiles.append(name)
         }
-        let expired = job.plan.retention.expired(ownFiles, at: job.time)
-        return .finished(
-            base, retentionFailure: retentionFailure ?? Self.remove(expired, from: destination),
+        return Transfer(
+            destination: destination, base: base, upload: upload,
+            expired: job.plan.retention.expired(ownFiles, at: job.time), retentionFailure: retentionFailure,
             untagged: present.count { $0.tag == nil && $0.node == job.owner.node })
+    }
+
+    /// Applies the retention policy after the file has been written.
+    func finish(_ transfer: Transfer) -> BackupProgress {
+        let failure: String? =
+            transfer.retentionFailure ?? Self.remove(transfer.expired, from: transfer.destination)
+        return .finished(transfer.base, retentionFailure: failure, untagged: transfer.untagged)
     }
 
     /// Deletes expired files before a backup, if that frees enough space for it. Retention otherwise runs

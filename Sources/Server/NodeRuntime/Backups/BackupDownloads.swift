@@ -6,6 +6,7 @@ import Platform
 import Primitives
 import Replication
 import Store
+import Workers
 
 /// A request that lists, creates or downloads backups.
 struct BackupDownload {
@@ -30,7 +31,7 @@ final class BackupDownloads: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let backupQueue: Mailbox<BackupCommand>
+    private let backupQueue: WorkQueue<BackupCommand>
     private let responder: Responder
     private let longPolls: LongPollManager
     /// Backup downloads in progress.
@@ -38,7 +39,7 @@ final class BackupDownloads: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        backupQueue: Mailbox<BackupCommand>, responder: Responder, longPolls: LongPollManager
+        backupQueue: WorkQueue<BackupCommand>, responder: Responder, longPolls: LongPollManager
     ) {
         self.environment = environment
         self.core = core

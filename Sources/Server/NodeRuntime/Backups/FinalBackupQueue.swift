@@ -24,7 +24,7 @@ final class FinalBackupQueue: EnvironmentAccess {
         let result: Mailbox<String?>
     }
 
-    private static let maxThreads: Int = 4
+    static let maxThreads: Int = 4
     private static let pollInterval: Instant.TimeAmount = .milliseconds(20)
     /// A backup that takes longer is reported as failed.
     private static let overdueAfter: Instant.TimeAmount = .seconds(60)
@@ -50,7 +50,7 @@ final class FinalBackupQueue: EnvironmentAccess {
         }
     }
 
-    /// Queues the backup of a replica whose threads have ended.
+    /// Queues the backup of a replica whose workers have ended.
     func replicaClosed(in directory: ReplicaDirectory, _ source: BackupSource) {
         guard let name = source.namespace else { return }
         add(

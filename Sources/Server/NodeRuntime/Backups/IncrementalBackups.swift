@@ -8,8 +8,8 @@ import Replication
 import Store
 import WAL
 
-/// The thread that writes one incremental file.
-struct IncrementalCopy: ~Copyable {
+/// Writes one incremental file.
+struct IncrementalCopy: Sendable {
     let changes: IncrementalFile
     let name: BackupFileName
     let plan: ScheduledBackups
@@ -18,8 +18,7 @@ struct IncrementalCopy: ~Copyable {
     let reserve: Int
     let reports: Mailbox<NodeInput>
 
-    consuming func run() {
-        try? CurrentThread.lowerPriority()
+    func run() {
         do {
             try write(to: try plan.open())
             reports.deliver(.incrementalBackup(upTo: LogIndex(name.last), failure: nil))

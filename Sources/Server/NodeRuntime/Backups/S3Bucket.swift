@@ -158,40 +158,56 @@ final class S3Bucket: BackupDestination {
 
     // MARK: Writing
 
-    func write(_ name: String, from next: () throws -> [UInt8]?) throws {
-        var (isAtEnd, etags) = (false, [String]())
-        func nextPart() throws -> [UInt8] {
+    private final class ObjectUpload: BackupUpload {
+        private let bucket: S3Bucket
+        private let name: String
+        private var part: [UInt8] = []
+        private var etags: [String] = []
+        /// The multipart upload, from its first part until it is complete.
+        private var multipart: Upload?
+
+        init(_ name: String, in bucket: S3Bucket) {
+            self.name = name
+            self.bucket = bucket
+        }
+
+        deinit { if let multipart { bucket.abort(multipart) } }
+
+        func append(_ chunk: [UInt8]) throws {
+            part += chunk
             // S3 allows at most 10,000 parts per file, so the part size grows after every 1,000 parts.
-            let size = Self.partSize * (1 + etags.count / 1_000)
-            var part: [UInt8] = []
-            while !isAtEnd, part.count < size {
-                if let chunk = try next() { part += chunk } else { isAtEnd = true }
+            if part.count >= S3Bucket.partSize * (1 + etags.count / 1_000) { try sendPart() }
+        }
+
+        func finish() throws {
+            guard let upload = multipart else {
+                try bucket.client.send(bucket.request("PutObject", "PUT", name, body: part))
+                return
             }
-            return part
+            if !part.isEmpty { try sendPart() }
+            try bucket.complete(upload, etags: etags)
+            multipart = nil
         }
-        var part = try nextPart()
-        if isAtEnd {
-            try client.send(request("PutObject", "PUT", name, body: part))
-            return
+
+        private func sendPart() throws {
+            let upload: Upload = try multipart ?? bucket.beginMultipart(name)
+            multipart = upload
+            let query: [String: String] = ["partNumber": "\(etags.count + 1)", "uploadId": upload.id]
+            let request: S3Client.Request = bucket.request("UploadPart", "PUT", name, query, body: part)
+            etags.append(try bucket.client.send(request).etag ?? "")
+            part = []
         }
+    }
+
+    func create(_ name: String) -> any BackupUpload { ObjectUpload(name, in: self) }
+
+    private func beginMultipart(_ name: String) throws -> Upload {
         let created = try client.send(
             request("CreateMultipartUpload", "POST", name, ["uploads": ""], body: []))
         guard let id = created.document.value("UploadId") else {
             throw BackupError("the S3 server returned no upload id (CreateMultipartUpload)")
         }
-        let upload = Upload(name: name, id: id)
-        do {
-            while !part.isEmpty {
-                let query = ["partNumber": "\(etags.count + 1)", "uploadId": id]
-                etags.append(
-                    try client.send(request("UploadPart", "PUT", name, query, body: part)).etag ?? "")
-                part = try nextPart()
-            }
-            try complete(upload, etags: etags)
-        } catch {
-            abort(upload)
-            throw error
-        }
+        return Upload(name: name, id: id)
     }
 
     private func complete(_ upload: Upload, etags: [String]) throws {

@@ -63,7 +63,7 @@ struct S3Document {
     }
 }
 
-/// Sends signed S3 requests. Not thread-safe: each thread has its own client.
+/// Sends signed S3 requests. Not thread-safe: each worker has its own client.
 final class S3Client {
     struct Request {
         /// The S3 action name. Error messages include it, so that a missing permission can be identified.

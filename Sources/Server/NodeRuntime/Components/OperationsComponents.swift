@@ -41,7 +41,7 @@ struct OperationsComponents {
             environment: services.environment, core: services.core, transport: services.transport,
             mailbox: process.queues.mailbox, responder: services.responder,
             formatLevels: network.formatLevels,
-            serviceState: serviceState)
+            serviceState: serviceState, pool: process.workers.maintenance)
         statusReporter = StatusReporter(
             environment: services.environment, core: services.core, metrics: services.metrics,
             inboxes: services.inboxes, gate: process.gate, faultControl: process.faultControl,
@@ -51,6 +51,7 @@ struct OperationsComponents {
         backups = BackupCoordinator(
             environment: services.environment, core: services.core, mailbox: process.queues.mailbox,
             diskQueue: process.queues.disk, backupQueue: process.queues.backups, writer: process.backupWriter,
+            uploads: process.workers.uploads,
             reasonNotCurrent: { [statusReporter] in statusReporter.reasonNotCurrent })
         diskSpace.backedUpIndex = { [unowned backups] in backups.copiedIndex }
         downloads = BackupDownloads(

@@ -9,6 +9,7 @@ import Primitives
 import Replication
 import Store
 import WatchProtocol
+import Workers
 
 /// Runs the hashing threads that compare the replicas' states, and serves `GET /verify`.
 final class ConsistencyChecker: LoopComponent {
@@ -19,6 +20,7 @@ final class ConsistencyChecker: LoopComponent {
     private let responder: Responder
     private let formatLevels: FormatLevelManager
     private let serviceState: OutOfServiceHandler
+    private let pool: WorkerPool
     /// The maximum number of waiting `/verify` requests. Further ones are rejected.
     private static let maxRequests = 64
     /// How long a `/verify` request waits while the node has not caught up with a leader.
@@ -42,7 +44,7 @@ final class ConsistencyChecker: LoopComponent {
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
         mailbox: Mailbox<NodeInput>, responder: Responder, formatLevels: FormatLevelManager,
-        serviceState: OutOfServiceHandler
+        serviceState: OutOfServiceHandler, pool: WorkerPool
     ) {
         self.environment = environment
         self.core = core
@@ -51,6 +53,7 @@ final class ConsistencyChecker: LoopComponent {
         self.responder = responder
         self.formatLevels = formatLevels
         self.serviceState = serviceState
+        self.pool = pool
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -62,13 +65,8 @@ final class ConsistencyChecker: LoopComponent {
         job.take()?.cancel()
         switch effect {
         case .hash(let keyspace, let round):
-            do throws(SystemError) {
-                job = try DigestJob(
-                    keyspace, round: round, budget: environment.memoryBudget, reports: mailbox)
-            } catch {
-                report(.warning("cannot hash this replica's state for the consistency check: \(error)"))
-                _ = mailbox.post(.hashed(round, nil))
-            }
+            job = DigestJob(
+                keyspace, round: round, budget: environment.memoryBudget, reports: mailbox, on: pool)
         case .cancel: break
         case .compared(let comparison): finish(comparison)
         }

@@ -3,36 +3,51 @@ import Primitives
 import Replication
 import Store
 import Synchronization
+import Workers
 
-/// Hashes a point-in-time copy of the replicated state on a dedicated thread, which ends with the job.
+/// Hashes a point-in-time copy of the replicated state in the background.
 final class DigestJob: Sendable {
-    private let isCancelled = Atomic(false)
+    fileprivate let isCancelled: Atomic<Bool> = Atomic(false)
 
-    /// Starts the thread. It reports ``NodeInput/hashed(_:_:)`` unless it is cancelled.
+    /// Starts the job. It reports ``NodeInput/hashed(_:_:)`` unless it is cancelled.
     init(
-        _ keyspace: consuming Keyspace, round: DigestRound, budget: MemoryBudget, reports: Mailbox<NodeInput>
-    ) throws(SystemError) {
+        _ keyspace: consuming Keyspace, round: DigestRound, budget: MemoryBudget, reports: Mailbox<NodeInput>,
+        on pool: WorkerPool
+    ) {
         // Limit memory growth while hashing. The keyspace copy is copy-on-write, so it retains every value
         // that is overwritten or deleted meanwhile.
         let ceiling = max(budget.warning, Memory.used() + budget.limit / 64)
-        _ = try startThread(named: "digest", owning: KeyspaceHasher(keyspace)) { [self] hasher in
-            let digest = run(hasher) { Memory.used() <= ceiling }
-            if !isCancelled.load(ordering: .relaxed) { reports.deliver(.hashed(round, digest)) }
-        }
+        pool.start(
+            DigestWorker(
+                job: self, hasher: KeyspaceHasher(keyspace), round: round, maxMemory: ceiling,
+                reports: reports))
     }
 
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
+}
 
-    /// Hashes the keyspace, sleeping between steps so as to use about 25% of one core. Returns nil if the job
-    /// was cancelled or memory ran low.
-    private func run(_ hasher: consuming KeyspaceHasher, hasMemory: () -> Bool) -> UInt64? {
-        while !isCancelled.load(ordering: .relaxed), hasMemory() {
-            let start = Clock.now()
-            if let digest = hasher.step() { return digest }
-            // The 30 ms cap avoids a long sleep after a step that was slow only because the thread was
-            // preempted.
-            CurrentThread.sleep(for: min((Clock.now() - start) * 3, .milliseconds(30)))
+/// Pauses between steps so as to use about 25% of one core, and gives up if memory runs low.
+private struct DigestWorker: PoolWorker {
+    /// Avoids a long pause after a step that was slow only because the thread was preempted.
+    private static let maxPause: Instant.TimeAmount = .milliseconds(30)
+
+    let job: DigestJob
+    var hasher: KeyspaceHasher
+    let round: DigestRound
+    let maxMemory: Int
+    let reports: Mailbox<NodeInput>
+
+    private var isCancelled: Bool { job.isCancelled.load(ordering: .relaxed) }
+
+    mutating func step() -> Instant? {
+        var digest: UInt64?
+        if !isCancelled, Memory.used() <= maxMemory {
+            let start: Instant = Clock.now()
+            digest = hasher.step()
+            let end: Instant = Clock.now()
+            if digest == nil { return end + min((end - start) * 3, Self.maxPause) }
         }
+        if !isCancelled { reports.deliver(.hashed(round, digest)) }
         return nil
     }
 }

@@ -6,6 +6,7 @@ import Platform
 import Primitives
 import Replication
 import Store
+import Workers
 
 /// Performs the I/O that the replica requests (its effects): disk writes, peer traffic and inbox messaging.
 final class EffectRouter: LoopComponent {
@@ -15,8 +16,8 @@ final class EffectRouter: LoopComponent {
     private let inboxes: Inboxes
     private let outbox: Outbox
     private let peerChannel: any PeerChannel
-    private let diskQueue: Mailbox<LogCommand>
-    private let checkpointQueue: Mailbox<CheckpointCommand>
+    private let diskQueue: WorkQueue<LogCommand>
+    private let checkpointQueue: WorkQueue<CheckpointCommand>
     private let tracer: RequestTracer
     private let explainer: WriteExplainer
     private let peerSender: PeerSender
@@ -34,8 +35,8 @@ final class EffectRouter: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, inboxes: Inboxes,
-        outbox: Outbox, peerChannel: any PeerChannel, diskQueue: Mailbox<LogCommand>,
-        checkpointQueue: Mailbox<CheckpointCommand>, tracer: RequestTracer, explainer: WriteExplainer,
+        outbox: Outbox, peerChannel: any PeerChannel, diskQueue: WorkQueue<LogCommand>,
+        checkpointQueue: WorkQueue<CheckpointCommand>, tracer: RequestTracer, explainer: WriteExplainer,
         peerSender: PeerSender, directory: ParticipantDirectory, snapshotRecorder: GlobalSnapshotRecorder,
         receiver: MessageReceiver, participants: ParticipantHandler, resources: ResourceLimitEnforcer,
         consistency: ConsistencyChecker, snapshots: SnapshotTransfer, hostedReplica: HostedReplica,

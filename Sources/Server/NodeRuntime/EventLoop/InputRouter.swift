@@ -68,7 +68,6 @@ final class InputRouter: EnvironmentAccess {
         case .checkpoint(let report): handleCheckpoint(report)
         case .chunksProcessed(let count): snapshots.adjustQueuedParts(-count)
         case .fatal(let reason): environment.failure = reason
-        case .threadEnded: break
         case .clusterFound: discovery.recordClusterFound()
         case .peer(let report): peerRouter.route(report)
         case .addresses(let peer, let authority, let addresses):

@@ -10,14 +10,12 @@ import Replication
 enum NodeInput: Sendable {
     /// Discovery has found a running cluster. This empty node must restart to enter it under another node ID.
     case clusterFound
-    /// A report from the disk thread, with the time spent writing and syncing.
+    /// A report from the log worker, with the time spent writing and syncing.
     case log(LogReport, duration: Instant.TimeAmount)
-    /// A report from the checkpoint thread.
+    /// A report from the checkpoint worker.
     case checkpoint(CheckpointReport)
-    /// The checkpoint thread has processed this many snapshot chunks.
+    /// The checkpoint worker has processed this many snapshot chunks.
     case chunksProcessed(Int)
-    /// One of the replica's threads has ended.
-    case threadEnded
     /// A fatal error.
     case fatal(String)
     /// A report from the peer transport.

@@ -27,6 +27,7 @@ struct ProcessResources {
     /// The injected faults; nil unless fault injection is enabled.
     var faultControl: FaultControl?
 
+    let workers: NodeWorkers
     var queues: ReplicaQueues
     let passwordQueue: Mailbox<PasswordJob?>
 

@@ -237,6 +237,7 @@ private func run(
     _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery, seed: UInt64,
     _ report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws -> NodeExit? {
+    let pools: NodeWorkers = try NodeWorkers(configuration)
     let queues = try ReplicaQueues()
     let mailbox = queues.mailbox
     try resources.poller.add(mailbox.wakeup.descriptor, token: NodeLoop.Token.mailbox, for: .read)
@@ -275,9 +276,9 @@ private func run(
         datagrams: DatagramTransport(
             socket: resources.socket, environment: environment, processID: processID),
         peerChannel: channel, inlineTransport: inline,
-        makeTransport: { try PeerTransport(headers: $0, files: files, report: $1) },
+        makeTransport: { try PeerTransport(headers: $0, files: files, on: pools.peers, report: $1) },
         makeRelayTransport: { try RelayTransport(files: files, idleConnections: $0) }, resolver: addresses,
-        faultControl: configuration.enablesFaults ? FaultControl() : nil, queues: queues,
+        faultControl: configuration.enablesFaults ? FaultControl() : nil, workers: pools, queues: queues,
         passwordQueue: passwords, auditFile: auditFile, serverSecrets: secrets, secretFiles: secretFiles,
         machineToken: makeMachineToken(configuration, report), persistedLevel: directory.level,
         backupWriter: BackupOwner.writer(of: directory.path, salt: salt), processID: processID,
@@ -287,10 +288,9 @@ private func run(
     let loop = NodeLoop(core: core, process: process, poller: resources.poller, signals: resources.signals)
     let (api, search) = (loop.components.services.responder.nativeAPI, loop.components.cluster.discovery)
     let discoveryThread = try watchForCluster(discovery, search, mailbox)
-    let threads = ReplicaThreads(queues)
-    try threads.start(
-        log: restored.log, store: store, api: api, environment: environment,
-        diskDelay: process.faultControl?.diskDelay)
+    let workers: ReplicaWorkers = ReplicaWorkers(
+        log: restored.log, on: pools.rootLog, store: store, api: api, environment: environment,
+        process: process, diskDelay: process.faultControl?.diskDelay)
     let passwordThread = try startThread(
         named: "passwords",
         owning: PasswordLoop(
@@ -305,7 +305,7 @@ private func run(
     peers.stop()
     addresses.stop()
     passwords.deliver(nil)
-    threads.stop()
+    workers.stop()
     passwordThread.join()
     discoveryThread?.join()
     exchange.stop()

@@ -5,6 +5,7 @@ import Platform
 import Primitives
 import Replication
 import Store
+import Workers
 
 /// Opens, runs and closes the namespace replicas that the catalogue assigns to this node.
 final class NamespaceHost: EnvironmentAccess {
@@ -46,7 +47,7 @@ final class NamespaceHost: EnvironmentAccess {
     /// in every turn would cost more than their heartbeats.
     private var sleepsUntil: [Instant] = []
     private var byGroup: [GroupID: NamespaceReplica] = [:]
-    /// The closed replicas whose threads have not ended yet.
+    /// The closed replicas whose workers have not ended yet.
     private var closing: [NamespaceReplica] = []
     /// Why replicas that are assigned to this node have failed or could not be opened.
     private(set) var failures: [ReplicaDirectory: String] = [:]
@@ -68,6 +69,8 @@ final class NamespaceHost: EnvironmentAccess {
         admission = ReplicaAdmission(environment: root.environment, process: root.process)
     }
 
+    private var maintenance: WorkerPool { root.process.workers.maintenance }
+
     func replica(of group: GroupID) -> NamespaceReplica? { byGroup[group] }
 
     /// Returns the directory of this node's replica of a namespace; nil if the node has none.
@@ -88,7 +91,7 @@ final class NamespaceHost: EnvironmentAccess {
 
     /// Opens the replicas that have data, before the first turn. They do not wait for the root group.
     func prepare(on poller: borrowing Poller) {
-        ReplicaDirectory.removeLeftovers(in: configuration.dataDirectory)
+        ReplicaDirectory.removeLeftovers(in: configuration.dataDirectory, on: maintenance)
         reconcile(on: poller)
     }
 
@@ -244,7 +247,7 @@ final class NamespaceHost: EnvironmentAccess {
                     !replica.core.node.replica.raft.abstains
                 {
                     rebuilding.remove(replica.directory)
-                    replica.directory.deleteDamagedCopy()
+                    replica.directory.deleteDamagedCopy(on: maintenance)
                     replica.report(.notice("this node's replica has been rebuilt"))
                 }
             } else {
@@ -252,7 +255,7 @@ final class NamespaceHost: EnvironmentAccess {
                 replica.drain()
             }
             guard replica.isDrained else { continue }
-            // A thread that copies a backup may keep the mailbox open for much longer.
+            // A worker that copies a backup may keep the mailbox open for much longer.
             poller.remove(number: replica.mailbox.wakeup.descriptor.number)
             replica.close()
             untrimmed.remove(replica.directory.group)
@@ -266,7 +269,7 @@ final class NamespaceHost: EnvironmentAccess {
             retryTimes[replica.directory] = now + (replica.isJoining ? Self.rejoinDelay : Self.reopenDelay)
             // An incomplete copy only takes space from the other replicas.
             guard replica.isJoining else { continue }
-            try? replica.directory.delete(of: memberList.cluster)
+            try? replica.directory.delete(of: memberList.cluster, on: maintenance)
             finalBackups.forget(replica.directory)
         }
         closing.removeAll { replica in closed.contains { $0 === replica } }
@@ -293,7 +296,7 @@ final class NamespaceHost: EnvironmentAccess {
             finalBackups.request(directory, catalogue: catalogue.values)
             guard !finalBackups.isHolding(directory) else { continue }
             do {
-                try directory.delete(of: memberList.cluster)
+                try directory.delete(of: memberList.cluster, on: maintenance)
                 finalBackups.forget(directory)
                 report(.notice("deleted \(directory.path): its namespace was deleted or has moved"))
             } catch {
@@ -372,7 +375,7 @@ final class NamespaceHost: EnvironmentAccess {
         guard namespace.isReady, others * 2 > namespace.voters.count else { return }
         let isRepeated: Bool = directory.hasDamagedCopy
         do {
-            try directory.setAside()
+            try directory.setAside(on: maintenance)
             if !isRepeated { retryTimes[directory] = nil }
             report(
                 .warning(

@@ -25,7 +25,7 @@ final class NamespaceReplica: EnvironmentAccess {
     private let scheduler = TurnScheduler()
     private let locator: ReplicaLocator
     private let placement: PlacementFollower
-    private let threads: ReplicaThreads
+    private let workers: ReplicaWorkers
     /// Holds the lock on the directory.
     private let lock: DataDirectory<PosixDisk>
     private var inputs: [NodeInput] = []
@@ -42,7 +42,7 @@ final class NamespaceReplica: EnvironmentAccess {
     var onWake: () -> Void = {}
     private var detachedHolds: Set<RequestHandle> = []
 
-    /// Opens the replica's data directory, or creates it, and starts its threads.
+    /// Opens the replica's data directory, or creates it, and starts its workers.
     init(_ namespace: Namespace, in directory: ReplicaDirectory, root: RootReplica, divisor: Int) throws {
         let configuration = root.configuration.forReplica(of: namespace.name, in: directory)
         let cluster = Namespace.clusterID(of: namespace.group, in: root.memberList.cluster)
@@ -94,20 +94,15 @@ final class NamespaceReplica: EnvironmentAccess {
         components.services.permissions.assessAuthState()
         try components.operations.serviceState.restore()
 
-        let threads = ReplicaThreads(queues)
         let store = restored.checkpoints
         let lock = restored.directory
-        do {
-            try threads.start(
-                log: restored.log, store: store, api: components.services.responder.nativeAPI,
-                environment: environment, diskDelay: root.process.faultControl?.diskDelay)
-        } catch {
-            threads.stop()
-            throw error
-        }
+        workers = ReplicaWorkers(
+            log: restored.log, on: process.workers.namespaceLogs, store: store,
+            api: components.services.responder.nativeAPI, environment: environment, process: process,
+            diskDelay: root.process.faultControl?.diskDelay)
         (self.environment, self.directory, self.components) = (environment, directory, components)
         (self.mirror, self.root, self.locator, self.placement) = (mirror, root, locator, placement)
-        (mailbox, self.threads) = (queues.mailbox, threads)
+        mailbox = queues.mailbox
         self.lock = lock
         isOpen = true
     }
@@ -214,7 +209,6 @@ final class NamespaceReplica: EnvironmentAccess {
         wake()
         mailbox.drain(into: &inputs)
         for index in inputs.indices { components.inputRouter.route(inputs[index]) }
-        if environment.failure != nil { threads.recordEnds(in: inputs) }
         inputs.removeAll(keepingCapacity: true)
     }
 
@@ -260,7 +254,7 @@ final class NamespaceReplica: EnvironmentAccess {
 
     var isDrained: Bool { components.shutdown.isDrained }
 
-    /// Asks the threads to stop, and disconnects the clients that still wait for a response.
+    /// Asks the workers to stop, and disconnects the clients that still wait for a response.
     func close() {
         let transport = components.services.transport
         for (handle, _) in components.services.inFlight.all
@@ -271,13 +265,13 @@ final class NamespaceReplica: EnvironmentAccess {
         mirror.cancel()
         account.close()
         locator.stop()
-        threads.requestStop()
+        workers.requestStop()
     }
 
-    func hasClosed() -> Bool { threads.haveEnded() }
+    func hasClosed() -> Bool { workers.haveEnded() }
 
-    /// Waits for the threads after ``close()``.
-    func join() { threads.stop() }
+    /// Waits for the workers after ``close()``.
+    func join() { workers.stop() }
 }
 
 extension Namespace {

@@ -2,6 +2,7 @@ import Platform
 import Primitives
 import Store
 import WAL
+import Workers
 
 /// The data directory of a namespace's replica: `groups/GROUP-REPLICA` in the node's data directory.
 struct ReplicaDirectory: Hashable {
@@ -42,7 +43,7 @@ struct ReplicaDirectory: Hashable {
     }
 
     /// Deletes the directory in the background, unless it has data of another cluster than `cluster`.
-    func delete(of cluster: ClusterID) throws {
+    func delete(of cluster: ClusterID, on pool: WorkerPool) throws {
         var owner: DirectoryIdentity?
         do throws(DataDirectoryError) {
             owner = try DataDirectory.owner(of: path, on: PosixDisk())
@@ -52,8 +53,8 @@ struct ReplicaDirectory: Hashable {
         guard owner == nil || owner?.cluster == Namespace.clusterID(of: group, in: cluster) else {
             throw DataDirectoryError.foreign(path: path, reason: "it has data of another cluster")
         }
-        deleteDamagedCopy()
-        try Self.discard(path)
+        deleteDamagedCopy(on: pool)
+        try Self.discard(path, on: pool)
     }
 
     var damagedPath: String { path + Self.damagedSuffix }
@@ -61,29 +62,33 @@ struct ReplicaDirectory: Hashable {
 
     /// Moves the files aside, so that the replica starts empty. An earlier copy takes precedence, because the
     /// replica has not been complete since.
-    func setAside() throws {
-        if hasDamagedCopy { try Self.discard(path) } else { try Files.rename(path, to: damagedPath) }
+    func setAside(on pool: WorkerPool) throws {
+        if hasDamagedCopy {
+            try Self.discard(path, on: pool)
+        } else {
+            try Files.rename(path, to: damagedPath)
+        }
         try Files.createDirectory(path)
     }
 
-    func deleteDamagedCopy() { try? Self.discard(damagedPath) }
+    func deleteDamagedCopy(on pool: WorkerPool) { try? Self.discard(damagedPath, on: pool) }
 
-    private static func discard(_ path: String) throws {
+    private static func discard(_ path: String, on pool: WorkerPool) throws {
         // Rename it first, so that a crash can't leave half a replica.
         try Files.rename(path, to: path + Self.deletedSuffix)
-        try Self.removeInBackground(path + Self.deletedSuffix)
+        removeInBackground(path + Self.deletedSuffix, on: pool)
     }
 
     /// Finishes the deletions that a crash or a shutdown interrupted.
-    static func removeLeftovers(in dataDirectory: String) {
+    static func removeLeftovers(in dataDirectory: String, on pool: WorkerPool) {
         let parent = parent(in: dataDirectory)
         for name in (try? Files.list(parent)) ?? [] where name.hasSuffix(deletedSuffix) {
-            try? removeInBackground("\(parent)/\(name)")
+            removeInBackground("\(parent)/\(name)", on: pool)
         }
     }
 
-    private static func removeInBackground(_ path: String) throws(SystemError) {
-        _ = try startThread(named: "delete", owning: path) { path in
+    private static func removeInBackground(_ path: String, on pool: WorkerPool) {
+        pool.run {
             // Otherwise a crash could undo the rename, and leave half of a replica.
             guard (try? Files.syncDirectory(path + "/..")) != nil else { return }
             try? Files.removeRecursively(path) { try? PosixDisk().remove($0) }

@@ -6,8 +6,8 @@ import Store
 /// Connects a namespace's replica to its peers, with the URLs, addresses and credentials that the root
 /// replica has for their nodes.
 ///
-/// Each replica has its own transport, so a busy group does not delay the heartbeats of another, and a closed
-/// connection concerns exactly one group.
+/// Each replica has its own connections, so its heartbeats do not queue behind another group's entries, and a
+/// closed connection concerns exactly one group.
 final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
     /// The header that names the Raft group of a peer request. Requests for the root group have none.
     static let groupHeader = "Parley-Group"

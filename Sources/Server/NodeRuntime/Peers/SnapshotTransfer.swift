@@ -11,6 +11,7 @@ import Replication
 import Store
 import WAL
 import Watches
+import Workers
 
 /// Serves checkpoints to peers, and fetches the leader's snapshot no faster than the disk can store it.
 final class SnapshotTransfer: EnvironmentAccess {
@@ -18,7 +19,7 @@ final class SnapshotTransfer: EnvironmentAccess {
     private let core: ReplicaCore
     private let transport: any ClientTransport
     private let peerChannel: any PeerChannel
-    private let checkpointQueue: Mailbox<CheckpointCommand>
+    private let checkpointQueue: WorkQueue<CheckpointCommand>
     private let responder: Responder
     private let injector: FaultInjector?
     /// The number of received snapshot chunks that the checkpoint thread has not written yet.
@@ -26,7 +27,7 @@ final class SnapshotTransfer: EnvironmentAccess {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        peerChannel: any PeerChannel, checkpointQueue: Mailbox<CheckpointCommand>, responder: Responder,
+        peerChannel: any PeerChannel, checkpointQueue: WorkQueue<CheckpointCommand>, responder: Responder,
         injector: FaultInjector?
     ) {
         self.environment = environment

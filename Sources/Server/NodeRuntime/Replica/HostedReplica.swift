@@ -106,7 +106,7 @@ final class HostedReplica: LoopComponent {
         heartbeats = HeartbeatHandler(core: services.core, permissions: services.permissions)
         health = HealthMonitor(
             core: services.core, submitter: services.submitter, metrics: services.metrics,
-            doctor: services.doctor, mailbox: process.queues.mailbox)
+            doctor: services.doctor, mailbox: process.queues.mailbox, probes: process.workers.probes)
         writes = WriteHandler(
             environment: services.environment, core: services.core, transport: services.transport,
             inFlight: services.inFlight, callers: services.callers, outbox: services.outbox,

@@ -1,19 +1,19 @@
-import Platform
 import Primitives
+import Workers
 
-/// Passes large reads to the read thread, one at a time.
+/// Passes large reads to the read worker, one at a time.
 ///
 /// A rendered response counts against the memory limit only once the event loop has received it. If the read
-/// thread could run ahead, responses of many megabytes would pile up unseen while the loop is busy.
+/// worker could run ahead, responses of many megabytes would pile up unseen while the loop is busy.
 struct LongReadScheduler {
-    /// The maximum number of reads that wait for the thread.
+    /// The maximum number of reads that wait for the worker.
     static let capacity = 256
 
-    private let thread: Mailbox<LongRead?>
+    private let worker: WorkQueue<LongRead?>
     private var waiting: [LongRead] = []
     private var isRendering = false
 
-    init(thread: Mailbox<LongRead?>) { self.thread = thread }
+    init(worker: WorkQueue<LongRead?>) { self.worker = worker }
 
     var isIdle: Bool { !isRendering }
 
@@ -24,7 +24,7 @@ struct LongReadScheduler {
         return true
     }
 
-    /// Starts the next read after the thread has finished one. Reads whose clients have left are dropped.
+    /// Starts the next read after the worker has finished one. Reads whose clients have left are dropped.
     mutating func advance(isWaiting: (RequestHandle) -> Bool) {
         isRendering = false
         waiting.removeAll { !isWaiting($0.handle) }
@@ -33,6 +33,6 @@ struct LongReadScheduler {
 
     private mutating func start(_ read: LongRead) {
         isRendering = true
-        thread.deliver(read)
+        worker.deliver(read)
     }
 }

@@ -4,6 +4,7 @@ import API
 import Platform
 import Primitives
 import Store
+import Workers
 
 /// A read to be rendered off the node loop.
 struct LongRead: Sendable {
@@ -23,38 +24,34 @@ struct LongReadResult: Sendable {
     let deadline: Instant
 }
 
-/// The thread that renders large responses, one at a time.
-struct ReadLoop: ~Copyable {
+/// Renders one replica's large responses, one at a time.
+struct LongReadWorker: PoolWorker {
     private let api: HTTPAPI
-    /// The queue of reads to render. A nil element stops the thread.
-    private let inbox: Mailbox<LongRead?>
+    /// The queue of reads to render. A nil element stops the worker.
+    private let inbox: WorkQueue<LongRead?>
     private let reports: Mailbox<NodeInput>
 
-    init(api: HTTPAPI, inbox: Mailbox<LongRead?>, reports: Mailbox<NodeInput>) {
+    init(api: HTTPAPI, inbox: WorkQueue<LongRead?>, reports: Mailbox<NodeInput>) {
         self.api = api
         self.inbox = inbox
         self.reports = reports
     }
 
-    consuming func run() {
-        try? CurrentThread.lowerPriority()
+    func step() -> Instant? {
         var batch: [LongRead?] = []
-        while true {
-            inbox.wait(until: .never, into: &batch)
-            for index in batch.indices {
-                // Take the read out of the array, so that its copy of the state is freed right after
-                // rendering. Until then, writes to the store incur copy-on-write.
-                guard let read = batch[index].take() else { return }
-                let response = api.render(
-                    read: read.plan, keyspace: read.keyspace, context: read.context, isFinal: read.isFinal)
-                reports.deliver(
-                    .read(
-                        LongReadResult(
-                            handle: read.handle, plan: read.plan, response: response,
-                            deadline: read.deadline)))
-            }
-            batch.removeAll(keepingCapacity: true)
+        inbox.drain(into: &batch)
+        for index in batch.indices {
+            // Take the read out of the array, so that its copy of the state is freed right after rendering.
+            // Until then, writes to the store incur copy-on-write.
+            guard let read = batch[index].take() else { return nil }
+            let response = api.render(
+                read: read.plan, keyspace: read.keyspace, context: read.context, isFinal: read.isFinal)
+            reports.deliver(
+                .read(
+                    LongReadResult(
+                        handle: read.handle, plan: read.plan, response: response, deadline: read.deadline)))
         }
+        return .never
     }
 }
 

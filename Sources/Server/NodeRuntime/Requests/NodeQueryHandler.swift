@@ -6,6 +6,7 @@ import Platform
 import Primitives
 import Replication
 import Store
+import Workers
 
 /// Serves requests that this node answers from its own state, such as its status, metrics, log and inboxes.
 final class NodeQueryHandler: EnvironmentAccess {
@@ -14,7 +15,7 @@ final class NodeQueryHandler: EnvironmentAccess {
     private let waiters: Waiters
     private let trail: TransitionLog
     private let datagrams: DatagramTransport
-    private let diskQueue: Mailbox<LogCommand>
+    private let diskQueue: WorkQueue<LogCommand>
     private let quorum: QuorumMonitor
     private let clocks: ClockService
     private let responder: Responder
@@ -37,7 +38,7 @@ final class NodeQueryHandler: EnvironmentAccess {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, trail: TransitionLog,
-        datagrams: DatagramTransport, diskQueue: Mailbox<LogCommand>, quorum: QuorumMonitor,
+        datagrams: DatagramTransport, diskQueue: WorkQueue<LogCommand>, quorum: QuorumMonitor,
         clocks: ClockService,
         responder: Responder, longPolls: LongPollManager, directory: ParticipantDirectory,
         inboxReader: InboxReader, participants: ParticipantHandler, consistency: ConsistencyChecker,

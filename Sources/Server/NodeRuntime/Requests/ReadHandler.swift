@@ -9,6 +9,7 @@ import Store
 import TLS
 import WatchProtocol
 import Watches
+import Workers
 
 /// Serves reads and long polls. Large responses are rendered on another thread.
 final class ReadHandler: LoopComponent {
@@ -32,7 +33,7 @@ final class ReadHandler: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: InFlightRequests, waiters: Waiters, callers: Callers, longReadQueue: Mailbox<LongRead?>,
+        inFlight: InFlightRequests, waiters: Waiters, callers: Callers, longReadQueue: WorkQueue<LongRead?>,
         buffers: ResponseBuffers, responder: Responder, permissions: PermissionChecker,
         staleness: StalenessPolicy, longPolls: LongPollManager, streamer: StreamManager, watches: WatchManager
     ) {
@@ -42,7 +43,7 @@ final class ReadHandler: LoopComponent {
         self.inFlight = inFlight
         self.waiters = waiters
         self.callers = callers
-        longReads = LongReadScheduler(thread: longReadQueue)
+        longReads = LongReadScheduler(worker: longReadQueue)
         self.buffers = buffers
         self.responder = responder
         self.permissions = permissions

@@ -6,6 +6,7 @@ import Primitives
 import Replication
 import Store
 import WAL
+import Workers
 
 /// Applies a replica's ``DiskBudget``. When any replica of the node is low on space, it frees what this one
 /// has preallocated or no longer needs.

@@ -7,6 +7,7 @@ import Primitives
 import Replication
 import Store
 import WAL
+import Workers
 
 /// Checks memory and disk ten times a second while the node is active. It tells the replica how many bytes of
 /// writes it may accept, and reports shortages to the peers.
@@ -16,7 +17,7 @@ final class ResourceLimitEnforcer: LoopComponent {
     private let transport: any ClientTransport
     private let doctor: Doctor
     private let inboxes: Inboxes
-    private let checkpointQueue: Mailbox<CheckpointCommand>
+    private let checkpointQueue: WorkQueue<CheckpointCommand>
     private let buffers: ResponseBuffers
     private let submitter: CommandSubmitter
     private let diskSpace: DiskSpaceMonitor
@@ -34,7 +35,7 @@ final class ResourceLimitEnforcer: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, doctor: Doctor,
-        inboxes: Inboxes, checkpointQueue: Mailbox<CheckpointCommand>, buffers: ResponseBuffers,
+        inboxes: Inboxes, checkpointQueue: WorkQueue<CheckpointCommand>, buffers: ResponseBuffers,
         submitter: CommandSubmitter, diskSpace: DiskSpaceMonitor,
         publish: @escaping (ResourcePressure?, ResourcePressure?) -> Void, measureMemory: @escaping () -> Int,
         trimMemory: @escaping () -> Void

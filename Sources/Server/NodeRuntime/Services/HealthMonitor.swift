@@ -32,9 +32,10 @@ final class HealthMonitor: LoopComponent {
     private let metrics: NodeMetrics
     private let doctor: Doctor
     private let mailbox: Mailbox<NodeInput>
+    private let probes: ProbeService
     private var phase = Phase.following
     private var checks = CheckScheduler(maxProbes: 0)
-    private var prober: ProbeThread?
+    private var prober: ProbeSession?
     /// Counts restarts, so that late results of earlier work are ignored.
     private var epoch: UInt64 = 0
     private var isCommitting = false
@@ -45,8 +46,9 @@ final class HealthMonitor: LoopComponent {
 
     init(
         core: ReplicaCore, submitter: CommandSubmitter, metrics: NodeMetrics, doctor: Doctor,
-        mailbox: Mailbox<NodeInput>
+        mailbox: Mailbox<NodeInput>, probes: ProbeService
     ) {
+        self.probes = probes
         (environment, self.core, self.submitter) = (core.environment, core, submitter)
         (self.metrics, self.doctor, self.mailbox) = (metrics, doctor, mailbox)
         restart()
@@ -63,7 +65,7 @@ final class HealthMonitor: LoopComponent {
         isActive = core.node.replica.raft.role == .leader
         phase = isActive ? .loading(after: nil) : .following
         (prober, isCommitting, lastTurn, doctor.healthChecks) = (nil, false, now, nil)
-        let limit = min(ProbeThread.maxProbes, ProcessLimits.raiseDescriptorLimit(0) / 16)
+        let limit = min(ProbeSession.maxProbes, ProcessLimits.raiseDescriptorLimit(0) / 16)
         checks = CheckScheduler(maxProbes: environment.isRoot ? limit : limit / 8)
     }
 
@@ -130,7 +132,7 @@ final class HealthMonitor: LoopComponent {
         // Without networks, not even a name is looked up.
         guard !networks.isEmpty else { return finishProbes([.blocked(check.version)], epoch: epoch) }
         if prober == nil {
-            prober = try? ProbeThread(networks: networks) { [mailbox, epoch] in
+            prober = try? probes.openSession { [mailbox, epoch] in
                 mailbox.post(.probes($0, epoch: epoch))
             }
         }

@@ -18,47 +18,96 @@ struct ProbeReport: Sendable {
     }
 }
 
-/// The thread that runs a leader's probes. Releasing it cancels them.
+/// The thread that runs probes. Releasing it cancels them.
 final class ProbeThread {
-    static let maxProbes = 512
-    /// Batches network events, each of which would otherwise cost a pass over all probes and a loop turn.
-    private static let pause = Instant.TimeAmount.milliseconds(5)
+    /// Returns false if it must be called again later.
+    typealias ReportHandler = @Sendable ([ProbeReport]) -> Bool
 
-    /// A nil element stops the thread.
-    private let inbox: Mailbox<HealthCheck?>
+    enum Command: Sendable {
+        case open(session: UInt64, ReportHandler)
+        case start(HealthCheck, session: UInt64)
+        case close(session: UInt64)
+        case stop
+    }
+
+    private static let maxCommands: Int = 16_384
+
+    private let inbox: Mailbox<Command>
     private var thread: OwnedThread?
 
-    /// `report` returns false if it must be called again later.
-    init(networks: CheckNetworks, report: @escaping @Sendable ([ProbeReport]) -> Bool) throws(SystemError) {
-        inbox = try Mailbox(capacity: Self.maxProbes + 1)
+    init(networks: CheckNetworks) throws(SystemError) {
+        inbox = try Mailbox(capacity: Self.maxCommands)
         thread = try startThread(named: "health checks", owning: inbox) { inbox in
-            let runner = ProbeRunner(allows: networks.allows)
-            var reports: [ProbeReport] = []
-            while true {
-                var checks: [HealthCheck?] = []
-                inbox.drain(into: &checks)
-                for check in checks {
-                    guard let check else { return }
-                    runner.start(Self.probe(of: check))
-                }
-                reports += runner.poll(wakeup: inbox.wakeup.descriptor.number).map(Self.report)
-                if !reports.isEmpty, report(reports) { reports = [] }
-                CurrentThread.sleep(for: Self.pause)
-            }
+            var loop: ProbeLoop = ProbeLoop(networks: networks)
+            loop.run(inbox)
         }
     }
 
     deinit {
-        inbox.deliver(nil)
+        send(.stop)
         thread.take()?.join()
     }
 
-    func start(_ check: HealthCheck) { inbox.deliver(check) }
+    func send(_ command: Command) { inbox.deliver(command) }
+}
 
-    private static func probe(of check: HealthCheck) -> Probe {
+/// The state of a ``ProbeThread``.
+private struct ProbeLoop {
+    /// Batches network events, each of which would otherwise cost a pass over all probes and a loop turn.
+    private static let pause = Instant.TimeAmount.milliseconds(5)
+
+    private let runner: ProbeRunner
+    private var handlers: [UInt64: ProbeThread.ReportHandler] = [:]
+    /// The running probes by ID. The versions of checks are unique only within a namespace.
+    private var running: [UInt64: (session: UInt64, version: UInt64)] = [:]
+    private var lastProbe: UInt64 = 0
+    /// The undelivered reports by session.
+    private var reports: [UInt64: [ProbeReport]] = [:]
+
+    init(networks: CheckNetworks) { runner = ProbeRunner(allows: networks.allows) }
+
+    mutating func run(_ inbox: Mailbox<ProbeThread.Command>) {
+        while true {
+            var commands: [ProbeThread.Command] = []
+            inbox.drain(into: &commands)
+            for command in commands {
+                switch command {
+                case .open(let session, let handler): handlers[session] = handler
+                case .start(let check, let session): start(check, in: session)
+                case .close(let session): close(session)
+                case .stop: return
+                }
+            }
+            for (id, result) in runner.poll(wakeup: inbox.wakeup.descriptor.number) {
+                guard let probe = running.removeValue(forKey: id) else { continue }
+                reports[probe.session, default: []].append(Self.report(probe.version, result))
+            }
+            for (session, batch) in reports.sorted(by: { $0.key < $1.key })
+            where handlers[session]?(batch) == true {
+                reports[session] = nil
+            }
+            CurrentThread.sleep(for: Self.pause)
+        }
+    }
+
+    private mutating func start(_ check: HealthCheck, in session: UInt64) {
+        assert(handlers[session] != nil, "the session is not open")
+        lastProbe += 1
+        running[lastProbe] = (session, check.version)
+        runner.start(Self.probe(of: check, id: lastProbe))
+    }
+
+    private mutating func close(_ session: UInt64) {
+        handlers[session] = nil
+        reports[session] = nil
+        running = running.filter { $0.value.session != session }
+        runner.cancel { running[$0] == nil }
+    }
+
+    private static func probe(of check: HealthCheck, id: UInt64) -> Probe {
         let definition = check.definition
         let url = definition.kind == .tcp ? "http://\(definition.target)" : definition.target
-        var probe = Probe(id: check.version, url: url, timeoutMilliseconds: Int(definition.timeout))
+        var probe = Probe(id: id, url: url, timeoutMilliseconds: Int(definition.timeout))
         if definition.kind == .http { probe.method = definition.method }
         // libcurl drops a header that ends in a colon, and sends `Name;` as an empty one.
         probe.headers = definition.headers.map { $0.name + ($0.value.isEmpty ? ";" : ": " + $0.value) }

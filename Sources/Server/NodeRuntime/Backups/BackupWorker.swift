@@ -1,4 +1,4 @@
-// The thread that reads backups for clients, so that a slow read of an old file blocks nothing else.
+// The worker that reads backups for clients, so that a slow read of an old file blocks nothing else.
 import API
 import Consensus
 import NodeCore
@@ -6,8 +6,9 @@ import Platform
 import Primitives
 import Store
 import WAL
+import Workers
 
-/// A command from the node loop to the backup thread.
+/// A command from the node loop to the backup worker.
 enum BackupCommand: Sendable {
     /// List the backups.
     case list(RequestHandle)
@@ -21,7 +22,7 @@ enum BackupCommand: Sendable {
     case stop
 }
 
-/// A result from the backup thread to the node loop.
+/// A result from the backup worker to the node loop.
 struct BackupReport: Sendable {
     enum Content: Sendable {
         case listed([BackupInfo])
@@ -36,8 +37,8 @@ struct BackupReport: Sendable {
     let content: Content
 }
 
-/// The backup thread and its state.
-struct BackupLoop: ~Copyable {
+/// Executes one replica's backup commands, in order.
+struct BackupWorker: PoolWorker {
     /// A backup that is being downloaded. Its open file stays readable even after newer backups have replaced
     /// it.
     private final class OpenBackup {
@@ -45,42 +46,62 @@ struct BackupLoop: ~Copyable {
         init(_ file: consuming WAL.CheckpointReader<PosixDisk>) { self.file = file }
     }
 
+    /// A backup that is being verified, one chunk in each step.
+    private struct Verification {
+        let handle: RequestHandle
+        let backup: OpenBackup
+        var inspector: CheckpointInspector = CheckpointInspector()
+        var checksum: UInt32 = 0
+    }
+
+    private static let chunkBytes: Int = 1 << 20
+
     private let store: CheckpointStore<PosixDisk>
-    private let inbox: Mailbox<BackupCommand>
+    private let inbox: WorkQueue<BackupCommand>
     private let reports: Mailbox<NodeInput>
+    private let uploads: WorkerPool
+    private var commands: [BackupCommand] = []
+    private var verification: Verification?
     private var open: [RequestHandle: OpenBackup] = [:]
     /// The last verified backup, and when that verification expires. Cached so that a download in byte ranges
     /// does not verify the backup again for each range.
     private var lastVerified: (note: BackupInfo, until: Instant)?
 
-    init(store: CheckpointStore<PosixDisk>, inbox: Mailbox<BackupCommand>, reports: Mailbox<NodeInput>) {
-        (self.store, self.inbox, self.reports) = (store, inbox, reports)
+    init(
+        store: CheckpointStore<PosixDisk>, inbox: WorkQueue<BackupCommand>, reports: Mailbox<NodeInput>,
+        uploads: WorkerPool
+    ) {
+        self.store = store
+        self.inbox = inbox
+        self.reports = reports
+        self.uploads = uploads
     }
 
-    consuming func run() {
-        try? CurrentThread.lowerPriority()
-        var batch: [BackupCommand] = []
-        while true {
-            inbox.wait(until: .never, into: &batch)
-            for command in batch {
-                guard handle(command) else { return }
-            }
-            batch.removeAll(keepingCapacity: true)
+    mutating func step() -> Instant? {
+        if let current = verification.take() {
+            verifyChunk(of: current)
+            return .zero
         }
+        if commands.isEmpty { inbox.drain(into: &commands) }
+        guard !commands.isEmpty else { return .never }
+        while verification == nil, !commands.isEmpty {
+            guard handle(commands.removeFirst()) else { return nil }
+        }
+        return .zero
     }
 
     private mutating func handle(_ command: BackupCommand) -> Bool {
         switch command {
         case .list(let handle): send(handle, .listed(list()))
-        case .open(let handle, let position): send(handle, open(position, for: handle))
+        case .open(let handle, let position): open(position, for: handle)
         case .read(let handle, let bytes):
             let chunk = try? open[handle]?.file.read(at: bytes.lowerBound, count: bytes.count)
             send(handle, chunk?.count == bytes.count ? .chunk(chunk ?? []) : .notFound)
         case .close(let handle): open[handle] = nil
         case .copyScheduled(let job):
             do {
-                let copy = BackupCopy(source: try store.read(job.position), job: job, reports: reports)
-                _ = try startThread(named: "backup copy", owning: copy) { $0.run() }
+                uploads.start(
+                    BackupCopy(source: try store.read(job.position), job: job, reports: reports))
             } catch { reports.deliver(.scheduledBackup(nil, failure: "\(error)")) }
         case .stop: return false
         }
@@ -99,31 +120,35 @@ struct BackupLoop: ~Copyable {
         }
     }
 
-    private mutating func open(
-        _ position: LogPosition, for handle: RequestHandle
-    ) -> BackupReport.Content {
-        guard let file = try? store.read(position) else { return .notFound }
+    private mutating func open(_ position: LogPosition, for handle: RequestHandle) {
+        guard let file = try? store.read(position) else { return send(handle, .notFound) }
         let id = BackupID(index: position.index, term: position.term)
         if let lastVerified, lastVerified.note.id == id, Clock.now() < lastVerified.until {
             open[handle] = OpenBackup(file)
-            return .opened(lastVerified.note)
+            send(handle, .opened(lastVerified.note))
+        } else {
+            verification = Verification(handle: handle, backup: OpenBackup(file))
         }
+    }
+
+    private mutating func verifyChunk(of current: consuming Verification) {
+        let backup: OpenBackup = current.backup
+        let handle: RequestHandle = current.handle
         do {
-            var (inspector, checksum, offset) = (CheckpointInspector(), UInt32(0), 0)
-            while offset < file.checkpoint.bytes {
-                let chunk = try file.read(at: offset, count: 1 << 20)
-                if chunk.isEmpty { break }
-                try inspector.receive(chunk)
-                checksum = CRC32C.checksum(chunk, continuing: checksum)
-                offset += chunk.count
+            let chunk: [UInt8] = try backup.file.read(at: current.inspector.count, count: Self.chunkBytes)
+            guard chunk.isEmpty else {
+                try current.inspector.receive(chunk)
+                current.checksum = CRC32C.checksum(chunk, continuing: current.checksum)
+                verification = current
+                return
             }
-            try inspector.finish()
-            let info = try Self.info(of: file, checksum: checksum)
-            open[handle] = OpenBackup(file)
+            try current.inspector.finish()
+            let info: BackupInfo = try Self.info(of: backup.file, checksum: current.checksum)
+            open[handle] = backup
             lastVerified = (info, Clock.now() + .seconds(60))
-            return .opened(info)
+            send(handle, .opened(info))
         } catch {
-            return .damaged(position, "\(error)")
+            send(handle, .damaged(backup.file.checkpoint.position, "\(error)"))
         }
     }
 

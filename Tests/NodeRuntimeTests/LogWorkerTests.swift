@@ -4,16 +4,38 @@ import Platform
 import Primitives
 import Testing
 import WAL
+import Workers
 
 @testable import NodeRuntime
 
-@Suite(.timeLimit(.minutes(1))) struct DiskLoopTests {
+@Suite(.timeLimit(.minutes(1))) struct LogWorkerTests {
     private let directory: TemporaryDirectory
 
     init() throws { directory = try TemporaryDirectory() }
 
     private func reopened() throws -> WriteAheadLog<PosixDisk> {
         try WriteAheadLog(disk: PosixDisk(), directory: directory.path, identity: identity, limits: smallLog)
+    }
+
+    @Test func `an injected delay holds back the report, but not the thread`() throws {
+        let pool: WorkerPool = try makePool()
+        let delay: InjectedDiskDelay = InjectedDiskDelay()
+        delay.set(.milliseconds(500))
+        let runner: DiskRunner = try DiskRunner(
+            try newLog(in: directory, on: PosixDisk()), on: pool, delay: delay)
+        // Posting from the pool's only thread puts the write's step right before the marker's.
+        pool.run { [inbox = runner.inbox, reports = runner.reports.mailbox] in
+            inbox.deliver(.persist(Persist(sequence: 1, hardState: nil, entries: [entry(1)])))
+            pool.run { reports.deliver(.clusterFound) }
+        }
+        _ = try runner.reports.next { if case .clusterFound = $0 { true } else { nil } }
+        runner.post(.persist(Persist(sequence: 2, hardState: nil, entries: [entry(2)])))
+        for sequence: UInt64 in [1, 2] {
+            let duration: Instant.TimeAmount = try runner.reports.next {
+                if case .log(.persisted(sequence, _), let duration) = $0 { duration } else { nil }
+            }
+            #expect(duration >= delay.current)
+        }
     }
 
     @Test func `persisted batches are reported in order with their attached messages`() throws {

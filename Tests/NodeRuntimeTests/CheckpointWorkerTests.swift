@@ -9,7 +9,7 @@ import WAL
 
 @testable import NodeRuntime
 
-@Suite(.timeLimit(.minutes(1))) struct CheckpointLoopTests {
+@Suite(.timeLimit(.minutes(1))) struct CheckpointWorkerTests {
     private struct Written {
         var reference: SnapshotReference
         var cutBelow: LogIndex

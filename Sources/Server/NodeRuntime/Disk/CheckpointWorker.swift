@@ -1,20 +1,21 @@
-// The thread that writes checkpoints, serves them to peers and loads the leader's, so that none of this
-// blocks the node loop. It works in small steps and checks its mailbox between them.
+// The worker that writes checkpoints, serves them to peers and loads the leader's, so that none of this
+// blocks the node loop. It works in small steps and checks its queue between them.
 import NodeCore
 import Platform
 import Primitives
 import WAL
+import Workers
 
-/// The checkpoint thread and its state.
-struct CheckpointLoop<D: Disk & Sendable>: ~Copyable {
+/// Executes one replica's checkpoint commands.
+struct CheckpointWorker<D: Disk & Sendable>: ~Copyable, PoolWorker {
     private var manager: CheckpointManager<D>
-    private let inbox: Mailbox<CheckpointCommand>
+    private let inbox: WorkQueue<CheckpointCommand>
     private let reports: Mailbox<NodeInput>
     private var batch: [CheckpointCommand] = []
     private var pendingReports: [CheckpointReport] = []
 
     init(
-        store: CheckpointStore<D>, cluster: ClusterID, inbox: Mailbox<CheckpointCommand>,
+        store: CheckpointStore<D>, cluster: ClusterID, inbox: WorkQueue<CheckpointCommand>,
         reports: Mailbox<NodeInput>, memory: MemoryBudget = MemoryBudget(limit: .max)
     ) {
         manager = CheckpointManager(store: store, cluster: cluster) { Memory.used() < memory.full }
@@ -22,13 +23,8 @@ struct CheckpointLoop<D: Disk & Sendable>: ~Copyable {
         self.reports = reports
     }
 
-    consuming func run() {
-        try? CurrentThread.lowerPriority()
-        while turn() {}
-    }
-
-    private mutating func turn() -> Bool {
-        inbox.wait(until: manager.deadline, into: &batch)
+    mutating func step() -> Instant? {
+        inbox.drain(into: &batch)
         let shouldContinue = manager.handle(batch, at: Clock.now(), into: &pendingReports)
         let parts = batch.count { if case .receive = $0 { true } else { false } }
         batch.removeAll(keepingCapacity: true)
@@ -36,6 +32,6 @@ struct CheckpointLoop<D: Disk & Sendable>: ~Copyable {
         if shouldContinue { manager.write(at: Clock.now(), into: &pendingReports) }
         for report in pendingReports { reports.deliver(.checkpoint(report)) }
         pendingReports.removeAll(keepingCapacity: true)
-        return shouldContinue
+        return shouldContinue ? manager.deadline : nil
     }
 }
