@@ -28,6 +28,12 @@ import Testing
         #expect((1...6).contains(parts.count))
     }
 
+    @Test(arguments: ["dns", "consul", "etcd", "relay", "namespace", "backup"])
+    func `NodeLoop names no feature`(feature: String) throws {
+        let file: SourceFile = try #require(Self.files.first { $0.name == "NodeLoop.swift" })
+        expectNone(file.lines.filter { $0.lowercased().firstRange(of: feature) != nil }.map { String($0) })
+    }
+
     @Test func `NodeLoop has at most 25 stored properties, and a component at most 30`() {
         var counts: [String: Int] = [:]
         for file in Self.files {

@@ -32,7 +32,7 @@ private final class RunningNode {
         try server.register(with: poller)
         let queues = try ReplicaQueues()
         mailbox = queues.mailbox
-        try poller.add(mailbox.wakeup.descriptor, token: NodeLoop.Token.mailbox, for: .read)
+        try poller.add(mailbox.wakeup.descriptor, token: PollerToken.mailbox, for: .read)
         diskQueue = queues.disk
 
         let memberList = try MemberList(configuration)

@@ -3,7 +3,7 @@ import Platform
 import Primitives
 
 /// Wires the node's Consul ports, and runs their part of each turn.
-final class ConsulComponents {
+final class ConsulComponents: EventSource {
     private let listeners: [ConsulListener]
     private let worker: ReadWorker
     private let metrics: NodeMetrics
@@ -16,7 +16,7 @@ final class ConsulComponents {
         guard !sockets.isEmpty else { return nil }
         for socket in sockets { try socket.server.register(with: poller) }
         let worker = try ReadWorker(named: "consul reads")
-        try poller.add(worker.results.wakeup.descriptor, token: NodeLoop.Token.consulReads, for: .read)
+        try poller.add(worker.results.wakeup.descriptor, token: PollerToken.consulReads, for: .read)
         (self.worker, metrics) = (worker, components.services.metrics)
         listeners = sockets.map {
             ConsulListener($0, components: components, namespaces: namespaces, worker: worker)
@@ -34,7 +34,7 @@ final class ConsulComponents {
     /// Returns false if the event belongs to no Consul port.
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
         for listener in listeners where listener.handle(event, on: poller) { return true }
-        guard event.token == NodeLoop.Token.consulReads else { return false }
+        guard event.token == PollerToken.consulReads else { return false }
         worker.deliverResults()
         return true
     }

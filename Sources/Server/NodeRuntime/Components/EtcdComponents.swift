@@ -3,7 +3,7 @@ import Platform
 import Primitives
 
 /// Wires the node's etcd ports, and runs their part of each turn.
-final class EtcdComponents {
+final class EtcdComponents: EventSource {
     private var listeners: [EtcdListener] = []
     private var worker: ReadWorker?
     private var urlCleaner: EtcdURLCleaner?
@@ -16,7 +16,7 @@ final class EtcdComponents {
         guard !sockets.isEmpty else { return }
         let worker = try ReadWorker(named: "etcd reads")
         self.worker = worker
-        try poller.add(worker.results.wakeup.descriptor, token: NodeLoop.Token.etcdReads, for: .read)
+        try poller.add(worker.results.wakeup.descriptor, token: PollerToken.etcdReads, for: .read)
         for socket in sockets {
             try socket.server.register(with: poller)
             let listener = EtcdListener(
@@ -31,7 +31,7 @@ final class EtcdComponents {
 
     /// Returns false if the event belongs to no etcd port.
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
-        if event.token == NodeLoop.Token.etcdReads {
+        if event.token == PollerToken.etcdReads {
             worker?.deliverResults()
             return true
         }

@@ -3,9 +3,9 @@ import Platform
 import Primitives
 
 /// Receives DNS queries over UDP and TCP, and answers them within a time budget for each turn.
-final class DNSListener: EnvironmentAccess {
+final class DNSListener: EnvironmentAccess, EventSource {
     /// The poller tokens of the UDP socket, the TCP listener and its connections.
-    static let tokens: Range<UInt64> = (0x35 << 56)..<(0x36 << 56)
+    private static let tokens: Range<UInt64> = (0x35 << 56)..<(0x36 << 56)
     private static let maxQueued = 256
     private static let turnBudget = Instant.TimeAmount.milliseconds(1)
     /// How long a query waits for a quiescent namespace to wake, and how often it is retried.
@@ -48,14 +48,16 @@ final class DNSListener: EnvironmentAccess {
 
     var deadline: Instant { queue.isEmpty ? min(nextRetry, connections.deadline) : .zero }
 
-    func handle(_ event: Poller.Ready, on poller: borrowing Poller) {
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
+        guard Self.tokens.contains(event.token) else { return false }
         // The sockets stay readable, so the excess waits in the kernel.
-        guard queue.count < Self.maxQueued else { return }
+        guard queue.count < Self.maxQueued else { return true }
         if event.token == Self.tokens.lowerBound {
             receiveDatagrams()
         } else if let query = connections.handle(event, at: now, on: poller) {
             queue.append(Pending(query: query, client: .tcp(event.token), receivedAt: now))
         }
+        return true
     }
 
     /// Leaves half of the queue to TCP.

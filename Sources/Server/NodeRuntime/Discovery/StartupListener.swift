@@ -29,10 +29,10 @@ struct StartupListener {
     /// Returns the requests that the node still has to handle, or nil if a signal asked the process to stop.
     mutating func run(_ server: inout HTTPServer, _ poller: inout Poller) throws -> [Inbound]? {
         let signals = try SignalSource()
-        try poller.add(signals.descriptor, token: NodeLoop.Token.signals, for: .read)
+        try poller.add(signals.descriptor, token: PollerToken.signals, for: .read)
         defer { poller.remove(signals.descriptor) }
         let done = try Mailbox<Result<Void, any Error>>(capacity: 1)
-        try poller.add(done.wakeup.descriptor, token: NodeLoop.Token.mailbox, for: .read)
+        try poller.add(done.wakeup.descriptor, token: PollerToken.mailbox, for: .read)
         defer { poller.remove(done.wakeup.descriptor) }
         _ = try startThread(named: "discovery", owning: discovery) { discovery in
             _ = done.post(Result(catching: discovery.prepareDirectory))
@@ -46,7 +46,7 @@ struct StartupListener {
             for event in ready {
                 if server.owns(event.token) {
                     server.handle(event, at: now, on: poller, into: &inbound)
-                } else if event.token == NodeLoop.Token.mailbox {
+                } else if event.token == PollerToken.mailbox {
                     done.drain(into: &results)
                 } else if signals.next() != nil {
                     return nil

@@ -6,30 +6,17 @@ import Primitives
 import Replication
 import Store
 
-/// The node's thread: one epoll loop that drives the components.
+/// The node's thread: one epoll loop that drives the root replica's components and the event sources.
 ///
 /// Each iteration (a "turn") reads all pending input, processes it, and then writes, syncs and sends once per
 /// destination.
 final class NodeLoop: EnvironmentAccess {
-    /// The poller tokens that do not belong to the HTTP server.
-    enum Token {
-        static let mailbox: UInt64 = 1
-        static let signals: UInt64 = 2
-        static let datagrams: UInt64 = 3
-        static let relay: UInt64 = 4
-        static let etcdReads: UInt64 = 5
-        static let peers: UInt64 = 9
-        static let consulReads: UInt64 = 15
-    }
-
     let environment: NodeEnvironment
     let components: NodeComponents
-    private let namespaces: NamespaceComponents
-    private var consul: ConsulComponents?
-    private let etcd = EtcdComponents()
+    private let features: NodeFeatures
+    private var sources: [any EventSource] = []
     private let process: ProcessResources
     private let scheduler = TurnScheduler()
-    private var dns: DNSListener?
     private var poller: Poller
     private let signals: SignalSource
     private var runsSince = Instant.zero
@@ -46,18 +33,13 @@ final class NodeLoop: EnvironmentAccess {
         self.poller = poller
         self.signals = signals
         components = NodeComponents(core: core, process: process, scheduler: scheduler)
-        namespaces = NamespaceComponents(components: components, process: process)
+        features = NodeFeatures(components: components, process: process, scheduler: scheduler)
         process.gate.setAuthentication(enabled: core.node.replica.keyspace.access.isEnabled)
     }
 
     /// Runs until the node has stopped, or failed.
     func run() throws(StartError) {
-        defer {
-            consul?.close()
-            etcd.close()
-            namespaces.close()
-            dns = nil
-        }
+        defer { while let source = sources.popLast() { source.close() } }
         try prepare()
         while true {
             turn()
@@ -66,11 +48,11 @@ final class NodeLoop: EnvironmentAccess {
         }
     }
 
-    /// Copies the last writes to the scheduled backups, after the replicas' threads have ended.
-    func finishBackups() {
+    /// Does the work that remains after the replicas' workers have ended, unless a signal interrupts it.
+    func finishShutdown() {
         // As during the drain, a repeated signal counts only after a while.
         let interruptibleAt: Instant = now + Drain.transferTimeout
-        namespaces.host.finalBackups.finish(root: components.operations.backups.source) {
+        features.finishShutdown {
             signals.next().map { $0 != .hangUp && now >= interruptibleAt } ?? false
         }
     }
@@ -81,19 +63,7 @@ final class NodeLoop: EnvironmentAccess {
         try components.operations.serviceState.restore()
         components.cluster.peerAuth.updatePeers()
         components.cluster.peerAuth.update()
-        if let port = configuration.dnsPort {
-            do {
-                dns = try DNSListener(port, components: components, namespaces: namespaces, on: poller)
-            } catch { throw .failure("can't serve DNS: \(error)") }
-        }
-        namespaces.host.prepare(on: poller)
-        do throws(SystemError) {
-            consul = try ConsulComponents(
-                process.consulSockets, components: components, namespaces: namespaces, on: poller)
-        } catch { throw .failure("can't serve the Consul API: \(error)") }
-        do throws(SystemError) {
-            try etcd.start(process.etcdSockets, components: components, namespaces: namespaces, on: poller)
-        } catch { throw .failure("can't serve the etcd API: \(error)") }
+        try features.start(into: &sources, on: poller)
         // Timers that expired while the data was loading do not count as event loop delay.
         runsSince = Clock.now()
     }
@@ -105,19 +75,14 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.observe)
         process.http.expire(on: poller)
         scheduler.run(.admission)
-        dns?.dispatch(on: poller)
-        dispatchRequests()
-        consul?.dispatch(on: poller)
-        etcd.dispatch(on: poller)
+        for source in sources { source.dispatch(on: poller) }
         scheduler.run(.timers)
         scheduler.run(.replicate)
         scheduler.run(.beforeEffects)
         scheduler.run(.effects)
         scheduler.run(.afterEffects)
         scheduler.run(.deliver)
-        namespaces.finishTurn(on: poller)
-        consul?.finishTurn(on: poller)
-        etcd.finishTurn(on: poller)
+        for source in sources { source.finishTurn(on: poller) }
         scheduler.run(.flush)
         process.http.flush(on: poller)
         scheduler.run(.idle)
@@ -126,10 +91,9 @@ final class NodeLoop: EnvironmentAccess {
     private func waitForEvents() {
         var due = min(process.http.deadline, process.inlineTransport.deadline)
         if due > .zero {
-            due = min(due, scheduler.nextDeadline, namespaces.deadline, etcd.deadline)
-            if let consul { due = min(due, consul.deadline) }
+            due = min(due, scheduler.nextDeadline)
+            for source in sources { due = min(due, source.deadline) }
         }
-        if let dns { due = min(due, dns.deadline) }
         poller.wait(until: due, into: &ready)
         // Measure the event loop delay from the latest of these times, because a deadline may already have
         // been in the past when it was set.
@@ -145,16 +109,13 @@ final class NodeLoop: EnvironmentAccess {
 
     private func readEvents() {
         for event in ready {
-            if process.http.handle(event, on: poller) || etcd.handle(event, on: poller) { continue }
-            if consul?.handle(event, on: poller) == true { continue }
+            if process.http.handle(event, on: poller) { continue }
             switch event.token {
-            case Token.peers: pollPeers()
-            case Token.mailbox: drainMailbox()
-            case Token.signals: handleSignals()
-            case Token.datagrams: components.cluster.gossip.receive()
-            case Token.relay: namespaces.relay.client.drainReports()
-            case DNSListener.tokens: dns?.handle(event, on: poller)
-            default: namespaces.host.handle(event)
+            case PollerToken.peers: pollPeers()
+            case PollerToken.mailbox: drainMailbox()
+            case PollerToken.signals: handleSignals()
+            case PollerToken.datagrams: components.cluster.gossip.receive()
+            default: for source in sources where source.handle(event, on: poller) { break }
             }
         }
         if process.inlineTransport.deadline <= now { pollPeers() }
@@ -180,22 +141,6 @@ final class NodeLoop: EnvironmentAccess {
                 process.auditFile?.reopen()
             } else {
                 components.shutdown.requestStop()
-            }
-        }
-    }
-
-    private func dispatchRequests() {
-        process.http.forEachEvent { event in
-            switch event {
-            case .request(let handle, let request): namespaces.router.route(request, on: handle)
-            case .closed(let handle):
-                scheduler.requestClosed(handle)
-                namespaces.router.replica(serving: handle)?.requestClosed(handle)
-                namespaces.relay.requestClosed(handle)
-            case .drained(let handle):
-                components.hostedReplica.watches.reportUnsent(on: handle)
-                namespaces.router.replica(serving: handle)?.requestDrained(handle)
-                namespaces.relay.requestDrained(handle)
             }
         }
     }

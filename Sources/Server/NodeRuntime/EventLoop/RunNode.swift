@@ -95,8 +95,8 @@ private func start(
         inbound = held
     }
     try withStartError {
-        try poller.add(signals.descriptor, token: NodeLoop.Token.signals, for: .read)
-        try poller.add(socket.descriptor, token: NodeLoop.Token.datagrams, for: .read)
+        try poller.add(signals.descriptor, token: PollerToken.signals, for: .read)
+        try poller.add(socket.descriptor, token: PollerToken.datagrams, for: .read)
     }
     let seed = Entropy.seed()
     let opened = try openDataDirectory(
@@ -240,7 +240,7 @@ private func run(
     let pools: NodeWorkers = try NodeWorkers(configuration)
     let queues = try ReplicaQueues()
     let mailbox = queues.mailbox
-    try resources.poller.add(mailbox.wakeup.descriptor, token: NodeLoop.Token.mailbox, for: .read)
+    try resources.poller.add(mailbox.wakeup.descriptor, token: PollerToken.mailbox, for: .read)
     let passwords = try Mailbox<PasswordJob?>(capacity: 64)
     let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
     let exchange = try SecretExchange(admission.keyring, configuration, files, report)
@@ -266,7 +266,7 @@ private func run(
     let environment = NodeEnvironment(configuration: configuration, memberList: memberList, report: report)
     let (processID, salt) = (UInt64(clamping: Clock.wallMicroseconds()), directory.identity?.salt ?? 0)
     let inline = try InlinePeerTransport(limits: .inline, headers: headers, files: files)
-    try inline.register(with: resources.poller, token: NodeLoop.Token.peers)
+    try inline.register(with: resources.poller, token: PollerToken.peers)
     let channel = PeerTransportSelector(
         environment: environment, inline: inline, threaded: peers,
         usesSystemAuthorities: files.authorities == nil)
@@ -310,7 +310,7 @@ private func run(
     discoveryThread?.join()
     exchange.stop()
     auditFile?.stop()
-    if failure == nil, environment.isStopping { loop.finishBackups() }
+    if failure == nil, environment.isStopping { loop.finishShutdown() }
     _ = directory.path  // Keeps the directory locked until here.
     if let failure { throw failure }
     return search.hasFoundCluster && !environment.isStopping ? nil : .stopped

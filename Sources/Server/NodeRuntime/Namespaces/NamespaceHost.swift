@@ -9,8 +9,6 @@ import Workers
 
 /// Opens, runs and closes the namespace replicas that the catalogue assigns to this node.
 final class NamespaceHost: EnvironmentAccess {
-    /// The poller token of a replica's mailbox is this value plus its group ID.
-    private static let firstToken: UInt64 = 1 << 32
     /// The interval at which replicas adopt changed URLs, and failed ones are opened again.
     private static let reconcileInterval = Instant.TimeAmount.seconds(1)
     /// Creating a data directory blocks the event loop, so consecutive ones are this far apart.
@@ -103,9 +101,11 @@ final class NamespaceHost: EnvironmentAccess {
         return deadline
     }
 
-    func handle(_ event: Poller.Ready) {
-        guard event.token >= Self.firstToken else { return }
-        replica(of: GroupID(event.token - Self.firstToken))?.drainMailbox()
+    /// Returns false if the event belongs to no replica's mailbox.
+    func handle(_ event: Poller.Ready) -> Bool {
+        guard PollerToken.replicas.contains(event.token) else { return false }
+        replica(of: GroupID(event.token - PollerToken.replicas.lowerBound))?.drainMailbox()
+        return true
     }
 
     /// Follows the catalogue. Called after the root replica's turn.
@@ -350,7 +350,7 @@ final class NamespaceHost: EnvironmentAccess {
             let replica = try NamespaceReplica(
                 namespace, in: directory, root: root, divisor: divisor(of: namespace))
             do {
-                let token = Self.firstToken + directory.group.rawValue
+                let token = PollerToken.replicas.lowerBound + directory.group.rawValue
                 try poller.add(replica.mailbox.wakeup.descriptor, token: token, for: .read)
             } catch {
                 replica.close()

@@ -91,7 +91,7 @@ final class RelayClient: EnvironmentAccess {
         guard hasCommands, let transport else { return }
         if !isRegistered {
             do {
-                try poller.add(transport.reports.wakeup.descriptor, token: NodeLoop.Token.relay, for: .read)
+                try poller.add(transport.reports.wakeup.descriptor, token: PollerToken.relay, for: .read)
             } catch {
                 environment.failure = "can't wait for relayed responses: \(error)"
             }

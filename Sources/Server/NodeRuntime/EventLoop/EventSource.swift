@@ -1,0 +1,34 @@
+import Platform
+import Primitives
+
+/// A part of the process with descriptors of its own, which the event loop drives beside the root replica.
+protocol EventSource: AnyObject {
+    /// When the source needs a turn even without an event.
+    var deadline: Instant { get }
+    /// Reads from a ready descriptor. Returns false if the event belongs to another source.
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool
+    /// Passes the requests that have arrived to the replicas, after the root replica's `admission` phase.
+    func dispatch(on poller: borrowing Poller)
+    /// Runs after the root replica's `deliver` phase.
+    func finishTurn(on poller: borrowing Poller)
+    /// Runs after the last turn. Sources close in reverse order.
+    func close()
+}
+
+extension EventSource {
+    func finishTurn(on poller: borrowing Poller) {}
+    func close() {}
+}
+
+/// The tokens of the event loop's poller. Listeners have further ranges, which differ in their top byte.
+enum PollerToken {
+    static let mailbox: UInt64 = 1
+    static let signals: UInt64 = 2
+    static let datagrams: UInt64 = 3
+    static let relay: UInt64 = 4
+    static let etcdReads: UInt64 = 5
+    static let peers: UInt64 = 9
+    static let consulReads: UInt64 = 15
+    /// The mailboxes of the namespaces' replicas, offset by group ID.
+    static let replicas: Range<UInt64> = (1 << 32)..<(1 << 56)
+}

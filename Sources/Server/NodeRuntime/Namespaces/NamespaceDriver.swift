@@ -1,0 +1,47 @@
+import Platform
+import Primitives
+
+/// Passes the native port's requests to their namespaces, and runs the turns of the replicas and the relay.
+final class NamespaceDriver: EventSource {
+    private let namespaces: NamespaceComponents
+    private let http: HTTPTransport
+    private let rootScheduler: TurnScheduler
+    private let rootWatches: WatchManager
+
+    init(
+        _ namespaces: NamespaceComponents, http: HTTPTransport, rootScheduler: TurnScheduler,
+        rootWatches: WatchManager
+    ) {
+        self.namespaces = namespaces
+        self.http = http
+        self.rootScheduler = rootScheduler
+        self.rootWatches = rootWatches
+    }
+
+    var deadline: Instant { namespaces.deadline }
+
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
+        guard event.token == PollerToken.relay else { return namespaces.host.handle(event) }
+        namespaces.relay.client.drainReports()
+        return true
+    }
+
+    func dispatch(on poller: borrowing Poller) {
+        http.forEachEvent { event in
+            switch event {
+            case .request(let handle, let request): namespaces.router.route(request, on: handle)
+            case .closed(let handle):
+                rootScheduler.requestClosed(handle)
+                namespaces.router.replica(serving: handle)?.requestClosed(handle)
+                namespaces.relay.requestClosed(handle)
+            case .drained(let handle):
+                rootWatches.reportUnsent(on: handle)
+                namespaces.router.replica(serving: handle)?.requestDrained(handle)
+                namespaces.relay.requestDrained(handle)
+            }
+        }
+    }
+
+    func finishTurn(on poller: borrowing Poller) { namespaces.finishTurn(on: poller) }
+    func close() { namespaces.close() }
+}
