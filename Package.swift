@@ -132,6 +132,7 @@ let package = Package(
         target("Server/HTTPServer", ["Primitives", "HTTP", "Platform", "TLS"]),
         target("Server/PeerTransport", ["Primitives", "Platform", "Curl"]),
         target("Server/DNS", ["Primitives"], pure),
+        target("Server/Admission", ["Primitives", "Store", "Cryptography"], pure),
         target("Server/COpenAPI"),
         target("Server/CWebUI", [], exclude: ["page", "monitoring"]),
         target(
@@ -139,10 +140,13 @@ let package = Package(
             [
                 "Primitives", "Clocks", "FaultInjection", "Diagnostics", "Gossip", "JSON", "HTTP", "Links",
                 "COpenAPI",
-                "CWebUI", "WatchProtocol", "Store",
+                "CWebUI", "WatchProtocol", "Store", "Admission",
             ], pure),
-        target("Server/ConsulAPI", ["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography"], pure),
-        target("Server/EtcdAPI", ["Primitives", "JSON", "Store", "Watches", "Cryptography"], pure),
+        target(
+            "Server/ConsulAPI",
+            ["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography", "Admission"], pure),
+        target(
+            "Server/EtcdAPI", ["Primitives", "JSON", "Store", "Watches", "Cryptography", "Admission"], pure),
         target(
             "Server/NodeRuntime",
             [
@@ -150,7 +154,7 @@ let package = Package(
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
                 "ConsulAPI",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
-                "Watches", "Cryptography", "GRPC", "EtcdAPI",
+                "Watches", "Cryptography", "GRPC", "EtcdAPI", "Admission",
                 "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Workers",
             ]),
 
@@ -226,10 +230,14 @@ let package = Package(
         tests("Curl", ["PeerTransport", "HTTPServer", "HTTP", "Platform", "Primitives"]),
         tests(
             "API",
-            ["Clocks", "FaultInjection", "Gossip", "JSON", "HTTP", "Store", "WatchProtocol", "Primitives"]),
+            [
+                "Clocks", "FaultInjection", "Gossip", "JSON", "HTTP", "Store", "WatchProtocol", "Primitives",
+                "Admission",
+            ]),
         tests("Watches", ["WatchProtocol", "Store", "JSON", "Primitives"]),
-        tests("ConsulAPI", ["Store", "HTTP", "JSON", "Primitives"]),
-        tests("EtcdAPI", ["Store", "JSON", "Primitives"]),
+        tests("Admission", ["Cryptography", "Store", "Primitives"]),
+        tests("ConsulAPI", ["Admission", "Store", "HTTP", "JSON", "Primitives"]),
+        tests("EtcdAPI", ["Admission", "Store", "JSON", "Primitives"]),
         tests("Telemetry", ["Platform", "Primitives", log]),
         tests(
             "ParleyClient",
@@ -252,7 +260,7 @@ let package = Package(
                 "Links", "Diagnostics", "PeerTransport", "Workers",
                 "Platform", "Primitives", "Replication", "Cryptography", "Store", "WAL", "WatchProtocol",
                 "Watches",
-                "Wire", "TLS",
+                "Wire", "TLS", "Admission",
             ]),
         tests("Linearizability", ["JSON", "Primitives"]),
         tests(

@@ -141,7 +141,7 @@ import Testing
     @Test func `/info reports the server's limits`() throws {
         let info = try #require(immediate(.get, "/info")).json
         #expect(info["version"]?.string == "0.1.0")
-        #expect(info["limits"]?["key_bytes"]?.integer == 4096)
+        #expect(info["limits"]?["key_bytes"]?.integer == 65_433)
         #expect(info["limits"]?["value_bytes"]?.integer == 1_572_864)
         #expect(info["limits"]?["max_wait_ms"]?.integer == 600_000)
     }

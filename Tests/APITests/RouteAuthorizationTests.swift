@@ -1,6 +1,7 @@
 // Tests of each route's required permissions, using the examples in the OpenAPI document.
 
 import API
+import Admission
 import HTTP
 import JSON
 import Primitives
@@ -129,7 +130,7 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
     }
 
     @Test func `renewal, release and admin routes are exempt from rate limits, data routes are not`() {
-        let urgent = Set(RouteEntry.all.filter(\.isRateLimitExempt).map(\.name))
+        let urgent = Set(RouteEntry.all.filter(\.callClass.isRateLimitExempt).map(\.name))
         let some = [
             "renewLock", "releaseLock", "revokeLease", "heartbeatTask", "completePart", "livez", "metrics",
         ]

@@ -75,7 +75,7 @@ import Testing
     }
 
     @Test func `key and value size limits are exact`() throws {
-        let longest = String(repeating: "k", count: 4096)
+        let longest = String(repeating: "k", count: 65_433)
         #expect(immediate(.get, "/kv/\(longest)") == nil)
         #expect(immediate(.get, "/kv/\(longest)k")?.code == "bad_key")
         let value = String(repeating: "v", count: 3 << 19)

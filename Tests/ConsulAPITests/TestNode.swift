@@ -1,3 +1,4 @@
+import Admission
 import HTTP
 import JSON
 import Primitives
@@ -8,11 +9,10 @@ import Testing
 
 /// One request and its response.
 final class Exchange: ConsulChannel {
-    let address: String
     weak var call: ConsulCall?
     private(set) var response: Response?
 
-    init(address: String) { self.address = address }
+    func beginLongPoll() {}
 
     func finish(_: ConsulCall, _ response: Response?) { self.response = response }
 
@@ -34,12 +34,11 @@ final class TestNode: ConsulBackend {
     var responseBudget = 1 << 30
     let members = [ConsulMember(name: "n1", host: "::1", port: 7071)]
     let leaderContact = (isKnown: true, age: Int64(0))
-    let isAuthEnabled = false
     /// Whether slow jobs wait for ``finishJobs()``.
     var holdsJobs = false
     private(set) var jobCount = 0
     private var jobs: [() -> Void] = []
-    private(set) lazy var server = ConsulServer(backend: self, datacenter: "dc1")
+    private(set) lazy var server = ConsulServer(backend: self, admission: AdmissionControl(host: self, policy: TransportPolicy(), limiter: RateLimiter()), datacenter: "dc1")
 
     init() { apply(.coordinate(.agree(.consulAPI))) }
 
@@ -52,9 +51,9 @@ final class TestNode: ConsulBackend {
     func send(_ method: HTTP.Method, _ path: String, _ body: String = "", from address: String = "192.0.2.1")
         -> Exchange
     {
-        let exchange = Exchange(address: address)
+        let exchange = Exchange()
         let call = ConsulCall(
-            Request(method: method, target: "/v1/" + path, body: Array(body.utf8)), on: exchange)
+            Request(method: method, target: "/v1/" + path, body: Array(body.utf8)), from: ClientInfo(address: address), on: exchange, datacenter: "dc1")
         exchange.call = call
         server.begin(call)
         server.deliver()
@@ -95,8 +94,22 @@ final class TestNode: ConsulBackend {
 
     func row(_ key: [UInt8]) -> Row? { try? keyspace.row(key).get() }
     func readIndex(then: @escaping (ConsulError?) -> Void) { then(nil) }
-    func identify(_: ConsulCall) {}
-    func refreshAccess(then: @escaping () -> Void) { then() }
-    func admit(_: ConsulCall) -> Bool { true }
-    func beginWaiting(_: ConsulCall) -> Bool { true }
+}
+
+/// A replica that is up to date, and whose clients have no passwords.
+extension TestNode: AdmissionHost {
+var wall: WallTime { WallTime(milliseconds: 1) }
+var authTime: WallTime { wall }
+var access: AccessSummary { AccessSummary(keyspace.access) }
+var accessState: Access { keyspace.access }
+var outage: Refusal? { nil }
+var hasBeenCurrent: Bool { true }
+var hasFailed: Bool { false }
+var startupState: AuthReadiness.NodeState { .init(appliedIndex: .zero, hasLeader: true, hasLostData: false, now: now) }
+
+func readIndex(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
+func refreshAccess(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
+func isRecoveryToken(_: Redacted) -> Bool { false }
+func isVerified(_: Redacted, of _: String) -> Bool { false }
+func verify(_: Redacted, of _: String, from _: String, then: @escaping (PasswordVerdict) -> Void) { then(.wrong) }
 }

@@ -1,16 +1,17 @@
+import Admission
 import JSON
 import Primitives
-import Store
 import Testing
 
 @testable import EtcdAPI
+@testable import Store
 
 /// A store of one node that commits at once, without users.
 private final class Node: EtcdReplica, EtcdAuthority {
     var keyspace = Keyspace()
     var offloads = 0
-    var maxWatches: Int?
-    let (status, isNamespace, responseBudget, isAuthEnabled) = (ReplicaStatus(), false, Int.max, false)
+    let now: Instant = .zero
+    let (status, isNamespace, responseBudget) = (ReplicaStatus(), false, Int.max)
     var header: ResponseHeader { ResponseHeader(revision: keyspace.revision) }
 
     @discardableResult func apply(_ operation: Operation) -> Outcome {
@@ -18,7 +19,14 @@ private final class Node: EtcdReplica, EtcdAuthority {
         return keyspace.apply(command, index: keyspace.appliedIndex.next, term: Term(1))
     }
 
-    func put(_ key: String, bytes: Int = 1) {
+    func limit(_ configure: (inout RateLimits) -> Void) {
+var limits: RateLimits = RateLimits()
+limits.user = RateLimits.defaultUser
+configure(&limits)
+keyspace.set(limits)
+}
+
+func put(_ key: String, bytes: Int = 1) {
         apply(
             .put(
                 key: Array(key.utf8), value: .init(repeating: 1, count: bytes), guard: nil,
@@ -42,16 +50,31 @@ private final class Node: EtcdReplica, EtcdAuthority {
     func readIndex(then: @escaping (EtcdError?) -> Void) { then(nil) }
     func millisecondsLeft(onTimer _: UInt64) -> Int64? { nil }
     func transferLeadership(to _: NodeID, then: @escaping (EtcdError?) -> Void) { then(.noLeader) }
-    func identify(_: EtcdCall) -> EtcdError? { nil }
-    func refresh(then: @escaping () -> Void) { then() }
     func logIn(_: String, _: Redacted, for _: EtcdCall, then: @escaping (Result<String, EtcdError>) -> Void) {
         then(.failure(.authNotEnabled))
     }
     func hash(_ password: Redacted, then: @escaping (Result<Redacted, EtcdError>) -> Void) {
         then(.success(password))
     }
-    func admitRequest(of _: EtcdCall) -> Bool { true }
-    func watchLimit(of _: EtcdCall) -> Int? { maxWatches }
+}
+
+
+/// A replica that is up to date, and whose clients have no passwords.
+extension Node: AdmissionHost {
+var wall: WallTime { WallTime(milliseconds: 1) }
+var authTime: WallTime { wall }
+var access: AccessSummary { AccessSummary(keyspace.access) }
+var accessState: Access { keyspace.access }
+var outage: Refusal? { nil }
+var hasBeenCurrent: Bool { true }
+var hasFailed: Bool { false }
+var startupState: AuthReadiness.NodeState { .init(appliedIndex: .zero, hasLeader: true, hasLostData: false, now: now) }
+
+func readIndex(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
+func refreshAccess(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
+func isRecoveryToken(_: Redacted) -> Bool { false }
+func isVerified(_: Redacted, of _: String) -> Bool { false }
+func verify(_: Redacted, of _: String, from _: String, then: @escaping (PasswordVerdict) -> Void) { then(.wrong) }
 }
 
 private final class Client: CallChannel {
@@ -77,15 +100,20 @@ private final class Client: CallChannel {
 @Suite struct ServerTests {
     private let node = Node()
     private let server: EtcdServer
+private let admission: AdmissionControl
 
-    init() { server = EtcdServer(replica: node, authority: node) }
+    init() {
+admission = AdmissionControl(host: node, policy: TransportPolicy(), limiter: RateLimiter())
+server = EtcdServer(replica: node, authority: node, admission: admission)
+}
 
     @discardableResult private func call(_ method: EtcdMethod, _ request: String) -> Client {
         let client = Client()
-        let call = EtcdCall(method, .json, on: client)
+        let call = EtcdCall(method, .json, from: ClientInfo(address: "192.0.2.1"), on: client)
         client.call = call
         call.receive(Array(request.utf8))
-        server.begin(call)
+        admission.updateAccount(of: call)
+server.begin(call)
         return client
     }
 
@@ -216,7 +244,7 @@ private final class Client: CallChannel {
     }
 
     @Test func `a closed stream releases exactly its share of the user's limit`() {
-        node.maxWatches = 5
+        node.limit { $0.watches = 5 }
         let (closed, open) = (watchAll(), watchAll())
         let create = Array(#"{"create_request":{"key":"YQ=="}}"#.utf8)
         for _ in 0..<2 { closed.call?.receive(create) }
@@ -225,7 +253,24 @@ private final class Client: CallChannel {
         #expect(server.watcherCount == 5)
     }
 
-    @Test func `every observer sees each leader of its own election`() {
+    @Test func `each further watch on a stream counts as a request`() {
+node.limit { $0.requests = 2 }
+let client: Client = watchAll()
+for _ in 0..<5 { client.call?.receive(Array(#"{"create_request":{"key":"YQ=="}}"#.utf8)) }
+#expect(server.watcherCount == 3)
+}
+
+@Test func `a blocked lock is a waiter, and leaves the queue if it is refused`() {
+node.limit { $0.waiters = 1 }
+let clients: [Client] = (1...3).map { lease in
+call(.leaseGrant, #"{"TTL":60,"ID":\#(lease)}"#)
+return call(.lock, #"{"name":"YQ==","lease":\#(lease)}"#)
+}
+#expect(clients.map { $0.call?.isFinished } == [true, false, true])
+#expect(node.keyspace.countKeys(in: .all, upTo: 9) == 2)
+}
+
+@Test func `every observer sees each leader of its own election`() {
         let observers = ["YQ==", "Yg==", "YQ=="].map { call(.observe, #"{"name":"\#($0)"}"#) }
         for key in ["a/2", "b/1", "a/1", "a/2"] { node.put(key) }
         node.apply(.deleteRange(.only(Array("a/2".utf8))))

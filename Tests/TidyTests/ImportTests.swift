@@ -32,6 +32,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "GRPC": (["Primitives", "CNghttp2"], []),
     ],
     [
+        "Admission": (["Primitives", "Store", "Cryptography"], []),
         "Diagnostics": (["Primitives", "JSON"], []),
         "Workers": (["Primitives", "Platform"], ["Synchronization"]),
         "TLS": (["Primitives", "Platform", "COpenSSL"], ["Glibc", "Synchronization"]),
@@ -80,11 +81,11 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
             [
                 "Primitives", "Clocks", "FaultInjection", "Diagnostics", "Gossip", "JSON", "HTTP", "Links",
                 "Store",
-                "WatchProtocol", "COpenAPI", "CWebUI",
+                "WatchProtocol", "COpenAPI", "CWebUI", "Admission",
             ], []
         ),
-        "ConsulAPI": (["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography"], []),
-        "EtcdAPI": (["Primitives", "JSON", "Store", "Watches", "Cryptography"], []),
+        "ConsulAPI": (["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography", "Admission"], []),
+        "EtcdAPI": (["Primitives", "JSON", "Store", "Watches", "Cryptography", "Admission"], []),
         "Wire": (["Primitives", "Clocks", "JSON", "Consensus", "Replication"], []),
     ],
     [
@@ -108,7 +109,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
                 "Watches", "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Cryptography",
                 "ConsulAPI",
-                "GRPC", "EtcdAPI",
+                "GRPC", "EtcdAPI", "Admission",
             ], ["Glibc", "Synchronization"]
         )
     ],

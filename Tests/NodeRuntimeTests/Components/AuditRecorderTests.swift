@@ -7,22 +7,18 @@ import Testing
 
 @Suite struct AuditRecorderTests {
     private let harness: ComponentHarness
-    private let trail = AuditTrail(process: 1, hasFile: false)
-    private let auditor: AuditRecorder
+    
 
     init() throws {
         harness = try ComponentHarness()
-        auditor = AuditRecorder(
-            environment: harness.environment, inFlight: harness.services.inFlight, streams: Streams(),
-            auditTrail: trail, gate: harness.gate, auditFile: nil)
-        auditor.register(with: harness.scheduler)
+harness.services.auditor.register(with: harness.scheduler)
     }
 
-    private var records: [AuditRecord] { trail.newest(AuditQuery(), limit: 10) }
+    private var records: [AuditRecord] { harness.services.auditTrail.newest(AuditQuery(), limit: 10) }
 
     private func respond(_ method: HTTP.Method, with response: Response) throws {
         let (_, handle) = try harness.request(method, "/kv/a", body: method == .put ? "v" : "")
-        auditor.recordResponse(to: try #require(harness.services.inFlight.end(handle)), response)
+        harness.services.responder.send(handle, response)
     }
 
     @Test func `changes and rejections are recorded, and successful reads are not`() throws {

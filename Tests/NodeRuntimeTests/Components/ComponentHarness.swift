@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 import HTTP
 import HTTPServer
@@ -16,10 +17,9 @@ import WAL
 /// Records what would be sent to clients. Each request has a connection of its own.
 final class FakeTransport: ClientTransport, ConnectionAccounting {
     private(set) var responses: [RequestHandle: Response] = [:]
-    private(set) var accounts: [HTTPServer.Account] = []
     private var waiting: Set<RequestHandle> = []
     private var streaming: Set<RequestHandle> = []
-    private var assignments: [ConnectionID: Int] = [:]
+    private var holders: [RequestHandle: Ticket] = [:]
     private var count: UInt32 = 0
 
     func open() -> RequestHandle {
@@ -35,7 +35,8 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
     func origin(of _: RequestHandle) -> RelayOrigin? { nil }
 
     func respond(to handle: RequestHandle, _ response: Response) {
-        if waiting.remove(handle) != nil { responses[handle] = response }
+        if isWaiting(handle) { responses[handle] = response }
+close(handle)
     }
 
     func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool {
@@ -52,7 +53,10 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
     }
 
     func endStream(_ handle: RequestHandle, _ last: [UInt8]) { if write(handle, last) { close(handle) } }
-    func close(_ handle: RequestHandle) { waiting.remove(handle) }
+    func close(_ handle: RequestHandle) {
+waiting.remove(handle)
+holders.removeValue(forKey: handle)?.closeAccount()
+}
     func isWaiting(_ handle: RequestHandle) -> Bool { waiting.contains(handle) }
     func isStreaming(_ handle: RequestHandle) -> Bool { isWaiting(handle) && streaming.contains(handle) }
     func connectionInfo(of handle: RequestHandle) -> ConnectionInfo { ConnectionInfo(address: "127.0.0.1") }
@@ -68,13 +72,10 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
     func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount) {}
     func silence(of handle: RequestHandle) -> Instant.TimeAmount { .zero }
 
-    func connection(of handle: RequestHandle) -> ConnectionID? {
-        ConnectionID(slot: handle.slot, generation: 1)
-    }
-    func isBusy(_ connection: ConnectionID) -> Bool { isWaiting(handle(connection.slot)) }
-    func account(_ number: Int) -> HTTPServer.Account { HTTPServer.Account() }
-    func account(of connection: ConnectionID) -> Int { assignments[connection] ?? 0 }
-    func assign(_ connection: ConnectionID, to account: Int) { assignments[connection] = account }
+func connections(of _: Int) -> Int { 0 }
+func bytes(of _: Int) -> UInt64 { 0 }
+func assignConnection(of _: RequestHandle, to _: Int) -> Bool { false }
+func closeAccount(of ticket: Ticket, after handle: RequestHandle) { holders[handle] = ticket }
 }
 
 /// Records what would be sent to peers.
@@ -105,6 +106,10 @@ final class ComponentHarness {
     let gate: ConnectionAdmission
     let datagrams: DatagramTransport
     let services: RequestServices
+let passwordQueue: Mailbox<PasswordJob?>
+/// The requests that ``route(_:fields:)`` has passed to their handlers.
+private(set) var dispatched: Set<RequestHandle> = []
+private lazy var router: RequestRouter = RequestRouter(services: services, gate: gate, peers: { _, _ in }, dispatch: { [unowned self] in dispatched.insert($2) })
     let transport = FakeTransport()
     let peers = FakePeerChannel()
     let scheduler = TurnScheduler()
@@ -135,9 +140,10 @@ final class ComponentHarness {
         gate = ConnectionAdmission(configuration, try PeerKeyring(name: "n1", keys: []))
         datagrams = DatagramTransport(
             socket: try UDPSocket(on: "127.0.0.1:0"), environment: environment, processID: 1)
-        services = RequestServices(
+        passwordQueue = try Mailbox(capacity: 4)
+services = RequestServices(
             core: core, transport: transport, accounting: transport, gate: gate, datagrams: datagrams,
-            auditFile: nil, processID: 1)
+            auditFile: nil, processID: 1, admissionHost: AdmissionAdapter(core: core, passwordQueue: passwordQueue, recoveryToken: nil))
         guard members == 1 else { return }
         advance(by: .seconds(2))
         core.step(.timeout)
@@ -176,7 +182,7 @@ final class ComponentHarness {
     func request(
         _ method: HTTP.Method, _ target: String, fields: [(name: String, value: String)] = [],
         body: String = ""
-    ) throws -> (PendingAuthorization, RequestHandle) {
+    ) throws -> ((request: Request, plan: Plan, route: RouteIndex), RequestHandle) {
         let request = Request(
             method: method, target: target, fields: [("Host", "n1")] + fields, body: Array(body.utf8))
         let (plan, route) = services.responder.api.planAndRoute(for: request, defersBody: false)
@@ -185,10 +191,22 @@ final class ComponentHarness {
             InFlightRequest(
                 audited: .of(request, plan, on: route), connectionInfo: transport.connectionInfo(of: handle),
                 startedAt: environment.now), on: handle)
-        return (PendingAuthorization(request: request, plan: plan, route: try #require(route)), handle)
+        return ((request: request, plan: plan, route: try #require(route)), handle)
     }
 
-    func status(of handle: RequestHandle) -> Int? { transport.responses[handle]?.status }
+    /// Takes a GET through the request router and admission.
+func route(_ target: String, fields: [(name: String, value: String)] = []) -> RequestHandle {
+let handle: RequestHandle = transport.open()
+router.route(Request(method: .get, target: target, fields: [("Host", "n1")] + fields), on: handle)
+return handle
+}
+
+/// Reports success to everything that waits for a read index.
+func confirmReads() {
+for case .continuation(let resume) in core.pending.removeAll() { resume(nil) }
+}
+
+func status(of handle: RequestHandle) -> Int? { transport.responses[handle]?.status }
 
     /// The warnings since the last call.
     func takeWarnings() -> [String] {

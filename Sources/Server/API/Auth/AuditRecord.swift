@@ -1,5 +1,6 @@
 // Audit records of mutating and rejected requests. They never contain values, passwords or tokens.
 
+package import Admission
 public import HTTP
 import JSON
 public import Primitives
@@ -17,24 +18,26 @@ public struct AuditedRequest: Sendable {
     let path: [UInt8]
     let query: [UInt8]
     /// The keys and other resources that the request body names.
-    let items: [[UInt8]]
+    package var details: AuditDetails
 
     /// Captures a request that was rejected before it was parsed.
     public init(_ request: HTTP.Request) {
-        self.init(request.method, nil, isMutating: false, request.path, request.query, [])
+        self.init(request.method, nil, isMutating: false, request.path, request.query, AuditDetails())
     }
 
-    /// Describes a request of another API. `items` is nil if the request changes nothing.
-    public init(_ method: HTTP.Method = .post, path: [UInt8], changing items: [[UInt8]]?) {
-        self.init(method, nil, isMutating: items != nil, path, [], items ?? [])
+    /// Describes a call of another API.
+    package init(_ method: HTTP.Method, path: [UInt8], of ticket: Ticket) {
+        self.init(method, nil, isMutating: ticket.isMutating, path, [], ticket.auditDetails)
     }
 
     private init(
         _ method: HTTP.Method, _ route: RouteIndex?, isMutating: Bool, _ path: [UInt8], _ query: [UInt8],
-        _ items: [[UInt8]]
+        _ details: AuditDetails
     ) {
         (self.method, self.route, self.isMutating) = (method, route, isMutating)
-        (self.path, self.query, self.items) = (path, query, items)
+        self.path = path
+        self.query = query
+        self.details = details
     }
 
     /// Captures the audited parts of a request and its parsed form (`plan`). This is a static function,
@@ -46,15 +49,16 @@ public struct AuditedRequest: Sendable {
         guard let route, !isSafe || route == RouteID.readInbox.index || route == RouteID.streamInbox.index,
             plan.isMutating, !route.entry.isRenewal
         else {
-            return AuditedRequest(request.method, route, isMutating: false, request.path, request.query, [])
+            return AuditedRequest(
+                request.method, route, isMutating: false, request.path, request.query, AuditDetails())
         }
         return AuditedRequest(
             request.method, route, isMutating: true, request.path, request.query,
-            route.entry.hasCapture ? [] : plan.items)
+            route.entry.hasCapture ? AuditDetails() : plan.auditDetails)
     }
 
     /// The number of bytes that this value retains.
-    public var byteCount: Int { path.count + query.count + items.reduce(0) { $0 + $1.count } }
+    public var byteCount: Int { path.count + query.count + details.byteCount }
 }
 
 /// The audit record of a mutating or rejected request.
@@ -97,9 +101,6 @@ extension ProblemCode {
 // MARK: - Affected resources
 
 extension Plan {
-    /// The maximum number of resources recorded for one request.
-    private static let maxItems = 20
-
     /// Whether executing the parsed request can change state. The caller has already excluded safe HTTP
     /// methods such as GET.
     fileprivate var isMutating: Bool {
@@ -110,26 +111,45 @@ extension Plan {
         }
     }
 
+    fileprivate var auditDetails: AuditDetails {
+        var details: AuditDetails = AuditDetails()
+        details.setNames(items)
+        if case .write(let plan) = self, case .operation(let operation) = plan.change {
+            operation.collectDeletions(into: &details)
+        }
+        return details
+    }
+
     /// The keys and other resources that the request body names.
-    fileprivate var items: [[UInt8]] {
+    private var items: [[UInt8]] {
         var items: [[UInt8]] = []
         switch self {
         case .write(let plan):
             if let message = plan.message { return message.names.map { Array($0.utf8) } }
             guard case .operation(let operation) = plan.change else { return [] }
-            operation.collectNames(into: &items, limit: Self.maxItems)
+            operation.collectNames(into: &items, limit: AuditDetails.maxNames)
         case .importLines(let plan):
-            for batch in plan.batches { batch.operation.collectNames(into: &items, limit: Self.maxItems) }
+            for batch in plan.batches {
+                batch.operation.collectNames(into: &items, limit: AuditDetails.maxNames)
+            }
         case .message(let plan): items = plan.names.map { Array($0.utf8) }
         case .messages(let plans, _):
-            items = plans.prefix(Self.maxItems).flatMap { $0.names.map { Array($0.utf8) } }
+            items = plans.prefix(AuditDetails.maxNames).flatMap { $0.names.map { Array($0.utf8) } }
         default: break
         }
-        return Array(items.prefix(Self.maxItems))
+        return items
     }
 }
 
 extension Store.Operation {
+    fileprivate func collectDeletions(into details: inout AuditDetails) {
+        switch self {
+        case .transaction(let transaction): transaction.collectDeletions(into: &details)
+        case .typed(_, let operation), .fenced(_, let operation): operation.collectDeletions(into: &details)
+        default: break
+        }
+    }
+
     fileprivate func collectNames(into items: inout [[UInt8]], limit maximum: Int) {
         guard items.count < maximum else { return }
         switch self {
@@ -144,6 +164,13 @@ extension Store.Operation {
 }
 
 extension Transaction {
+    fileprivate func collectDeletions(into details: inout AuditDetails) {
+        for step in then + (otherwise ?? []) {
+            if case .deleteRange(let range) = step { details.addDeletion(of: range) }
+            if case .transaction(let nested) = step { nested.collectDeletions(into: &details) }
+        }
+    }
+
     /// Collects the keys and queues that either branch may change.
     fileprivate func collectNames(into items: inout [[UInt8]], limit maximum: Int) {
         for step in then + (otherwise ?? []) where items.count < maximum {
@@ -201,16 +228,38 @@ extension HTTPAPI {
         json.field("route", request.route?.entry.pattern)
         if let name = name(in: request) { json.bytesField("name", name) }
         writeParameters(of: request, to: &json)
-        if !request.items.isEmpty {
+        if !request.details.names.isEmpty {
             json.name("items")
             json.beginArray()
-            for item in request.items { json.string(readable(item)) }
+            for item in request.details.names { json.string(readable(item)) }
             json.endArray()
         }
+        write(request.details, to: &json)
         json.field("status", record.status.map { UInt64($0) })
         if let problem = record.problem { json.field("problem", problem.name) }
         if let id = record.requestID { json.field("request_id", id.description) }
         if record.suppressedCount > 0 { json.field("more", record.suppressedCount) }
+    }
+
+    private func write(_ details: AuditDetails, to json: inout JSONWriter) {
+        if !details.parameters.isEmpty {
+            json.name("parameters")
+            json.beginObject()
+            for (name, value) in details.parameters { json.bytesField(name, Array(value.utf8)) }
+            json.endObject()
+        }
+        if !details.deletedRanges.isEmpty {
+            json.name("ranges")
+            json.beginArray()
+            for range in details.deletedRanges {
+                json.beginObject()
+                json.bytesField("start", range.start)
+                if let end = range.end { json.bytesField("end", end) }
+                json.endObject()
+            }
+            json.endArray()
+        }
+        if details.conditionFailed { json.field("succeeded", false) }
     }
 
     /// Returns the resource name in the path, or the whole path if no route matched. The name is

@@ -1,5 +1,6 @@
 // Routes for users, roles and tokens.
 
+import Admission
 import HTTP
 import JSON
 import Primitives

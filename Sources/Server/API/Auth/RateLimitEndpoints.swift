@@ -39,23 +39,4 @@ extension RouteEntry {
         ) { reply in .json { $0.field("deleted", reply.output.name) } }
         .errors(.noAdministrator),
     ]
-
-    /// Whether all requests of a route are exempt from rate limits, whatever their size: renewals, releases,
-    /// administration and health probes. On other routes, `LeaseTraffic` decides for each request.
-    static func isExemptFromRateLimits(
-        _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization
-    ) -> Bool {
-        let exemptSuffixes = [
-            "renew", "heartbeat", "extend", "sync", "hold", "release", "resign", "leave", "ack", "nack",
-            "complete", "fail", "cancel", "assignment",
-        ]
-        let probes = ["/livez", "/readyz", "/startupz", "/health"]
-        if exemptSuffixes.contains(where: { pattern.hasSuffix("}/\($0)") }) { return true }
-        if pattern == "/metrics" || probes.contains(where: { pattern.hasPrefix($0) }) { return true }
-        guard case .permission(let permission, let kind, _) = authorization else {
-            return pattern.hasPrefix("/auth")
-        }
-        let isRelease = method == .delete && permission == .acquire || pattern == "/jobs/{job}/parts/{part}"
-        return kind == .cluster || kind == .auth || isRelease
-    }
 }

@@ -70,10 +70,6 @@ extension RouteEntry {
         case .permission(let permission, let kind, _): "\(permission) \(kind)"
         }
     }
-
-    /// Whether the route concerns users, roles or tokens. These routes require authentication as soon as a
-    /// user exists.
-    public var isAuthRoute: Bool { pattern == "/auth" || pattern.hasPrefix("/auth/") }
 }
 
 extension HTTPAPI {

@@ -240,8 +240,9 @@ extension ProblemCode {
             remedy: "Split the data into smaller requests or values. GET /info lists the limits.",
             example: "curl -T big.iso $P/kv/big"),
         entry(
-            .uriTooLong, "uri_too_long", 414, "URI too long", cause: "The request line is over 8 KiB.",
-            remedy: "Use a shorter key or fewer parameters.", example: "(a key of 9,000 characters)"),
+            .uriTooLong, "uri_too_long", 414, "URI too long", cause: "The request line is over 96 KiB.",
+            remedy: "Use fewer parameters, or name the key in the body of POST /txn.",
+            example: "(a key of 99,000 characters)"),
         entry(
             .unsupportedMediaType, "unsupported_media_type", 415, "Unsupported media type",
             cause: "The body is compressed, or has a media type that this path does not accept.",

@@ -1,3 +1,5 @@
+import Admission
+
 // The error catalogue's entries. A test checks that their order matches the cases of ``ProblemCode``.
 
 extension ProblemCode {
@@ -47,7 +49,7 @@ extension ProblemCode {
             .badKey, "bad_key", 400, "Bad key",
             cause:
                 """
-                A key must be 1 to 4096 bytes. In a path, each percent sign must be followed by two \
+                A key must be 1 to 65433 bytes. In a path, each percent sign must be followed by two \
                 hexadecimal digits.
                 """,
             remedy: "Percent-encode the key once: a space is %20, and slashes need no encoding.",
@@ -104,16 +106,12 @@ extension ProblemCode {
             example: "curl $P/faults"),
         entry(
             .encryptionNeeded, "encryption_needed", 403, "Encryption needed",
-            cause: "The node was started with --tls-cert, and the request did not use TLS.",
+            cause: TransportPolicy.Violation.unencrypted.explanation,
             remedy: "Use https instead of http in the URL. Only probes are served without TLS.",
             example: "curl http://127.0.0.1:7071/kv/a"),
         entry(
             .certificateNeeded, "certificate_needed", 403, "Certificate needed",
-            cause:
-                """
-                The node was started with --tls-client-ca, and the client presented no certificate. Pass \
-                --client-cert and --client-key to parley, or --cert and --key to curl.
-                """,
+            cause: TransportPolicy.Violation.noCertificate.explanation,
             remedy:
                 """
                 Get a certificate from the CA in --tls-client-ca and present it: curl --cert me.crt --key \

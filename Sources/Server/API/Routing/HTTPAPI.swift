@@ -2,6 +2,7 @@
 // matched by the router. Single-key requests, which are almost all of a node's load, skip the router but use
 // the same parsing functions.
 
+import Admission
 public import HTTP
 public import Primitives
 
@@ -47,9 +48,9 @@ public struct HTTPAPI: Sendable {
     /// The size and time limits for requests.
     public struct Limits: Sendable {
         /// The longest key, in bytes.
-        public var keyBytes = 4096
+        public var keyBytes: Int = SizeLimits.keyBytes
         /// The longest value, in bytes.
-        public var valueBytes = 3 << 19
+        public var valueBytes: Int = SizeLimits.valueBytes
         /// The maximum number of puts in one import command.
         public var batchCount = 128
         /// The maximum size of the keys and values in one import command, unless a single put is larger.

@@ -1,6 +1,7 @@
 // The route table. The router, OPTIONS and 405 responses, parameter validation, the metrics' route label and
 // the OpenAPI document all come from it. The entries are in each resource's `*Endpoints.swift`.
 
+package import Admission
 public import HTTP
 import Store
 
@@ -73,10 +74,13 @@ public final class RouteEntry: Sendable {
     public let parameters: [Parameter]
     /// Whether the path pattern has a placeholder such as `{name}`. No pattern has more than two.
     let hasCapture: Bool
-    /// Whether the route is exempt from rate limits.
-    public let isRateLimitExempt: Bool
+    /// The class of all the route's requests, unless their operation or their `wait` changes it.
+    package let callClass: CallClass
     /// Whether the route only renews a lease, lock or claim that the client already holds.
     let isRenewal: Bool
+    /// Whether the route concerns users, roles or tokens. These routes require authentication as soon as a
+    /// user exists.
+    public let isAuthRoute: Bool
     /// The route's ID; nil if the route is parsed by its own `planner` closure instead.
     let id: RouteID?
     let planner: Planner?
@@ -95,9 +99,9 @@ public final class RouteEntry: Sendable {
         self.documentation = documentation
         parameterNames = self.parameters.map { Array($0.rawValue.utf8) }
         hasCapture = pattern.contains("{")
-        isRateLimitExempt = Self.isExemptFromRateLimits(method, pattern, authorization)
-        let renewals = ["renew", "heartbeat", "extend", "sync", "hold", "pass"]
-        isRenewal = renewals.contains { pattern.hasSuffix("}/\($0)") }
+        callClass = RouteClassifier.callClass(method, pattern, authorization)
+        isRenewal = RouteClassifier.onlyRenews(pattern)
+        isAuthRoute = pattern == "/auth" || pattern.hasPrefix("/auth/")
     }
 
     /// Declares the error codes that are specific to this route.

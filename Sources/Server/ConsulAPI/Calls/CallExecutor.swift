@@ -1,3 +1,4 @@
+import Admission
 import HTTP
 import Primitives
 import Store
@@ -10,32 +11,27 @@ final class CallExecutor {
     static let smallResponseBytes = 4 << 10
 
     let backend: any ConsulBackend
+    let admission: AdmissionControl
     /// The slow jobs that have not started. They run one at a time, so that each knows the free memory.
     private var slowJobs: [(call: ConsulCall, start: () -> Void)] = []
     private var isSlowJobRunning = false
 
-    init(_ backend: any ConsulBackend) { self.backend = backend }
-
-    /// Returns why the caller lacks one of the permissions now; nil if it has them all.
-    func denial(of call: ConsulCall, _ required: @autoclosure () -> [RequiredPermission]) -> ConsulError? {
-        guard backend.isAuthEnabled else { return nil }
-        backend.identify(call)
-        guard let caller = call.caller else { return call.token == nil ? .missingToken : .unknownToken }
-        return caller.authorizer.rejection(of: required()).map(ConsulError.init)
+    init(_ backend: any ConsulBackend, _ admission: AdmissionControl) {
+        self.backend = backend
+        self.admission = admission
     }
 
-    /// Runs `body` if the caller has the permissions. A call is denied only after this node has caught up,
-    /// because a permission may just have been granted through another node.
+    /// Runs `body` if the caller has the permissions, and otherwise fails the call.
     func authorize(_ call: ConsulCall, _ required: [RequiredPermission], then body: @escaping () -> Void) {
-        guard denial(of: call, required) != nil else { return body() }
-        backend.refreshAccess { [self] in
-            if let error = denial(of: call, required) { call.fail(error) } else if !call.isFinished { body() }
+        guard admission.denial(of: call, required) != nil else { return body() }
+        admission.authorize(call, required) { refusal in
+            if let refusal { call.refuse(refusal) } else if !call.isFinished { body() }
         }
     }
 
     /// Returns the part of the state that the caller may see.
     func keyspace(for call: ConsulCall) -> Keyspace {
-        guard backend.isAuthEnabled else { return backend.keyspace }
+        guard admission.access.isEnabled else { return backend.keyspace }
         return backend.keyspace.restricted(to: call.caller?.principal ?? Principal(user: ""))
     }
 

@@ -22,7 +22,6 @@ package protocol ConsulBackend: AnyObject {
     var leaderContact: (isKnown: Bool, age: Int64) { get }
     /// How many bytes a further response may take.
     var responseBudget: Int { get }
-    var isAuthEnabled: Bool { get }
 
     /// Returns a key's current version. It is cheaper than a copy of ``keyspace``.
     func row(_ key: [UInt8]) -> Row?
@@ -34,13 +33,4 @@ package protocol ConsulBackend: AnyObject {
     /// Runs slow work on another thread. Returns false if too much is queued.
     func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
         -> Bool
-
-    /// Sets the call's `caller` from its credentials and the current users; nil if no user matches.
-    func identify(_ call: ConsulCall)
-    /// Waits until every change of users and permissions that was committed before the call is known here.
-    func refreshAccess(then: @escaping () -> Void)
-    /// Counts a request, and returns whether it is within its client's rate limits.
-    func admit(_ call: ConsulCall) -> Bool
-    /// Marks a call as a long poll, and returns whether its client may have another.
-    func beginWaiting(_ call: ConsulCall) -> Bool
 }

@@ -1,19 +1,19 @@
+package import Admission
 package import HTTP
 import JSON
 import Primitives
-package import Store
+import Store
 
 /// The connection of a call.
 package protocol ConsulChannel: AnyObject {
-    /// The client's IP address.
-    var address: String { get }
+    /// Says that the response may take long.
+    func beginLongPoll()
     /// Called once for each call. `response` is nil if the client is gone.
     func finish(_ call: ConsulCall, _ response: Response?)
 }
 
 /// One request, from its arrival to its response.
-package final class ConsulCall {
-    private static let maxAuditedNames = 20
+package final class ConsulCall: Ticket {
     /// Parameters that would change the result, and are therefore not ignored like unknown ones.
     private static let unsupportedParameters: Set = [
         "filter", "near", "hash", "peer", "sameness-group", "segment", "ns", "partition",
@@ -21,10 +21,9 @@ package final class ConsulCall {
 
     package let request: Request
     package let channel: any ConsulChannel
-    package var caller: ResolvedPrincipal?
     package private(set) var route: ConsulRoute?
-    /// The names that the call has tried to change; nil if it changes nothing, or only renews something.
-    package private(set) var auditedNames: [[UInt8]]?
+    /// Why the path or the parameters are invalid. It is reported once the call is admitted.
+    private(set) var parseError: ConsulError?
     package private(set) var isFinished = false
     /// The decoded rest of the path after the route.
     private(set) var argument: [UInt8] = []
@@ -32,15 +31,20 @@ package final class ConsulCall {
     /// Releases what the call holds while it waits.
     var cleanUp: (() -> Void)?
 
-    package init(_ request: Request, on channel: any ConsulChannel) {
-        (self.request, self.channel) = (request, channel)
+    package init(
+        _ request: Request, from client: ClientInfo, on channel: any ConsulChannel, datacenter: String
+    ) {
+        self.request = request
+        self.channel = channel
+        super.init(client: client)
+        do throws(ConsulError) { try parse(datacenter: datacenter) } catch { parseError = error }
     }
 
     /// Parses the path and the parameters that all routes share.
-    func parse(datacenter: String) throws(ConsulError) -> ConsulRoute {
+    private func parse(datacenter: String) throws(ConsulError) {
         let (route, argument) = try ConsulRoute.match(request)
         (self.route, self.argument) = (route, argument)
-        guard !request.query.isEmpty else { return route }
+        guard !request.query.isEmpty else { return }
         // Go skips empty parameters, and some clients send them.
         let ampersand = UInt8(ascii: "&")
         guard
@@ -57,7 +61,6 @@ package final class ConsulCall {
                 throw .unsupported("the parameter '\(parameter.name)'")
             }
         }
-        return route
     }
 
     package var token: [UInt8]? {
@@ -114,8 +117,6 @@ package final class ConsulCall {
 
     // MARK: Outcome
 
-    func audit(_ names: [[UInt8]] = []) { auditedNames = Array(names.prefix(Self.maxAuditedNames)) }
-
     func finish(_ response: Response) {
         guard has("pretty"), response.fieldText("Content-Type") == "application/json",
             response.body.count <= CallExecutor.maxInlineBytes,
@@ -124,6 +125,16 @@ package final class ConsulCall {
         var pretty = response
         pretty.body = value.serialized(pretty: true) + [UInt8(ascii: "\n")]
         end(pretty)
+    }
+
+    package func refuse(_ refusal: Refusal) {
+        var response: Response = ConsulError(refusal).response
+        if case .limited(let exceeded) = refusal {
+            response.addField("Retry-After", String(exceeded.retryAfter))
+            response.closes = exceeded.limit == .connections
+        }
+        if case .denied(.unknownPrincipal) = refusal { caller = nil }
+        end(response)
     }
 
     package func fail(_ error: ConsulError) { end(error.response) }
@@ -135,6 +146,8 @@ package final class ConsulCall {
         guard !isFinished else { return }
         isFinished = true
         cleanUp.take()?()
+        charge(bytes: response?.body.count ?? 0)
+        closeAccount()
         channel.finish(self, response)
     }
 }

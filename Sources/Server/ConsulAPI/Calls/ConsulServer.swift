@@ -1,3 +1,4 @@
+package import Admission
 import HTTP
 package import Primitives
 import Store
@@ -8,37 +9,21 @@ package final class ConsulServer {
     private let executor: CallExecutor
     private let queries: QueryRunner
 
-    package init(backend: any ConsulBackend, datacenter: String) {
+    package init(backend: any ConsulBackend, admission: AdmissionControl, datacenter: String) {
         self.datacenter = datacenter
-        executor = CallExecutor(backend)
+        executor = CallExecutor(backend, admission)
         queries = QueryRunner(executor)
     }
 
+    /// Serves an admitted call.
     package func begin(_ call: ConsulCall) {
-        let route: ConsulRoute
-        do throws(ConsulError) { route = try call.parse(datacenter: datacenter) } catch {
-            return call.fail(error)
-        }
-        // Without authentication the identity is optional, but owners of sessions and the audit log use it.
-        if executor.backend.isAuthEnabled || call.token != nil { executor.backend.identify(call) }
-        guard executor.backend.admit(call) || isLeaseTraffic(call, route) else {
-            return call.fail(.rateLimited)
-        }
-        // Health probes ask for the leader without a token.
-        guard executor.backend.isAuthEnabled, route != .leader else { return serve(call, route) }
-        executor.authorize(call, []) { [self] in serve(call, route) }
+        if let error = call.parseError { return call.fail(error) }
+        guard let route = call.route else { preconditionFailure("a call without a route has a parse error") }
+        serve(call, route)
     }
 
-    /// Whether the call's operation will be `LeaseTraffic`, which no rate limit rejects.
-    private func isLeaseTraffic(_ call: ConsulCall, _ route: ConsulRoute) -> Bool {
-        guard call.request.body.count <= LeaseTraffic.maxBytes else { return false }
-        switch route {
-        case .renewSession, .destroySession, .passCheck, .warnCheck, .failCheck, .updateCheck,
-            .deregisterService:
-            return true
-        case .key: return call.request.method == .put && !call.texts("release").isEmpty
-        default: return false
-        }
+    private func write(_ action: some Action, for call: ConsulCall) {
+        executor.write(call, action) { _ in call.finish(Response(status: 200)) }
     }
 
     private func serve(_ call: ConsulCall, _ route: ConsulRoute) {
@@ -47,7 +32,6 @@ package final class ConsulServer {
             StatusEndpoints(members: executor.backend.members, datacenter: datacenter)
         }
         var catalog: CatalogQueries { CatalogQueries(backend: executor.backend, datacenter: datacenter) }
-        var agent: AgentWrites { AgentWrites(executor: executor, call: call) }
         do throws(ConsulError) {
             switch route {
             case .key: try KeyEndpoints(executor: executor, queries: queries).serve(call)
@@ -59,7 +43,7 @@ package final class ConsulServer {
             case .leader: call.finish(status.leader)
             case .peers: call.finish(status.peers)
             case .datacenters: call.finish(status.datacenters)
-            case .agent: call.finish(status.agent(at: call.channel.address))
+            case .agent: call.finish(status.agent(at: call.client.address))
             case .serviceHealth, .serviceChecks, .catalogService:
                 try queries.run(catalog.service(call, route), for: call)
             case .catalogServices: try queries.run(catalog.services(call), for: call)
@@ -70,15 +54,12 @@ package final class ConsulServer {
                 try queries.run(catalog.agent(call, route), for: call)
             case .catalogRegister: try CatalogWrites(executor, call, datacenter: datacenter).register()
             case .catalogDeregister: try CatalogWrites(executor, call, datacenter: datacenter).deregister()
-            case .registerService: try agent.registerService()
-            case .deregisterService: try agent.deregisterService()
-            case .maintenance: try agent.setMaintenance()
-            case .registerCheck: try agent.registerCheck()
-            case .deregisterCheck: try agent.deregisterCheck()
-            case .passCheck: try agent.heartbeat(.passing)
-            case .warnCheck: try agent.heartbeat(.warning)
-            case .failCheck: try agent.heartbeat(.critical)
-            case .updateCheck: try agent.updateCheck()
+            case .registerService, .deregisterService, .maintenance, .registerCheck, .deregisterCheck,
+                .passCheck, .warnCheck, .failCheck, .updateCheck:
+                guard let action = try AgentWrites(call: call).action(of: route) else {
+                    preconditionFailure("\(route) is a write to the agent")
+                }
+                write(action, for: call)
             }
         } catch { call.fail(error) }
     }
@@ -93,7 +74,7 @@ package final class ConsulServer {
     package func deliver() { queries.deliver() }
 
     /// Ends the blocked queries whose tokens or permissions are gone.
-    package func reauthorize() { if executor.backend.isAuthEnabled { queries.reauthorize() } }
+    package func reauthorize() { if executor.admission.access.hasUsers { queries.reauthorize() } }
 
     /// Ends all blocked queries, because this node no longer learns of changes.
     package func failBlocked(_ error: ConsulError) {

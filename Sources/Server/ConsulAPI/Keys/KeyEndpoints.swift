@@ -1,3 +1,4 @@
+import Admission
 import HTTP
 import JSON
 import Primitives
@@ -13,10 +14,31 @@ struct KeyEndpoints {
 
     func serve(_ call: ConsulCall) throws(ConsulError) {
         guard call.request.method != .get else { return try read(call) }
-        let operation = try call.request.method == .put ? put(call) : deletion(call)
-        try operation.validate()
+        let operation: KeyOperation = try Self.operation(of: call)
         call.audit()
+        switch operation.verb {
+        case .deleteTree: call.auditDetails.addDeletion(of: .prefix(operation.key))
+        case .lock: call.auditDetails.setParameter("acquire", to: operation.session)
+        case .unlock: call.auditDetails.setParameter("release", to: operation.session)
+        default: break
+        }
+        // An allowed write needs no closure. A denied one must not reach the log.
+        if executor.admission.denial(of: call, operation.keyPermissions) == nil {
+            return write(operation, call)
+        }
+        executor.authorize(call, operation.keyPermissions) { write(operation, call) }
+    }
+
+    /// Parses a put or a deletion.
+    static func operation(of call: ConsulCall) throws(ConsulError) -> KeyOperation {
+        let operation: KeyOperation = try call.request.method == .put ? put(call) : deletion(call)
+        try operation.validate()
+        return operation
+    }
+
+    private func write(_ operation: KeyOperation, _ call: ConsulCall) {
         executor.write(call, ApplyKeyOperations([operation])) { results in
+            call.auditDetails.conditionFailed = !results.failures.isEmpty
             switch results.failures.first?.reason {
             case nil: call.finish(.yes)
             case .invalidSession: call.fail(.unavailable(operation.describe(.invalidSession)))
@@ -25,7 +47,7 @@ struct KeyEndpoints {
         }
     }
 
-    private func put(_ call: ConsulCall) throws(ConsulError) -> KeyOperation {
+    private static func put(_ call: ConsulCall) throws(ConsulError) -> KeyOperation {
         var operation = KeyOperation(.set, call.argument)
         operation.value = call.request.body
         guard !call.query.parameters.isEmpty else { return operation }
@@ -37,7 +59,7 @@ struct KeyEndpoints {
         return operation
     }
 
-    private func deletion(_ call: ConsulCall) throws(ConsulError) -> KeyOperation {
+    private static func deletion(_ call: ConsulCall) throws(ConsulError) -> KeyOperation {
         try rejectConflict(among: ["cas", "recurse"], call)
         var operation = KeyOperation(call.has("recurse") ? .deleteTree : .delete, call.argument)
         if let index = try call.number("cas") {
@@ -46,7 +68,7 @@ struct KeyEndpoints {
         return operation
     }
 
-    private func rejectConflict(among parameters: [String], _ call: ConsulCall) throws(ConsulError) {
+    private static func rejectConflict(among parameters: [String], _ call: ConsulCall) throws(ConsulError) {
         let given = parameters.filter(call.has)
         if given.count > 1 { throw .badRequest("Conflicting flags: \(given.joined(separator: ", "))") }
     }
@@ -57,7 +79,8 @@ struct KeyEndpoints {
     private func read(_ call: ConsulCall) throws(ConsulError) {
         guard call.request.query.isEmpty else { return try queries.run(query(of: call), for: call) }
         executor.catchUp(call) {
-            if executor.denial(of: call, [RequiredPermission(.read, .kv, .name(call.argument))]) == nil,
+            if executor.admission.denial(of: call, [RequiredPermission(.read, .kv, .name(call.argument))])
+                == nil,
                 let row = executor.backend.row(call.argument),
                 var response = Self.entries([row], CallExecutor.smallResponseBytes)
             {

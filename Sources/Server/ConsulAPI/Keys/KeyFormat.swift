@@ -1,22 +1,20 @@
 // The limits, error messages and JSON form that `/v1/kv` and `/v1/txn` share.
 
+import Admission
 import JSON
 import Primitives
 import Store
 
 extension KeyOperation {
-    /// The limits of the native API.
-    private static let maxKeyBytes = 4_096, maxValueBytes = 3 << 19
-
     func validate() throws(ConsulError) {
         guard verb.isTree || !key.isEmpty else { throw .badRequest("Missing key name") }
-        guard key.count <= Self.maxKeyBytes else {
-            throw .badRequest("a key may have \(Self.maxKeyBytes) bytes at most")
+        guard key.count <= SizeLimits.keyBytes else {
+            throw .badRequest("a key may have \(SizeLimits.keyBytes) bytes at most")
         }
-        guard value.count <= Self.maxValueBytes else {
+        guard value.count <= SizeLimits.valueBytes else {
             throw ConsulError(
                 413,
-                "Value for key \(quoted(key)) is too large (\(value.count) > \(Self.maxValueBytes) bytes)")
+                "Value for key \(quoted(key)) is too large (\(value.count) > \(SizeLimits.valueBytes) bytes)")
         }
         guard Limits.isValidLeaseID(session) || session.isEmpty && verb != .lock && verb != .unlock else {
             throw .unavailable(describe(.invalidSession))

@@ -1,3 +1,4 @@
+import Admission
 import Cryptography
 import HTTP
 import JSON
@@ -17,7 +18,7 @@ struct SessionEndpoints {
         var action = CreateSession()
         action.session.id = uuid(Crypto.random(16))
         action.session.name = try fields.string("Name") ?? ""
-        action.session.node = try fields.string("Node") ?? call.channel.address
+        action.session.node = try fields.string("Node") ?? call.client.address
         action.session.ttlText = try fields.string("TTL") ?? ""
         let texts = [action.session.name, action.session.node, action.session.ttlText]
         guard texts.allSatisfy({ $0.utf8.count <= 1_024 }) else {
@@ -86,7 +87,7 @@ struct SessionEndpoints {
         try queries.run(query, for: call)
     }
 
-    private static func id(in call: ConsulCall) throws(ConsulError) -> String {
+    static func id(in call: ConsulCall) throws(ConsulError) -> String {
         let id = try call.name(of: "session")
         guard Store.Limits.isValidLeaseID(id) else {
             throw .badRequest("Invalid session: \(quoted(id.utf8))")

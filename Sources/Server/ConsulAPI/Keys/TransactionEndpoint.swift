@@ -1,3 +1,4 @@
+import Admission
 import HTTP
 import JSON
 import Primitives
@@ -19,15 +20,19 @@ struct TransactionEndpoint {
         let written = operations.filter(\.verb.isWrite)
         guard !written.isEmpty else { return read(operations, call) }
         call.audit(written.map(\.key))
+        for operation in written where operation.verb == .deleteTree {
+            call.auditDetails.addDeletion(of: .prefix(operation.key))
+        }
         // The result of `set` shows the key's session, and whether it already had the value.
         let revealed = written.filter { $0.verb == .set }.map {
             RequiredPermission(.read, .kv, .name($0.key))
         }
-        executor.authorize(call, revealed) { write(operations, call) }
+        executor.authorize(call, revealed + operations.flatMap(\.keyPermissions)) { write(operations, call) }
     }
 
     private func write(_ operations: [KeyOperation], _ call: ConsulCall) {
         executor.write(call, ApplyKeyOperations(operations)) { results in
+            call.auditDetails.conditionFailed = !results.failures.isEmpty
             let lost = ConsulError.unavailable(
                 "the transaction was applied, but \(ConsulError.responseTooLarge.message)")
             guard Self.bytes(of: results) > CallExecutor.maxInlineBytes else {
@@ -58,7 +63,7 @@ struct TransactionEndpoint {
         }
     }
 
-    private static func operations(in body: [UInt8]) throws(ConsulError) -> [KeyOperation] {
+    static func operations(in body: [UInt8]) throws(ConsulError) -> [KeyOperation] {
         // Parsing millions of tiny values would stall the event loop. Base 64 has none of these characters.
         let punctuation = body.count {
             $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "[") || $0 == UInt8(ascii: "{")

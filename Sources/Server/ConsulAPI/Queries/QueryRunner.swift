@@ -1,3 +1,4 @@
+import Admission
 import HTTP
 import Primitives
 import Store
@@ -30,6 +31,7 @@ final class QueryRunner {
 
     func run(_ query: ConsulQuery, for call: ConsulCall, isCaughtUp: Bool = false) throws(ConsulError) {
         let pending = PendingQuery(call, query, try ReadOptions(call), at: executor.backend.now)
+        call.heldPermissions = query.permissions
         executor.authorize(call, query.permissions) { [self] in
             if isCaughtUp { return begin(pending) }
             if let maxLag = pending.options.maxLag, executor.backend.leaderContact.age <= maxLag {
@@ -42,9 +44,10 @@ final class QueryRunner {
     /// A query is registered before it is evaluated, because the state may change during a slow evaluation.
     private func begin(_ pending: PendingQuery) {
         if pending.options.index > 0 {
-            guard blocked.count < BlockingQueries.maxCount, executor.backend.beginWaiting(pending.call) else {
+            guard blocked.count < BlockingQueries.maxCount, pending.call.acquire(.waiter) == nil else {
                 return pending.call.fail(ConsulError(429, "too many blocking queries"))
             }
+            pending.call.channel.beginLongPoll()
             blocked.add(pending, in: executor.backend.keyspace)
         }
         evaluate(pending)
@@ -87,8 +90,8 @@ final class QueryRunner {
 
     /// Ends the query if it is not allowed.
     private func isAllowed(_ pending: PendingQuery) -> Bool {
-        if let error = executor.denial(of: pending.call, pending.query.permissions) {
-            pending.call.fail(error)
+        if !pending.call.isFinished, let refusal = executor.admission.reauthorize(pending.call) {
+            pending.call.refuse(refusal)
         }
         return !pending.call.isFinished
     }
@@ -103,7 +106,7 @@ final class QueryRunner {
 
     /// A query that names no permission is filtered for each caller instead, so its result is not shared.
     private func cacheKey(of query: ConsulQuery) -> [UInt8]? {
-        query.permissions.isEmpty && executor.backend.isAuthEnabled ? nil : query.cacheKey
+        query.permissions.isEmpty && executor.admission.access.isEnabled ? nil : query.cacheKey
     }
 
     private func complete(_ pending: PendingQuery, _ result: (index: UInt64, response: Response?)?) {

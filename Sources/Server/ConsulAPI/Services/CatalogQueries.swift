@@ -1,3 +1,4 @@
+import Admission
 import HTTP
 import JSON
 import Store
@@ -98,7 +99,7 @@ struct CatalogQueries {
     /// What the caller's host has registered.
     func agent(_ call: ConsulCall, _ route: ConsulRoute) throws(ConsulError) -> ConsulQuery {
         let (node, id) = (
-            call.channel.address, route == .agentService ? try call.name(of: "service ID") : nil
+            call.client.address, route == .agentService ? try call.name(of: "service ID") : nil
         )
         return ConsulQuery(
             topic: .registry, isSlow: { $0.registry.counts.total > Self.maxInlineInstances },

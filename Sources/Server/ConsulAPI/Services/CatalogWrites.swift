@@ -1,3 +1,4 @@
+import Admission
 import HTTP
 import Store
 

@@ -1,3 +1,4 @@
+import Admission
 import Primitives
 import Store
 
@@ -8,38 +9,23 @@ final class CallExecutor {
 
     let replica: any EtcdReplica
     let authority: any EtcdAuthority
+    let admission: AdmissionControl
 
-    init(replica: any EtcdReplica, authority: any EtcdAuthority) {
-        (self.replica, self.authority) = (replica, authority)
-    }
-
-    /// Returns why the caller lacks one of the permissions now; nil if it has them all.
-    func denial(of call: EtcdCall, _ required: (Authorizer) -> [RequiredPermission]) -> EtcdError? {
-        if let error = authority.identify(call) { return error }
-        guard let authorizer = call.caller?.authorizer else { return .emptyUserName }
-        return authorizer.rejection(of: required(authorizer)).map(EtcdError.init)
-    }
-
-    /// Checks permissions, if authentication is enabled or `isAlways` is set. A call is denied only after
-    /// this node has caught up, because the permission may just have been granted through another node.
-    func check(
-        _ call: EtcdCall, isAlways: Bool = false, _ required: @escaping (Authorizer) -> [RequiredPermission],
-        then body: @escaping (EtcdError?) -> Void
-    ) {
-        guard isAlways || authority.isAuthEnabled, denial(of: call, required) != nil else { return body(nil) }
-        authority.refresh { [self] in
-            guard !call.isFinished else { return }
-            body(isAlways || authority.isAuthEnabled ? denial(of: call, required) : nil)
-        }
+    init(replica: any EtcdReplica, authority: any EtcdAuthority, admission: AdmissionControl) {
+        self.replica = replica
+        self.authority = authority
+        self.admission = admission
     }
 
     /// Runs `body` if the caller has the permissions, and otherwise fails the call.
     func authorize(
-        _ call: EtcdCall, _ required: @escaping @autoclosure () -> [RequiredPermission],
-        then body: @escaping () -> Void
+        _ call: EtcdCall, _ required: @autoclosure () -> [RequiredPermission],
+        when rule: IdentityRule = .whileAuthIsEnabled, then body: @escaping () -> Void
     ) {
-        guard authority.isAuthEnabled else { return body() }
-        check(call, { _ in required() }) { if let error = $0 { call.finish(error) } else { body() } }
+        guard admission.denial(of: call, required(), when: rule) != nil else { return body() }
+        admission.authorize(call, required(), when: rule) { refusal in
+            if let refusal { call.refuse(refusal) } else if !call.isFinished { body() }
+        }
     }
 
     /// Runs `body` once the local state is current, or at once if the read may be stale.

@@ -44,20 +44,11 @@ package protocol EtcdReplica: AnyObject {
     func transferLeadership(to member: NodeID, then: @escaping (EtcdError?) -> Void)
 }
 
-/// Authentication and rate limits.
+/// The node's password hashing.
 package protocol EtcdAuthority: AnyObject {
-    var isAuthEnabled: Bool { get }
-    /// Sets the call's `caller` from its credentials and the current users, or returns why it has none.
-    func identify(_ call: EtcdCall) -> EtcdError?
-    /// Waits until every change of users and permissions that was committed before the call is known here.
-    func refresh(then: @escaping () -> Void)
     /// Checks a password, and returns a token.
     func logIn(
         _ user: String, _ password: Redacted, for call: EtcdCall,
         then: @escaping (Result<String, EtcdError>) -> Void)
     func hash(_ password: Redacted, then: @escaping (Result<Redacted, EtcdError>) -> Void)
-    /// Counts a request, and returns whether it is within its client's rate limits.
-    func admitRequest(of call: EtcdCall) -> Bool
-    /// The maximum number of watches of the call's user on this node; nil for no limit.
-    func watchLimit(of call: EtcdCall) -> Int?
 }

@@ -87,6 +87,7 @@ package enum EtcdMethod: String, CaseIterable, Sendable {
 
     package var streamsRequests: Bool { self == .watch || self == .leaseKeepAlive }
     package var streamsResponses: Bool { streamsRequests || self == .snapshot || self == .observe }
+    package var isLongLived: Bool { streamsResponses || self == .lock || self == .campaign }
 
     /// Whether the method needs no credentials. Clients call these to find a node before they log in.
     package var isPublic: Bool {

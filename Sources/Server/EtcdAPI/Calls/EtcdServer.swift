@@ -1,3 +1,4 @@
+package import Admission
 package import Primitives
 import Store
 
@@ -18,8 +19,8 @@ package final class EtcdServer {
     /// The calls that may stay open for long.
     private var longCalls: [ObjectIdentifier: EtcdCall] = [:]
 
-    package init(replica: any EtcdReplica, authority: any EtcdAuthority) {
-        executor = CallExecutor(replica: replica, authority: authority)
+    package init(replica: any EtcdReplica, authority: any EtcdAuthority, admission: AdmissionControl) {
+        executor = CallExecutor(replica: replica, authority: authority, admission: admission)
         kv = KVService(executor)
         watches = WatchService(executor, hub)
         leases = LeaseService(executor)
@@ -29,30 +30,15 @@ package final class EtcdServer {
         auth = AuthService(executor)
     }
 
-    /// Serves a call. Unless it streams requests, its request must have arrived.
+    /// Serves an admitted call. Unless it streams requests, its request must have arrived.
     package func begin(_ call: EtcdCall) {
-        guard !call.method.isPublic else { return dispatch(call) }
-        guard executor.authority.isAuthEnabled else {
-            // The identity is optional, but owners of leases and the audit log use it.
-            if call.token != nil { _ = executor.authority.identify(call) }
-            return dispatch(call)
-        }
-        executor.authorize(call, []) { [self] in dispatch(call) }
-    }
-
-    private func dispatch(_ call: EtcdCall) {
-        let isAdmitted: Bool = executor.authority.admitRequest(of: call)
-        guard isAdmitted || Self.leaseMethods.contains(call.method) else {
-            return call.finish(.tooManyRequests)
-        }
-        if call.method.streamsResponses || call.method == .lock || call.method == .campaign { track(call) }
+        if call.method.isLongLived { track(call) }
         if call.method == .watch { return watches.begin(call) }
         if call.method == .leaseKeepAlive { return leases.keepAlive(call) }
         do throws(EtcdError) {
             guard let request = try call.nextRequest() else {
                 throw .badProtobuf("the request has no message")
             }
-            if !isAdmitted, try !isLeaseTraffic(call, request) { throw .tooManyRequests }
             switch call.method.route.service {
             case .kv: try kv.serve(call, request)
             case .lease: try leases.serve(call, request)
@@ -64,25 +50,6 @@ package final class EtcdServer {
             case .watch: break
             }
         } catch { call.finish(error) }
-    }
-
-    /// The methods whose requests may renew or release something, which no rate limit rejects.
-    private static let leaseMethods: Set<EtcdMethod> = [
-        .leaseKeepAlive, .leaseRevoke, .unlock, .resign, .deleteRange, .txn,
-    ]
-
-    private func isLeaseTraffic(_ call: EtcdCall, _ request: MessageReader) throws(EtcdError) -> Bool {
-        guard call.receivedBytes <= LeaseTraffic.maxBytes else { return false }
-        let transaction: RangeTransaction
-        switch call.method {
-        case .txn: transaction = try TxnRequest(request).transaction
-        case .deleteRange:
-            transaction = RangeTransaction(then: [
-                .delete(try DeleteRangeRequest(request).range, returnsPrevious: false)
-            ])
-        default: return true
-        }
-        return LeaseTraffic.includes(.act(ApplyRangeTransaction(transaction)), in: executor.replica.keyspace)
     }
 
     private func track(_ call: EtcdCall) {
@@ -116,16 +83,15 @@ package final class EtcdServer {
     /// Ends the calls and watches that are no longer allowed. Call it before ``deliver()`` whenever users or
     /// permissions have changed.
     package func reauthorize() {
-        guard executor.authority.isAuthEnabled else { return }
         reauthorizeExpired()
         watches.reauthorize()
     }
 
     /// Ends the calls whose tokens have expired.
     package func reauthorizeExpired() {
-        guard executor.authority.isAuthEnabled else { return }
         for call in Array(longCalls.values) {
-            guard let error = executor.denial(of: call, { _ in call.heldPermissions }) else { continue }
+            guard let error = executor.admission.reauthorize(call).map(EtcdError.init) else { continue }
+            if error != .permissionDenied { call.onDenial?(call, error) }
             // With this code, clients reconnect and log in again.
             call.finish(error == .permissionDenied ? error : EtcdError(.unavailable, error.message))
         }

@@ -1,5 +1,6 @@
 // Reads and validates the requests of the KV service.
 
+import Admission
 import Primitives
 import Store
 
@@ -19,8 +20,8 @@ extension KeyRange {
 
 func validate(key: [UInt8]) throws(EtcdError) {
     guard !key.isEmpty else { throw .emptyKey }
-    guard key.count <= Limits.leasedKeyBytes else {
-        throw .invalidArgument("a key may have at most \(Limits.leasedKeyBytes) bytes")
+    guard key.count <= SizeLimits.keyBytes else {
+        throw .invalidArgument("a key may have at most \(SizeLimits.keyBytes) bytes")
     }
 }
 

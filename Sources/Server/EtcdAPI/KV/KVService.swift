@@ -1,9 +1,11 @@
+import Admission
 import Primitives
 import Store
 
 /// Serves Range, Put, DeleteRange, Txn and Compact.
 final class KVService {
-    static let maxRequestBytes = 3 << 19
+    /// As in etcd, the limit includes the keys.
+    static let maxRequestBytes: Int = SizeLimits.valueBytes
     /// A read that visits more keys runs on another thread.
     private static let maxInlineKeys = 10_000
     /// Counting current keys visits only the leaves of the tree, so it is this much cheaper than reading
@@ -25,6 +27,7 @@ final class KVService {
             let revision = try fields.int64(1, "revision")
             guard revision >= 0 else { throw .compacted }
             call.audit()
+            call.auditDetails.setParameter("revision", to: String(revision))
             executor.write(call, action: CompactBelow { $0.revision = Revision(UInt64(revision)) }) {
                 [executor] _ in
                 executor.respond(call)
@@ -126,6 +129,7 @@ final class KVService {
             return try write(step: .delete(range, returnsPrevious: true), for: call)
         }
         call.audit([range.start])
+        call.auditDetails.addDeletion(of: range)
         let operation: Operation =
             range.onlyKey.map { .delete(key: $0, guard: nil, returnPrevious: false, mustExist: false) }
             ?? .deleteRange(range)
@@ -161,8 +165,12 @@ final class KVService {
         var written: [[UInt8]] = []
         transaction.forEachRange { if $1 == .write { written.append($0.start) } }
         call.audit(written)
+        transaction.forEachStep {
+            if case .delete(let range, _) = $0 { call.auditDetails.addDeletion(of: range) }
+        }
         executor.authorize(call, transaction.keyPermissions) { [executor] in
             executor.write(call, action: ApplyRangeTransaction(transaction)) { result in
+                call.auditDetails.conditionFailed = !result.succeeded
                 executor.respond(call, at: result.revision, bytes: result.responseBytes, isCommitted: true) {
                     fields(&$0, result)
                 }

@@ -1,3 +1,4 @@
+import Admission
 import Primitives
 import Store
 
@@ -51,10 +52,8 @@ final class AuthService {
         _ call: EtcdCall, _ permission: Permission, isOwn: Bool = false, then body: @escaping () -> Void
     ) {
         guard executor.replica.keyspace.protectsUsers else { return body() }
-        executor.check(call, isAlways: true, { _ in isOwn ? [] : [RequiredPermission(permission, .auth)] }) {
-            error in
-            if let error { call.finish(error) } else { body() }
-        }
+        executor.authorize(
+            call, isOwn ? [] : [RequiredPermission(permission, .auth)], when: .onceUsersExist, then: body)
     }
 
     // MARK: Reads

@@ -1,3 +1,4 @@
+import Admission
 import Primitives
 import Store
 
@@ -77,6 +78,7 @@ final class ElectionService {
     private func change(_ key: [UInt8], by transaction: RangeTransaction, for call: EtcdCall) {
         call.audit([key])
         executor.write(call, action: ApplyRangeTransaction(transaction)) { [executor] result in
+            call.auditDetails.conditionFailed = !result.succeeded
             guard result.succeeded || call.method != .proclaim else {
                 return call.finish(EtcdError(.unknown, "election: not leader"))
             }
@@ -148,6 +150,7 @@ final class ElectionService {
                 // This node may not know yet that the candidate's lease has expired.
                 return executor.read(call) { [self] in win(call, candidate) }
             }
+            if !call.holds(.waiter), call.acquire(.waiter) != nil { throw .tooManyRequests }
             let current = executor.replica.header.revision
             let watcher = Watcher(.only(predecessor.key), from: current.next, for: call)
             let retry = { [self] in
@@ -209,6 +212,7 @@ final class ElectionService {
     }
 
     private func observe(_ call: EtcdCall, _ name: [UInt8]) {
+        if let exceeded = call.acquire(.watch) { return call.refuse(.limited(exceeded)) }
         var leader: Row?
         func report(at revision: Revision, knownLeader: Row? = nil) {
             do throws(EtcdError) {

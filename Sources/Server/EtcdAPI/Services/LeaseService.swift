@@ -1,3 +1,4 @@
+import Admission
 import Primitives
 import Store
 
@@ -40,6 +41,7 @@ final class LeaseService {
         call.audit()
         executor.write(call, action: GrantLease(settings)) { [executor] outcome in
             guard case .granted(let lease) = outcome else { return }
+            call.audit([Array(lease.id.utf8)])
             executor.respond(call, at: lease.grantedRevision) { writer in
                 writer.int64(2, "ID", LeaseNumber.number(of: lease.id))
                 writer.int64(3, "TTL", lease.seconds)
@@ -50,7 +52,7 @@ final class LeaseService {
     /// The state as the caller may see it.
     private func visibleKeyspace(for call: EtcdCall) -> Keyspace {
         let keyspace = executor.replica.keyspace
-        guard executor.authority.isAuthEnabled else { return keyspace }
+        guard executor.admission.access.isEnabled else { return keyspace }
         return keyspace.restricted(to: call.caller?.principal ?? Principal(user: ""))
     }
 
@@ -108,7 +110,7 @@ final class LeaseService {
 
     private func renew(_ number: Int64, for call: EtcdCall, then next: @escaping () -> Void) {
         // The stream may have been opened before authentication was enabled or disabled.
-        _ = executor.authority.identify(call)
+        executor.admission.authenticator.identify(call)
         let action = RenewLease(id: LeaseNumber.id(of: number), timeToLive: nil)
         executor.replica.propose(.act(action), by: call.caller) { [executor] result in
             var seconds: Int64 = 0

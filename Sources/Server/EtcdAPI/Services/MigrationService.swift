@@ -1,3 +1,4 @@
+import Admission
 import Primitives
 import Store
 
@@ -23,7 +24,9 @@ struct MigrationService {
         action.sourceRevision = Revision(try fields.uint64(3, "source_revision"))
         let expected = try fields.uint64(4, "expected_revision")
         if expected > 0 { action.expectedRevision = Revision(expected) }
-        guard action.storedBytes < KVService.maxRequestBytes else { throw .requestTooLarge }
+        guard action.storedBytes <= SizeLimits.keyBytes + SizeLimits.valueBytes,
+            action.items.allSatisfy({ $0.valueCount <= SizeLimits.valueBytes })
+        else { throw .requestTooLarge }
         guard action.isValid else {
             throw .invalidArgument(
                 "an import has a repeated key, an unlisted lease or inconsistent revisions")

@@ -1,3 +1,4 @@
+import Admission
 import Primitives
 import Store
 
@@ -5,16 +6,16 @@ import Store
 final class WatchService {
     private final class Stream {
         let call: EtcdCall
-        /// The user against whose limit the watches count.
-        let user: String
         var watches: [Int64: Watch] = [:]
         /// The start revisions that may still be in the future, by watch ID.
         var futureStarts: [Int64: Revision] = [:]
         var nextID: Int64 = 0
         /// Whether a create request waits for its authorization. Later requests must not overtake it.
         var isAuthorizing = false
+        /// The first create request was counted with the call itself.
+        var hasCreated: Bool = false
 
-        init(_ call: EtcdCall) { (self.call, user) = (call, call.caller?.principal.user ?? "") }
+        init(_ call: EtcdCall) { self.call = call }
     }
 
     private final class Watch {
@@ -41,7 +42,6 @@ final class WatchService {
     private let hub: WatchHub
     private var streams: [ObjectIdentifier: Stream] = [:]
     private var progressRequests: [ObjectIdentifier: Stream] = [:]
-    private var watchesByUser: [String: Int] = [:]
     private var nextProgress: Instant?
 
     init(_ executor: CallExecutor, _ hub: WatchHub) { (self.executor, self.hub) = (executor, hub) }
@@ -53,7 +53,6 @@ final class WatchService {
         call.cleanUp = { [self] _ in
             (streams[key], progressRequests[key]) = (nil, nil)
             for watch in stream.watches.values { hub.remove(watch.watcher) }
-            releaseQuota(stream.watches.count, of: stream.user)
             stream.watches = [:]
         }
         handleRequests(of: stream)
@@ -123,9 +122,11 @@ final class WatchService {
         let request = try CreateRequest(fields)
         var isDelayed = false
         stream.isAuthorizing = true
-        executor.check(stream.call, { _ in Self.permissions(toWatch: request.range) }) { [self] denial in
+        executor.admission.authorize(stream.call, Self.permissions(toWatch: request.range)) {
+            [self] refusal in
+            guard !stream.call.isFinished else { return }
             stream.isAuthorizing = false
-            if let reason = denial.map(Self.reason) ?? rejection(of: request, on: stream) {
+            if let reason = reserve(request, on: stream, unless: refusal) {
                 send(on: stream, Self.noWatch) { writer in
                     writer.bool(3, "created", true)
                     writer.bool(4, "canceled", true)
@@ -143,15 +144,29 @@ final class WatchService {
         "rpc error: code = \(error.code.name) desc = \(error.message)"
     }
 
-    private func rejection(of request: CreateRequest, on stream: Stream) -> String? {
+    /// Records a watch's denial, and returns the reason for its cancellation.
+    private func deny(_ range: KeyRange, on call: EtcdCall, _ refusal: Refusal) -> String {
+        let error: EtcdError = EtcdError(refusal)
+        call.auditDetails.setNames([range.start])
+        call.onDenial?(call, error)
+        call.auditDetails.setNames([])
+        return Self.reason(error)
+    }
+
+    /// Counts a new watch against its client's limits, or returns why it is not created.
+    private func reserve(_ request: CreateRequest, on stream: Stream, unless refusal: Refusal?) -> String? {
+        let exceeded: LimitExceeded? =
+            stream.hasCreated ? executor.admission.countRequest(on: stream.call) : nil
+        stream.hasCreated = true
+        if let refusal = exceeded.map(Refusal.limited) ?? refusal {
+            return deny(request.range, on: stream.call, refusal)
+        }
         if request.range.isEmpty { return "mvcc: watcher range is empty" }
         if request.id != 0, stream.watches[request.id] != nil {
             return "mvcc: duplicate watch ID provided on the WatchStream"
         }
-        guard hub.count < WatchHub.maxWatchers,
-            watchesByUser[stream.user] ?? 0 < executor.authority.watchLimit(of: stream.call) ?? .max
-        else { return Self.reason(.tooManyRequests) }
-        return nil
+        guard hub.count < WatchHub.maxWatchers else { return Self.reason(.tooManyRequests) }
+        return stream.call.acquire(.watch).map { deny(request.range, on: stream.call, .limited($0)) }
     }
 
     private func add(_ request: CreateRequest, to stream: Stream) {
@@ -179,7 +194,6 @@ final class WatchService {
         }
         stream.watches[id] = watch
         if start > current.next { stream.futureStarts[id] = start }
-        watchesByUser[stream.user, default: 0] += 1
         hub.add(watcher, at: current)
         send(on: stream, id, at: current) { $0.bool(3, "created", true) }
     }
@@ -188,26 +202,24 @@ final class WatchService {
         guard let watch = stream.watches.removeValue(forKey: id) else { return false }
         hub.remove(watch.watcher)
         stream.futureStarts[id] = nil
-        releaseQuota(1, of: stream.user)
+        stream.call.release(.watch)
         return true
-    }
-
-    private func releaseQuota(_ count: Int, of user: String) {
-        watchesByUser[user] = watchesByUser[user].flatMap { $0 > count ? $0 - count : nil }
     }
 
     /// Cancels the watches whose user has lost the permission.
     func reauthorize() {
+        guard executor.admission.access.isEnabled else { return }
         for stream in streams.values {
             for (id, watch) in stream.watches {
+                let range: KeyRange = watch.watcher.range
                 guard
-                    let error = executor.denial(
-                        of: stream.call, { _ in Self.permissions(toWatch: watch.watcher.range) })
+                    let refusal = executor.admission.denial(of: stream.call, Self.permissions(toWatch: range))
                 else { continue }
+                let reason: String = deny(range, on: stream.call, refusal)
                 remove(id, from: stream)
                 send(on: stream, id) { writer in
                     writer.bool(4, "canceled", true)
-                    writer.string(6, "cancel_reason", Self.reason(error))
+                    writer.string(6, "cancel_reason", reason)
                 }
             }
         }

@@ -35,12 +35,12 @@ final class AuditEndpoint: EnvironmentAccess {
                 : auditTrail.records(plan.query, after: start.place, limit: limit).records
             responder.send(
                 handle,
-                responder.nativeAPI.render(
+                responder.api.render(
                     audit: found, of: plan, isComplete: isComplete, context: core.responseContext()))
         case .follow(let format, let limit, let wait):
             streamer.begin(
-                LogSource(auditTrail, plan.query, after: start, format, responder.nativeAPI),
-                responder.nativeAPI.auditStream(format, of: plan, context: core.responseContext()),
+                LogSource(auditTrail, plan.query, after: start, format, responder.api),
+                responder.api.auditStream(format, of: plan, context: core.responseContext()),
                 limit: limit, wait: wait, plan.traits,
                 on: handle)
         }

@@ -1,9 +1,9 @@
 import API
+import Admission
 import HTTP
 import HTTPServer
 import Primitives
 import Store
-import TLS
 
 /// Writes an audit record for every request that changes something or is rejected.
 final class AuditRecorder: LoopComponent {
@@ -36,7 +36,6 @@ final class AuditRecorder: LoopComponent {
 
     func recordResponse(to request: InFlightRequest, _ response: borrowing Response) {
         let problem = response.problem
-        guard request.audited.isMutating || problem?.isAccessDenial == true else { return }
         var record = makeRecord(of: request)
         // Prefer the problem's status. A browser gets a rejection inside an event stream, whose HTTP status
         // does not show the error.
@@ -50,13 +49,13 @@ final class AuditRecorder: LoopComponent {
 
     /// Records that the client disconnected during a write. The write may still be applied.
     private func recordDisconnect(of handle: RequestHandle) {
-        guard let request = inFlight.end(handle), request.audited.isMutating else { return }
-        append(makeRecord(of: request))
+        guard let request = inFlight[handle] else { return }
+        request.conclude(isDenied: false, count: {}, audit: { append(makeRecord(of: request)) })
     }
 
     /// Records that a streaming response was terminated because its client lost a permission.
     func recordRevocation(of handle: RequestHandle, _ problem: ProblemCode) {
-        guard let request = inFlight.last(on: handle), request.hasEnded else { return }
+        guard let request = inFlight.last(on: handle), request.isConcluded else { return }
         var record = makeRecord(of: request)
         (record.status, record.problem) = (problem.status, problem)
         append(record)
@@ -64,25 +63,28 @@ final class AuditRecorder: LoopComponent {
 
     /// Records a request of another API.
     func record(
-        _ request: AuditedRequest, from client: ConnectionInfo, by principal: Principal?, status: Int?,
+        _ request: AuditedRequest, of ticket: Ticket, status: Int?,
         problem: ProblemCode?
     ) {
-        var record = makeRecord(of: request, from: client)
-        (record.principal, record.status, record.problem) = (principal, status, problem)
+        var record = makeRecord(of: request, from: ticket.client)
+        record.principal = ticket.principal
+        record.status = status
+        record.problem = problem
         append(record)
     }
 
     private func makeRecord(of request: InFlightRequest) -> AuditRecord {
-        var record = makeRecord(of: request.audited, from: request.connectionInfo)
+        var record = makeRecord(of: request.audited, from: request.client)
         (record.principal, record.requestID) = (request.principal, request.id)
         return record
     }
 
-    private func makeRecord(of request: AuditedRequest, from connectionInfo: ConnectionInfo) -> AuditRecord {
+    private func makeRecord(of request: AuditedRequest, from client: ClientInfo) -> AuditRecord {
         var record = AuditRecord(request)
-        (record.time, record.address) = (wall, connectionInfo.address)
+        record.time = wall
+        record.address = client.address
+        record.certificate = client.certificateName
         if !environment.isRoot { record.namespace = configuration.namespace }
-        record.certificate = connectionInfo.certificate?.name
         return record
     }
 
@@ -94,7 +96,7 @@ final class AuditRecorder: LoopComponent {
     /// Records the requests that were rejected before their bodies were read.
     private func recordEarlyRejections() {
         for rejection in gate.takeRejections() {
-            var record = makeRecord(of: rejection.request, from: rejection.connectionInfo)
+            var record = makeRecord(of: rejection.request, from: ClientInfo(rejection.connectionInfo))
             (record.status, record.problem) = (rejection.problem.status, rejection.problem)
             append(record)
         }

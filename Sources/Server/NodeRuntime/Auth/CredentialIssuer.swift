@@ -13,20 +13,21 @@ import Watches
 final class CredentialIssuer: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let callers: Callers
+    private let transport: any ClientTransport
+    private let inFlight: InFlightRequests
+    private let passwords: PasswordVerifier
     private let passwordQueue: Mailbox<PasswordJob?>
     private let responder: Responder
     private let writes: WriteHandler
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, callers: Callers,
-        passwordQueue: Mailbox<PasswordJob?>, responder: Responder, writes: WriteHandler
-    ) {
-        self.environment = environment
-        self.core = core
-        self.callers = callers
+    init(services: RequestServices, passwordQueue: Mailbox<PasswordJob?>, writes: WriteHandler) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        passwords = services.admissionHost.passwords
+        responder = services.responder
         self.passwordQueue = passwordQueue
-        self.responder = responder
         self.writes = writes
     }
 
@@ -37,7 +38,7 @@ final class CredentialIssuer: EnvironmentAccess {
         }
         // An anonymous request here can only be an attempt to create the first user. If a user already
         // exists, reject the request without hashing its password.
-        if core.node.replica.keyspace.access.isBootstrapped, callers[handle] == nil {
+        if core.node.replica.keyspace.access.isBootstrapped, inFlight.caller(on: handle) == nil {
             return responder.send(
                 handle,
                 responder.api.problem(
@@ -54,9 +55,23 @@ final class CredentialIssuer: EnvironmentAccess {
         responder.reject(handle, .rateLimited, plan.traits, detail: "too many passwords are being checked")
     }
 
-    func commit(_ plan: SecretPlan, _ hash: Redacted?, on handle: RequestHandle) {
+    /// Continues the request that waits for a result of the password thread.
+    func finishHashing(_ result: PasswordResult) {
+        if let warning = result.warning { report(.warning(warning)) }
+        guard !passwords.finish(result) else { return }
+        switch core.pending.remove(result.ticket) {
+        case .hashing(let completion)?:
+            completion(result.hash.map { .success($0) } ?? .failure(Problem(.memoryFull)))
+        case .secret(let handle, let plan)? where transport.isWaiting(handle):
+            guard let hash = result.hash else { return responder.reject(handle, .memoryFull, plan.traits) }
+            commit(plan, hash, on: handle)
+        default: break
+        }
+    }
+
+    private func commit(_ plan: SecretPlan, _ hash: Redacted?, on handle: RequestHandle) {
         var secrets = SecretPlan.Secrets()
-        (secrets.caller, secrets.password) = (callers[handle]?.principal, hash)
+        (secrets.caller, secrets.password) = (inFlight.caller(on: handle)?.principal, hash)
         if plan.createsToken {
             let secret = hexadecimal(Crypto.random(24))
             secrets.token = (

@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 import HTTP
 import HTTPServer
@@ -16,11 +17,10 @@ final class LargeBodyScreen: LoopComponent {
     private let http: HTTPTransport
     private let responder: Responder
     private let permissions: PermissionChecker
-    private let authenticator: Authenticator
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, doctor: Doctor, http: HTTPTransport,
-        responder: Responder, permissions: PermissionChecker, authenticator: Authenticator
+        responder: Responder, permissions: PermissionChecker
     ) {
         self.environment = environment
         self.core = core
@@ -28,7 +28,6 @@ final class LargeBodyScreen: LoopComponent {
         self.http = http
         self.responder = responder
         self.permissions = permissions
-        self.authenticator = authenticator
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -64,8 +63,9 @@ final class LargeBodyScreen: LoopComponent {
             let head = http.arrivingHead(on: connection), !head.hasPathPrefix("/peer/")
         else { return nil }
         // Password credentials are not checked here. They are verified once the whole request has arrived.
-        if case .password = responder.api.credentials(inHeadOf: head) { return nil }
-        return authenticator.principal(inHeadOf: head, from: http.connectionInfo(on: connection)) == nil
+        let credentials: Credentials = responder.api.credentials(inHeadOf: head)
+        if case .password = credentials { return nil }
+        return permissions.principal(with: credentials, from: http.connectionInfo(on: connection)) == nil
             ? head : nil
     }
 }

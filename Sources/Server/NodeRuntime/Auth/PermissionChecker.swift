@@ -1,6 +1,8 @@
 import API
+import Admission
 import Consensus
 import HTTP
+import HTTPServer
 import NodeCore
 import Platform
 import Primitives
@@ -16,17 +18,20 @@ final class PermissionChecker: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let inFlight: InFlightRequests
-    private let callers: Callers
+    private let admission: AdmissionControl
 
-    init(environment: NodeEnvironment, core: ReplicaCore, inFlight: InFlightRequests, callers: Callers) {
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, inFlight: InFlightRequests,
+        admission: AdmissionControl
+    ) {
         self.environment = environment
         self.core = core
         self.inFlight = inFlight
-        self.callers = callers
+        self.admission = admission
     }
 
     func register(with scheduler: TurnScheduler) {
-        scheduler.onRequestClosed { [self] in callers[$0] = nil }
+        scheduler.onRequestClosed { [self] in inFlight.last(on: $0)?.caller = nil }
     }
 
     /// Why a connection may no longer keep its lease alive; nil if it may.
@@ -37,9 +42,9 @@ final class PermissionChecker: LoopComponent {
             of: core.node.replica.keyspace.requiredPermissions(to: .acquire, lease: lease, by: authorizer))
     }
 
-    func setCaller(_ known: ResolvedPrincipal, _ required: [RequiredPermission], on handle: RequestHandle) {
-        callers[handle] = Caller(resolved: known, requiredPermissions: required)
-        scheduleExpiry(of: known)
+    /// Returns the user that credentials prove, if that needs no password hash.
+    func principal(with credentials: Credentials, from connection: ConnectionInfo) -> Principal? {
+        admission.authenticator.principal(with: credentials, from: ClientInfo(connection))
     }
 
     func isCurrent(_ known: ResolvedPrincipal) -> Bool {
@@ -47,10 +52,12 @@ final class PermissionChecker: LoopComponent {
     }
 
     /// Returns the reason why the caller's request is no longer allowed, or nil if it still is.
-    func rejection(of caller: Caller) -> AccessRejection? {
-        let now = ResolvedPrincipal(caller.principal, in: core.node.replica.keyspace.access, at: authTime)
-        guard now.passwordVersion == caller.resolved.passwordVersion else { return .unknownPrincipal }
-        return now.authorizer.rejection(of: caller.requiredPermissions)
+    func rejection(on handle: RequestHandle) -> AccessRejection? {
+        guard let ticket = inFlight.last(on: handle),
+            let refusal = admission.authenticator.denial(of: ticket, .malformed, ticket.heldPermissions)
+        else { return nil }
+        guard case .denied(let rejection) = refusal else { return .unknownPrincipal }
+        return rejection
     }
 
     /// The time against which token expiry is checked: the later of the last applied entry's timestamp and
@@ -65,7 +72,7 @@ final class PermissionChecker: LoopComponent {
     /// Sets a write's principal: the connection's caller if it is authenticated, or this node if there is no
     /// connection.
     func sign(_ write: inout Write, on handle: RequestHandle?) {
-        if let handle, let known = callers.resolvedPrincipal(on: handle) {
+        if let handle, let known = inFlight.caller(on: handle) {
             write.principal = known.text
             write.operation = write.operation.scoped(by: known.principal)
         } else if handle == nil, core.node.replica.keyspace.agreedLevel >= .users {
@@ -75,20 +82,21 @@ final class PermissionChecker: LoopComponent {
 
     /// Returns the part of the state that the connection's caller may see.
     func visibleKeyspace(on handle: RequestHandle) -> Keyspace {
-        guard let caller = callers[handle] else { return core.node.replica.keyspace }
-        let permission: Permission = caller.requiredPermissions.first?.permission == .watch ? .watch : .read
+        guard let caller = inFlight.caller(on: handle) else { return core.node.replica.keyspace }
+        let permission: Permission =
+            inFlight.last(on: handle)?.heldPermissions.first?.permission == .watch ? .watch : .read
         return core.node.replica.keyspace.restricted(to: caller.principal, with: permission)
     }
 
     /// Restricts a watch to the keys that its caller may see.
     func restrict(_ request: inout WatchRequest, on handle: RequestHandle) {
-        guard let caller = callers[handle] else {
+        guard let caller = inFlight.caller(on: handle) else {
             let required = request.filter.parts.map { RequiredPermission(.watch, .kv, .all($0.range)) }
             inFlight.last(on: handle)?.unfilteredPermissions = required
             return
         }
         let visibleRanges = core.node.replica.keyspace.readableRanges(of: caller.principal, with: .watch)
-        callers[handle]?.visibleRanges = (visibleRanges, .watch)
+        inFlight.last(on: handle)?.visibleRanges = (visibleRanges, .watch)
         guard visibleRanges != .everything else { return }
         for index in request.filter.parts.indices {
             request.filter.parts[index].readableRanges = visibleRanges
@@ -98,31 +106,25 @@ final class PermissionChecker: LoopComponent {
     /// Records which keys the caller may see, for a read whose response continues beyond this event loop
     /// iteration.
     func recordVisibleKeys(of plan: ReadPlan, on handle: RequestHandle) {
-        guard let caller = callers[handle] else {
+        guard let caller = inFlight.caller(on: handle) else {
             var range = KeyRange.all
             if case .range(let query) = plan.target { range = query.range }
             inFlight.last(on: handle)?.unfilteredPermissions = [RequiredPermission(.read, .kv, .all(range))]
             return
         }
-        callers[handle]?.visibleRanges = (
+        inFlight.last(on: handle)?.visibleRanges = (
             core.node.replica.keyspace.readableRanges(of: caller.principal, with: .read), .read
         )
     }
 
-    func scheduleExpiry(of known: ResolvedPrincipal) {
-        guard let end = known.expiresAt else { return }
-        let left = min(max(0, end.milliseconds - wall.milliseconds), 86_400_000)
-        callers.nextExpiry = min(callers.nextExpiry, now + .milliseconds(Int(left)))
-    }
-
     /// The user that sent the request in flight on a connection; nil while authentication is off.
-    func user(on handle: RequestHandle) -> String? { callers.resolvedPrincipal(on: handle)?.principal.user }
+    func user(on handle: RequestHandle) -> String? { inFlight.caller(on: handle)?.principal.user }
 
     /// Returns an authorizer with the caller's current permissions; nil while authentication is off. An
     /// anonymous request that began before authentication was enabled gets no permissions.
     func reader(on handle: RequestHandle) -> Authorizer? {
         guard core.node.replica.keyspace.access.isEnabled else { return nil }
-        return authorizer(callers.resolvedPrincipal(on: handle)?.principal ?? Principal(user: ""))
+        return authorizer(inFlight.caller(on: handle)?.principal ?? Principal(user: ""))
     }
 
     /// Whether the caller currently has a permission. Always true while authentication is off.
@@ -132,9 +134,10 @@ final class PermissionChecker: LoopComponent {
 
     /// Returns the caller if its request is for a lease route, or else nil. The route only requires
     /// permission for some lease, so the specific lease still has to be checked.
-    private func leaseCaller(on handle: RequestHandle) -> Caller? {
-        callers[handle].flatMap {
-            $0.requiredPermissions == [RequiredPermission(.acquire, .leases, .some)] ? $0 : nil
+    private func leaseCaller(on handle: RequestHandle) -> ResolvedPrincipal? {
+        inFlight.last(on: handle).flatMap {
+            $0.heldPermissions == [RequiredPermission(.acquire, .leases, .some)]
+                ? $0.initialCaller ?? $0.caller : nil
         }
     }
 
@@ -142,7 +145,7 @@ final class PermissionChecker: LoopComponent {
     /// from the start of the request, so that the lease can still be revoked after the caller's token has
     /// expired.
     func denial(ofEnd command: CoordinationCommand, on handle: RequestHandle) -> AccessRejection? {
-        guard case .act(let action) = command, let authorizer = leaseCaller(on: handle)?.resolved.authorizer
+        guard case .act(let action) = command, let authorizer = leaseCaller(on: handle)?.authorizer
         else { return nil }
         return action.value.requiredPermissions(in: core.node.replica.keyspace, by: authorizer).flatMap(
             authorizer.rejection)
@@ -152,27 +155,14 @@ final class PermissionChecker: LoopComponent {
     /// loop starts, while the state is still that of the data directory.
     func assessAuthState() {
         guard !core.node.replica.mayHaveUsers else { return }
-        callers.readiness = AuthReadiness(
+        admission.readiness = AuthReadiness(
             publicIndex: core.node.replica.keyspace.appliedIndex,
             graceEnd: now + core.node.replica.limits.leaderWait)
     }
 
     /// Whether the node has been up to date at any time since it started.
-    var knowsAuthState: Bool {
-        if !callers.readiness.isConfirmed, core.node.replica.currentAsOf != nil {
-            callers.readiness.confirm()
-        }
-        // After a fatal error the node may have discarded its state, including its users.
-        return callers.readiness.isConfirmed && environment.failure == nil
-    }
+    var knowsAuthState: Bool { admission.knowsAuthState }
 
     /// Whether diagnostics may include client data.
-    var servesData: Bool { knowsAuthState || callers.readiness.servesData(situation) }
-
-    var situation: AuthReadiness.NodeState {
-        .init(
-            appliedIndex: core.node.replica.keyspace.appliedIndex,
-            hasLeader: core.node.replica.raft.leader != nil,
-            hasLostData: core.missingVote != nil, now: now)
-    }
+    var servesData: Bool { admission.servesData }
 }

@@ -1,4 +1,5 @@
 import API
+import Admission
 import HTTP
 import HTTPServer
 import NodeCore
@@ -17,7 +18,7 @@ final class Reauthorizer: LoopComponent {
     private let inFlight: InFlightRequests
     private let streams: Streams
     private let waiters: Waiters
-    private let callers: Callers
+    private let accounts: RequestAccounts
     private let auditor: AuditRecorder
     private let responder: Responder
     private let permissions: PermissionChecker
@@ -27,32 +28,26 @@ final class Reauthorizer: LoopComponent {
     private let holds: HoldManager
     private let authenticator: Authenticator
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: InFlightRequests, streams: Streams, waiters: Waiters, callers: Callers,
-        auditor: AuditRecorder, responder: Responder, permissions: PermissionChecker,
-        submitter: CommandSubmitter, longPolls: LongPollManager, watches: WatchManager, holds: HoldManager,
-        authenticator: Authenticator
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.inFlight = inFlight
-        self.streams = streams
-        self.waiters = waiters
-        self.callers = callers
-        self.auditor = auditor
-        self.responder = responder
-        self.permissions = permissions
-        self.submitter = submitter
-        self.longPolls = longPolls
-        self.watches = watches
-        self.holds = holds
-        self.authenticator = authenticator
+    init(services: RequestServices, replica: HostedReplica) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        streams = services.streams
+        waiters = services.waiters
+        auditor = services.auditor
+        responder = services.responder
+        permissions = services.permissions
+        submitter = services.submitter
+        accounts = services.rateLimits
+        authenticator = services.admission.authenticator
+        longPolls = replica.longPolls
+        watches = replica.watches
+        holds = replica.holds
     }
 
     func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in callers.nextExpiry }
+        scheduler.addDeadline { [self] in authenticator.nextExpiry }
         // Reauthorize before any response is built from the new state.
         scheduler.on(.beforeEffects) { [self] in if isDue { reauthorize() } }
         scheduler.on(.deliver) { [self] in if isDue { finishPass() } }
@@ -60,25 +55,25 @@ final class Reauthorizer: LoopComponent {
 
     /// Whether the auth state has changed, or a token has expired, since the last ``finishPass()``.
     private var isDue: Bool {
-        callers.version != core.node.replica.keyspace.access.version || callers.nextExpiry <= now
+        authenticator.isReviewDue(version: core.node.replica.keyspace.access.version, at: now)
     }
 
     /// Reauthorizes the open requests a second time, at the end of the event loop iteration. Since the first
     /// pass, more writes may have started to wait or to keep a lease alive.
     private func finishPass() {
-        (callers.version, callers.nextExpiry) = (core.node.replica.keyspace.access.version, .never)
+        authenticator.beginReview()
         reauthorize()
     }
 
     /// Ends the open requests that are no longer allowed.
     private func reauthorize() {
-        guard core.node.replica.keyspace.access.isBootstrapped else { return }
-        let isEnabled = core.node.replica.keyspace.access.isEnabled
+        let access: AccessSummary = AccessSummary(core.node.replica.keyspace.access)
+        guard access.hasUsers else { return }
         var denied: [(handle: RequestHandle, problem: Problem)] = []
-        for (handle, request) in inFlight.all {
-            guard request.hasEnded ? transport.isStreaming(handle) : transport.isWaiting(handle),
-                let route = request.audited.route, isEnabled || route.entry.isAuthRoute,
-                !HTTPAPI.isPublic(request.audited.method, route),
+        for (handle, request) in inFlight.all where !request.isSuspended && transport.isWaiting(handle) {
+            defer { accounts.update(request, on: handle) }
+            guard !request.isConcluded || transport.isStreaming(handle), let route = request.audited.route,
+                access.requiresIdentity(HTTPAPI.identityRule(request.audited.method, route)),
                 let problem = denial(of: request, route, on: handle)
             else { continue }
             denied.append((handle, problem))
@@ -93,49 +88,33 @@ final class Reauthorizer: LoopComponent {
     private func denial(
         of request: InFlightRequest, _ route: RouteIndex, on handle: RequestHandle
     ) -> Problem? {
-        if callers[handle] == nil { authenticateLate(request, route, on: handle) }
-        guard let caller = callers[handle] else {
+        var credentials: Credentials = .malformed
+        if request.caller == nil, let head = request.head {
+            // The request began before authentication was enabled.
+            let call: NativeCall = NativeCall(
+                request: head, plan: .deferred(route), route: route, handle: handle, record: request,
+                api: responder.api, core: core)
+            credentials = call.credentials
+            request.heldPermissions = call.permissions + request.unfilteredPermissions
+        }
+        switch authenticator.reauthorize(request, credentials) {
+        case .unauthenticated?:
             return Problem(
                 .unauthenticated, "authentication was enabled: repeat the request with credentials")
+        case let refusal?: return HTTPAPI.problem(refusal, of: request)
+        case nil:
+            guard let lease = holds.hold(of: handle)?.lease else { return nil }
+            return permissions.denial(ofLease: lease, on: handle).map { HTTPAPI.problem($0) }
         }
-        let lease = holds.hold(of: handle)?.lease
-        if let rejection = permissions.rejection(of: caller)
-            ?? lease.flatMap({ permissions.denial(ofLease: $0, on: handle) })
-        {
-            return HTTPAPI.problem(rejection)
-        }
-        if let (keys, permission) = caller.visibleRanges,
-            core.node.replica.keyspace.readableRanges(of: caller.principal, with: permission) != keys
-        {
-            return HTTPAPI.problem(
-                AccessRejection.denied(user: caller.principal.user, permission, .kv, name: []))
-        }
-        permissions.scheduleExpiry(of: caller.resolved)
-        return nil
-    }
-
-    /// Identifies the client of a request that began before authentication was enabled.
-    private func authenticateLate(
-        _ request: InFlightRequest, _ route: RouteIndex, on handle: RequestHandle
-    ) {
-        guard let head = request.head,
-            let principal = authenticator.principal(
-                inHeadOf: head, from: transport.connectionInfo(of: handle)),
-            let required = authenticator.requiredPermissions(of: head, .deferred(route), route)
-        else { return }
-        request.principal = principal
-        let known = ResolvedPrincipal(
-            principal, in: core.node.replica.keyspace.access, at: permissions.authTime)
-        permissions.setCaller(known, required + request.unfilteredPermissions, on: handle)
     }
 
     private func terminate(_ handle: RequestHandle, _ problem: Problem) {
         if let waiter = waiters.remove(handle) {
             // A waiter with an idempotency key keeps its queue position only if its user can come back, for
             // example with a new token.
-            let canReturn = callers[handle].map {
-                permissions.authorizer(Principal(user: $0.principal.user)).rejection(
-                    of: $0.requiredPermissions) == nil
+            let required: [RequiredPermission] = inFlight.last(on: handle)?.heldPermissions ?? []
+            let canReturn = inFlight.caller(on: handle).map {
+                permissions.authorizer(Principal(user: $0.principal.user)).rejection(of: required) == nil
             }
             if case .completion(let request, _, _) = waiter.cause, canReturn != true {
                 submitter.abandon(request)

@@ -1,4 +1,4 @@
-import API
+import Admission
 import Cryptography
 import Platform
 import Store
@@ -6,9 +6,6 @@ import Store
 /// A token that prevents a permanent lockout. While the node runs, it grants administrator access to any
 /// process that can read the data directory, which could read the whole state anyway.
 struct RecoveryToken: Sendable {
-    /// The recovery token's ID. No user's token has this ID.
-    static let id = "machine"
-
     private let digest: [UInt8]
 
     /// Generates a token and writes it to the data directory.
@@ -19,16 +16,12 @@ struct RecoveryToken: Sendable {
         let temporaryPath = path + ".part"
         try? Files.remove(temporaryPath)
         let file = try Files.open(temporaryPath, .create)
-        try file.write(Array((TokenFormat.text(id: Self.id, secret: secret) + "\n").utf8), at: 0)
+        try file.write(
+            Array((TokenFormat.text(id: TokenFormat.recoveryID, secret: secret) + "\n").utf8), at: 0)
         try Files.rename(temporaryPath, to: path)
     }
 
     func matches(_ secret: Redacted) -> Bool {
         Crypto.constantTimeEquals(Crypto.digest(secret.bytes), digest)
     }
-}
-
-extension Access {
-    /// The user whose permissions the recovery token has.
-    var firstAdministrator: String? { users.values.filter(\.isAdministrator).map(\.name).min() }
 }

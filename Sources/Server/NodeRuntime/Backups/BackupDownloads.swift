@@ -119,13 +119,13 @@ final class BackupDownloads: LoopComponent {
             remove(handle)
             responder.send(
                 handle,
-                responder.nativeAPI.render(backups: list, traits: traits, context: core.responseContext()))
+                responder.api.render(backups: list, traits: traits, context: core.responseContext()))
         case .opened(let backup):
             guard case .fetch(_, let part) = download.query else {
                 remove(handle)
                 return responder.send(
                     handle,
-                    responder.nativeAPI.render(
+                    responder.api.render(
                         created: backup, traits: traits, context: core.responseContext()))
             }
             sendHead(backup, part, traits, on: handle)
@@ -155,7 +155,7 @@ final class BackupDownloads: LoopComponent {
     private func sendHead(
         _ backup: BackupInfo, _ part: BackupRange?, _ traits: RequestTraits, on handle: RequestHandle
     ) {
-        var (head, bytes) = responder.nativeAPI.head(
+        var (head, bytes) = responder.api.head(
             of: backup, part, traits: traits, context: core.responseContext())
         guard !bytes.isEmpty else {
             remove(handle)

@@ -1,3 +1,4 @@
+import Admission
 import HTTP
 import HTTPServer
 import Primitives
@@ -49,12 +50,9 @@ extension ClientTransport {
 }
 
 /// Counts connections and bytes per account (one client's usage counters), for rate limiting.
-protocol ConnectionAccounting: AnyObject {
-    var accounts: [HTTPServer.Account] { get }
-    func connection(of handle: RequestHandle) -> ConnectionID?
-    /// Whether a request is in flight on the connection.
-    func isBusy(_ connection: ConnectionID) -> Bool
-    func account(_ number: Int) -> HTTPServer.Account
-    func account(of connection: ConnectionID) -> Int
-    func assign(_ connection: ConnectionID, to account: Int)
+protocol ConnectionAccounting: ConnectionMeter {
+    /// Counts a request's connection in an account. Returns whether it was there already.
+    @discardableResult func assignConnection(of handle: RequestHandle, to account: Int) -> Bool
+    /// Closes the ticket's account when the response is complete, or the client is gone.
+    func closeAccount(of ticket: Ticket, after handle: RequestHandle)
 }

@@ -1,3 +1,4 @@
+import Admission
 import Consensus
 import HTTP
 import HTTPServer
@@ -19,6 +20,8 @@ final class HTTPTransport: EnvironmentAccess {
     private var origins = RelayOrigins()
     /// The connections whose relayed request has ended in this turn.
     private var finishedRelays: [ConnectionID] = []
+    /// The tickets that hold a watch or a waiter, by connection slot.
+    private var holders: [Ticket?] = []
 
     /// `inbound` holds the requests that arrived before the event loop started.
     init(environment: NodeEnvironment, server: consuming HTTPServer, inbound: [Inbound]) {
@@ -55,9 +58,14 @@ final class HTTPTransport: EnvironmentAccess {
             let event = inbound[index]
             index += 1
             switch event {
-            case .request(let connection, let request): body(.request(handles.open(on: connection), request))
+            case .request(let connection, let request):
+                releaseHolder(on: connection)
+                body(.request(handles.open(on: connection), request))
             case .closed(let connection):
-                if let handle = handles.latestHandle(on: connection) { body(.closed(handle)) }
+                if let handle = handles.latestHandle(on: connection) {
+                    releaseHolder(on: connection)
+                    body(.closed(handle))
+                }
             case .drained(let connection):
                 if let handle = handles.latestHandle(on: connection) { body(.drained(handle)) }
             }
@@ -135,6 +143,7 @@ final class HTTPTransport: EnvironmentAccess {
 extension HTTPTransport: ClientTransport {
     func respond(to handle: RequestHandle, _ response: Response) {
         guard let connection = handles.finish(handle) else { return }
+        releaseHolder(on: connection)
         guard origins[handle] != nil else {
             return server.respond(to: connection, response, at: now, into: &inbound)
         }
@@ -144,6 +153,7 @@ extension HTTPTransport: ClientTransport {
 
     func endStream(_ handle: RequestHandle, _ last: [UInt8]) {
         guard let connection = handles.finish(handle) else { return }
+        releaseHolder(on: connection)
         server.endStream(connection, last, at: now, into: &inbound)
         if origins[handle] != nil { finishedRelays.append(connection) }
     }
@@ -151,7 +161,9 @@ extension HTTPTransport: ClientTransport {
     func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool {
         guard let connection = handles.openConnection(of: handle) else { return false }
         let head = origins[handle] == nil ? head : markedAsRelayed(head)
-        return server.beginStream(connection, head, length: length, isFinite: isFinite, at: now)
+        if server.beginStream(connection, head, length: length, isFinite: isFinite, at: now) { return true }
+        releaseHolder(on: connection)
+        return false
     }
 
     func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
@@ -166,6 +178,7 @@ extension HTTPTransport: ClientTransport {
 
     func close(_ handle: RequestHandle) {
         guard let connection = handles.openConnection(of: handle) else { return }
+        releaseHolder(on: connection)
         server.close(connection)
     }
 
@@ -230,11 +243,25 @@ extension HTTPTransport: ClientTransport {
 }
 
 extension HTTPTransport: ConnectionAccounting {
-    var accounts: [HTTPServer.Account] { server.accounts }
-
     func connection(of handle: RequestHandle) -> ConnectionID? { handles.connection(of: handle) }
-    func isBusy(_ connection: ConnectionID) -> Bool { server.isWaiting(connection) }
-    func account(_ number: Int) -> HTTPServer.Account { server.account(number) }
-    func account(of connection: ConnectionID) -> Int { server.account(of: connection) }
-    func assign(_ connection: ConnectionID, to account: Int) { server.assign(connection, to: account) }
+    func connections(of account: Int) -> Int { server.account(account).connections }
+    func bytes(of account: Int) -> UInt64 { server.account(account).bytes }
+
+    func assignConnection(of handle: RequestHandle, to account: Int) -> Bool {
+        guard let connection = handles.connection(of: handle) else { return false }
+        defer { server.assign(connection, to: account) }
+        return server.account(of: connection) == account
+    }
+
+    func closeAccount(of ticket: Ticket, after handle: RequestHandle) {
+        guard isWaiting(handle) else { return ticket.closeAccount() }
+        let slot: Int = Int(handle.slot)
+        while holders.count <= slot { holders.append(nil) }
+        if holders[slot] !== ticket { holders[slot]?.closeAccount() }
+        holders[slot] = ticket
+    }
+
+    private func releaseHolder(on connection: ConnectionID) {
+        if connection.slot < holders.count { holders[Int(connection.slot)].take()?.closeAccount() }
+    }
 }

@@ -1,4 +1,5 @@
 import API
+import Admission
 import Clocks
 import Consensus
 import HTTP
@@ -23,10 +24,8 @@ final class Responder: LoopComponent {
     private let clocks: ClockService
     private let buffers: ResponseBuffers
     private let auditor: AuditRecorder
-    /// Routes and parses requests, and renders reads, writes and errors.
-    private(set) var api: any ClientAPI
-    /// Renders the resources that only the native API has.
-    private(set) var nativeAPI: HTTPAPI
+    /// Routes and parses requests, and renders their responses.
+    private(set) var api: HTTPAPI
     /// The path under which a namespace is served.
     private let pathPrefix: String?
     /// The name of the shard, if the namespace has several.
@@ -38,7 +37,7 @@ final class Responder: LoopComponent {
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
         inFlight: InFlightRequests, metrics: NodeMetrics, doctor: Doctor, quorum: QuorumMonitor,
         tracer: RequestTracer, clocks: ClockService, buffers: ResponseBuffers, auditor: AuditRecorder,
-        nativeAPI: HTTPAPI
+        api: HTTPAPI
     ) {
         self.environment = environment
         self.core = core
@@ -51,9 +50,8 @@ final class Responder: LoopComponent {
         self.clocks = clocks
         self.buffers = buffers
         self.auditor = auditor
-        self.nativeAPI = nativeAPI
-        api = nativeAPI
-        pathPrefix = nativeAPI.settings.pathPrefix
+        self.api = api
+        pathPrefix = api.settings.pathPrefix
         shard = environment.configuration.namespace.flatMap { Namespace.split($0).shard == nil ? nil : $0 }
     }
 
@@ -62,8 +60,7 @@ final class Responder: LoopComponent {
     }
 
     func updateMemberNames() {
-        nativeAPI.update(members: memberList.members.map(\.name))
-        api = nativeAPI
+        api.update(members: memberList.members.map(\.name))
     }
 
     /// Makes every component drop its state for a request that was aborted, or whose client is gone.
@@ -71,12 +68,15 @@ final class Responder: LoopComponent {
 
     /// Records that a request's response was sent or has started.
     func recordResponse(on handle: RequestHandle, _ response: borrowing Response) {
-        if let request = inFlight.end(handle) { recordResponse(to: request, response) }
+        if let request = inFlight[handle] { recordResponse(to: request, response) }
     }
 
     func recordResponse(to request: InFlightRequest, _ response: borrowing Response) {
-        metrics.recordResponse(request, response.status, at: now)
-        auditor.recordResponse(to: request, response)
+        let status: Int = response.status
+        request.conclude(
+            isDenied: response.problem?.isAccessDenial == true,
+            count: { metrics.recordResponse(request, status, at: now) },
+            audit: { auditor.recordResponse(to: request, response) })
     }
 
     /// Adds the trace and clock headers that the request asked for to its response, and makes its links stay
@@ -84,8 +84,8 @@ final class Responder: LoopComponent {
     func addHeaders(to response: inout Response, for handle: RequestHandle) {
         if let pathPrefix { response.prefixLinks(with: pathPrefix) }
         if let shard { response.addField("Parley-Shard", shard) }
-        if tracer.trace(of: handle) != nil { tracer.endTrace(of: handle, &response, using: nativeAPI) }
-        if let time = clocks.takeResponseTime(for: handle) { nativeAPI.add(time, to: &response) }
+        if tracer.trace(of: handle) != nil { tracer.endTrace(of: handle, &response, using: api) }
+        if let time = clocks.takeResponseTime(for: handle) { api.add(time, to: &response) }
     }
 
     func send(_ handle: RequestHandle, _ response: consuming Response) {

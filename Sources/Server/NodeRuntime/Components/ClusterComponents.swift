@@ -13,7 +13,7 @@ struct ClusterComponents {
     let peerRouter: PeerRouter
 
     init(
-        services: RequestServices, network: NetworkComponents, replica: HostedReplica, auth: AuthComponents,
+        services: RequestServices, network: NetworkComponents, replica: HostedReplica,
         operations: OperationsComponents, process: ProcessResources,
         locator replicaLocator: (any PeerLocator)?
     ) {
@@ -40,8 +40,7 @@ struct ClusterComponents {
             responder: services.responder, injector: network.injector)
         discovery = DiscoveryHandler(
             environment: services.environment, core: services.core, transport: services.transport,
-            gate: process.gate, responder: services.responder, permissions: services.permissions,
-            authenticator: auth.authenticator)
+            gate: process.gate, responder: services.responder, permissions: services.permissions)
         gossip = GossipDriver(
             environment: services.environment, datagrams: process.datagrams,
             faultControl: process.faultControl, clocks: services.clocks, peerSender: network.peerSender,

@@ -11,7 +11,6 @@ struct NodeComponents {
 
     let services: RequestServices
     let network: NetworkComponents
-    let authenticator: Authenticator
     let hostedReplica: HostedReplica
     let operations: OperationsComponents
     let cluster: ClusterComponents
@@ -27,20 +26,21 @@ struct NodeComponents {
         services = RequestServices(
             core: core, transport: process.http, accounting: process.http, gate: process.gate,
             datagrams: process.datagrams, auditFile: process.auditFile, processID: process.processID,
+            admissionHost: AdmissionAdapter(
+                core: core, passwordQueue: process.passwordQueue, recoveryToken: process.machineToken),
             root: host?.root.services)
         network = NetworkComponents(services: services, process: process)
         if let root = host?.root { network.formatLevels.rootLevel = { root.level } }
         let replica = HostedReplica(services: services, network: network, process: process)
         hostedReplica = replica
         let auth = AuthComponents(services: services, replica: replica, process: process)
-        authenticator = auth.authenticator
         operations = OperationsComponents(
             services: services, network: network, replica: replica, process: process,
             memory: host?.root.memory)
         let messaging = MessagingComponents(
             services: services, network: network, replica: replica, operations: operations, process: process)
         cluster = ClusterComponents(
-            services: services, network: network, replica: replica, auth: auth, operations: operations,
+            services: services, network: network, replica: replica, operations: operations,
             process: process, locator: host?.locator)
         shutdown = ShutdownCoordinator(
             environment: services.environment, core: services.core, http: process.http,
@@ -54,27 +54,23 @@ struct NodeComponents {
             participants: messaging.participants, consistency: operations.consistency,
             statusReporter: operations.statusReporter, downloads: operations.downloads,
             diagnostics: operations.diagnostics, exporter: operations.exporter, sampler: operations.sampler)
+        let dispatcher: PlanDispatcher = PlanDispatcher(
+            services: services, replica: replica, auth: auth, messaging: messaging,
+            faultEndpoint: operations.faultEndpoint, queries: queries)
         requestRouter = RequestRouter(
-            environment: services.environment, core: services.core, transport: services.transport,
-            inFlight: services.inFlight, callers: services.callers, gate: process.gate,
-            tracer: services.tracer, clocks: services.clocks, responder: services.responder,
-            permissions: services.permissions, rateLimits: services.rateLimits, reads: replica.reads,
-            imports: replica.imports, writes: replica.writes, leadership: replica.leadership,
-            transitions: replica.transitions, authenticator: auth.authenticator, issuer: auth.issuer,
-            auditEndpoint: auth.auditEndpoint, messageSender: messaging.messageSender,
-            events: messaging.events, serviceState: operations.serviceState,
-            faultEndpoint: operations.faultEndpoint, peerRouter: cluster.peerRouter, queries: queries)
+            services: services, gate: process.gate, peers: cluster.peerRouter.route(_:on:),
+            dispatch: dispatcher.dispatch)
         resumer = RequestResumer(
-            environment: services.environment, callers: services.callers, responder: services.responder,
+            environment: services.environment, responder: services.responder,
             reads: replica.reads, coordination: replica.coordination, leadership: replica.leadership,
-            authenticator: auth.authenticator, largeBodies: auth.largeBodies,
+            largeBodies: auth.largeBodies,
             messageSender: messaging.messageSender, globalSnapshots: messaging.globalSnapshots,
             downloads: operations.downloads, queries: queries)
         inputRouter = InputRouter(
             environment: services.environment, core: services.core, metrics: services.metrics,
             doctor: services.doctor, waiters: services.waiters, gate: process.gate,
             datagrams: process.datagrams, serverSecrets: process.serverSecrets, explainer: services.explainer,
-            reads: replica.reads, authenticator: auth.authenticator, issuer: auth.issuer,
+            reads: replica.reads, issuer: auth.issuer,
             resources: operations.resources, backups: operations.backups, downloads: operations.downloads,
             snapshots: cluster.snapshots, discovery: cluster.discovery, peerRouter: cluster.peerRouter,
             queries: queries, health: replica.health)
@@ -90,9 +86,6 @@ struct NodeComponents {
             resumer: resumer)
 
         replica.longPolls.onDue = { [unowned resumer] in resumer.resume($0, isOver: $1) }
-        auth.authenticator.onAuthorized = { [unowned requestRouter] in
-            requestRouter.dispatch($0.plan, of: $0.request, on: $1)
-        }
         for component in registrationOrder(auth, messaging) { component?.register(with: scheduler) }
     }
 
@@ -113,7 +106,7 @@ struct NodeComponents {
             // its changes.
             operations.resources, ifRoot(operations.diagnostics), ifRoot(operations.collector),
             ifRoot(cluster.gossip), operations.sampler,
-            services.auditor, ifRoot(auth.largeBodies), replica.imports,
+            services.auditor, ifRoot(services.rateLimits), ifRoot(auth.largeBodies), replica.imports,
             ifRoot(messaging.receiver), replica.holds, network.injector, replica.voteCheck,
             operations.consistency,
             network.formatLevels, network.linkProber, cluster.membership, operations.backups,

@@ -1,4 +1,5 @@
 import API
+import Admission
 
 /// The lowest layer of components: the shared tables, and the components that send responses.
 ///
@@ -10,8 +11,6 @@ struct RequestServices {
 
     /// The client requests in flight.
     let inFlight = InFlightRequests()
-    /// The callers of the requests in flight, while authentication is enabled.
-    let callers = Callers()
     /// Requests that wait for an event.
     let waiters = Waiters()
     /// The open streams other than key watches: events, transitions, audit records, inboxes and locks.
@@ -37,13 +36,17 @@ struct RequestServices {
     let permissions: PermissionChecker
     let submitter: CommandSubmitter
     let explainer: WriteExplainer
-    let rateLimits: RateLimitEnforcer
+    let admissionHost: AdmissionAdapter
+    let admission: AdmissionControl
+    let refusals: RefusalResponder
+    let rateLimits: RequestAccounts
 
     /// A namespace's replica shares the audit log and the rate limit counters of `root`.
     init(
         core: ReplicaCore, transport: any ClientTransport, accounting: any ConnectionAccounting,
         gate: ConnectionAdmission,
-        datagrams: DatagramTransport, auditFile: AuditFile?, processID: UInt64, root: RequestServices? = nil
+        datagrams: DatagramTransport, auditFile: AuditFile?, processID: UInt64,
+        admissionHost: AdmissionAdapter, root: RequestServices? = nil
     ) {
         (environment, self.core, self.transport) = (core.environment, core, transport)
         let configuration = environment.configuration
@@ -64,14 +67,19 @@ struct RequestServices {
         responder = Responder(
             environment: environment, core: core, transport: transport, inFlight: inFlight, metrics: metrics,
             doctor: doctor, quorum: quorum, tracer: tracer, clocks: clocks, buffers: buffers,
-            auditor: auditor, nativeAPI: HTTPAPI(configuration, environment.memberList))
+            auditor: auditor, api: HTTPAPI(configuration, environment.memberList))
+        self.admissionHost = admissionHost
+        admission = AdmissionControl(
+            host: admissionHost, policy: gate.policy, limiter: root?.admission.limiter ?? RateLimiter())
+        if root == nil { admission.limiter.add(accounting) }
         permissions = PermissionChecker(
-            environment: environment, core: core, inFlight: inFlight, callers: callers)
+            environment: environment, core: core, inFlight: inFlight, admission: admission)
         submitter = CommandSubmitter(
             environment: environment, core: core, tracer: tracer, permissions: permissions)
         explainer = WriteExplainer(environment: environment, core: core)
-        rateLimits = RateLimitEnforcer(
-            environment: environment, core: core, transport: transport, callers: callers,
-            accounting: accounting, responder: responder, sharing: root?.rateLimits)
+        refusals = RefusalResponder(
+            core: core, responder: responder, permissions: permissions, quorum: quorum, doctor: doctor)
+        rateLimits = RequestAccounts(
+            admission: admission, accounting: accounting, inFlight: inFlight, refusals: refusals)
     }
 }

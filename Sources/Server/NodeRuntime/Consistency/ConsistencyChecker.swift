@@ -84,7 +84,7 @@ final class ConsistencyChecker: LoopComponent {
         for request in served {
             responder.send(
                 request.handle,
-                responder.nativeAPI.render(
+                responder.api.render(
                     verification, traits: request.traits, context: core.responseContext()))
         }
     }

@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 import Diagnostics
 import HTTP
@@ -30,8 +31,8 @@ extension OutOfService {
     func message(node: String) -> String { "\(node) is out of service: \(reason); \(advice)" }
 }
 
-/// Handles a node that is out of service (see `Node.takeOutOfService`): rejects client requests, ends those
-/// in flight and fails `/readyz`, but keeps serving diagnostics.
+/// Handles a node that is out of service (see `Node.takeOutOfService`): ends the client requests in
+/// flight and fails `/readyz`.
 final class OutOfServiceHandler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -76,14 +77,6 @@ final class OutOfServiceHandler: LoopComponent {
                 returnToService()
             }
         }
-    }
-
-    /// Rejects a non-diagnostic request while the node is out of service. Returns true if the request was
-    /// rejected.
-    func rejects(_ plan: borrowing Plan, on handle: RequestHandle) -> Bool {
-        guard let outOfService = core.outOfService, !plan.isDiagnostic else { return false }
-        reject(handle, .outOfService, outOfService)
-        return true
     }
 
     /// Called at the end of each event loop iteration while the node is out of service.
@@ -138,7 +131,7 @@ final class OutOfServiceHandler: LoopComponent {
         // Streams get a last line that sends the client to another node.
         reaper.endStaleClients()
         for (handle, request) in inFlight.all where transport.isWaiting(handle) {
-            if !request.hasEnded {
+            if !request.isConcluded {
                 reject(handle, request.audited.isMutating ? .outcomeUnknown : .outOfService, reason)
             } else if streams.has(handle) {
                 transport.endStream(handle)

@@ -1,4 +1,5 @@
 import API
+import Admission
 import ConsulAPI
 import HTTP
 import HTTPServer
@@ -11,17 +12,14 @@ import Store
 /// The connection of one call.
 final class ConsulConnection: ConsulChannel {
     let id: ConnectionID
-    let client: ConnectionInfo
-    /// The client whose limit on waiters the call counts against.
-    var waiter: RateLimitKey?
     private unowned let listener: ConsulListener
 
-    fileprivate init(_ id: ConnectionID, _ client: ConnectionInfo, _ listener: ConsulListener) {
-        (self.id, self.client, self.listener) = (id, client, listener)
+    fileprivate init(_ id: ConnectionID, _ listener: ConsulListener) {
+        self.id = id
+        self.listener = listener
     }
 
-    var address: String { client.address }
-
+    func beginLongPoll() { listener.socket.server.beginLongPoll(on: id) }
     func finish(_ call: ConsulCall, _ response: Response?) { listener.finish(call, response, on: self) }
 }
 
@@ -29,24 +27,21 @@ extension ConsulCall {
     var connection: ConsulConnection? { channel as? ConsulConnection }
 }
 
-/// Connects one Consul port to the replica that it serves: admits requests, records them, and wakes blocking
-/// queries.
+/// Connects one Consul port to the replica that it serves: passes calls through admission, and wakes
+/// blocking queries.
 final class ConsulListener: EnvironmentAccess {
-    /// How long a request may wait for a replica that has just started or woken.
-    private static let maxDelay = Instant.TimeAmount.seconds(2)
-
     let environment: NodeEnvironment
-    private let socket: APISocket
+    fileprivate let socket: APISocket
     private let root: RootReplica
     private let host: NamespaceHost
-    private let monitor: PortMonitor
+    private let port: PortBinding
+    private let datacenter: String
     private let worker: ReadWorker
     private let api: HTTPAPI
     /// Nil while this node has no replica of the port's namespace.
     private var binding: (replica: ConsulReplicaAdapter, server: ConsulServer)?
     private var inbound: [Inbound] = []
     private var calls: [ConnectionID: ConsulCall] = [:]
-    private var delayed: [(call: ConsulCall, deadline: Instant)] = []
     /// When the blocked queries are next checked for lost permissions and a lost leader.
     private var nextCheck = Instant.zero
     private var deliveredIndex = LogIndex.zero
@@ -54,8 +49,9 @@ final class ConsulListener: EnvironmentAccess {
     init(_ socket: APISocket, components: NodeComponents, namespaces: NamespaceComponents, worker: ReadWorker)
     {
         (root, host, environment) = (namespaces.root, namespaces.host, namespaces.root.environment)
-        monitor = namespaces.ports
-        (self.socket, self.worker, api) = (socket, worker, components.services.responder.nativeAPI)
+        port = PortBinding(socket, apiName: "Consul", minLevel: .consulAPI, namespaces: namespaces)
+        datacenter = environment.configuration.consulDatacenter
+        (self.socket, self.worker, api) = (socket, worker, components.services.responder.api)
         if socket.settings.namespace == nil { bind(components, namespace: nil) }
     }
 
@@ -64,7 +60,8 @@ final class ConsulListener: EnvironmentAccess {
     private func bind(_ components: NodeComponents, namespace: NamespaceReplica?) {
         let replica = ConsulReplicaAdapter(
             components, namespace: namespace, root: root, socket: socket, worker: worker)
-        binding = (replica, ConsulServer(backend: replica, datacenter: configuration.consulDatacenter))
+        port.bind(to: replica)
+        binding = (replica, ConsulServer(backend: replica, admission: port.admission, datacenter: datacenter))
     }
 
     private func followNamespace(_ name: String) {
@@ -76,7 +73,8 @@ final class ConsulListener: EnvironmentAccess {
 
     func close() {
         for call in Array(calls.values) { call.fail(.unavailable("the replica on this node has stopped")) }
-        (binding, delayed) = (nil, [])
+        binding = nil
+        port.bind(to: nil)
     }
 
     // MARK: Event loop
@@ -84,7 +82,7 @@ final class ConsulListener: EnvironmentAccess {
     var deadline: Instant {
         guard inbound.isEmpty, binding?.replica.needsTurn != true else { return .zero }
         let blocked = blockedCount > 0 ? min(nextCheck, binding?.server.deadline ?? .never) : .never
-        return min(socket.server.deadline, blocked, delayed.first?.deadline ?? .never)
+        return min(socket.server.deadline, blocked, port.admission.deadline)
     }
 
     /// Returns false if the event belongs to another port.
@@ -113,14 +111,10 @@ final class ConsulListener: EnvironmentAccess {
 
     /// Runs after the turns of all replicas.
     func finishTurn(on poller: borrowing Poller) {
-        if !delayed.isEmpty {
-            let waiting = delayed
-            delayed = []
-            for (call, deadline) in waiting where !call.isFinished { admit(call, until: deadline) }
-        }
+        port.retryDelayed()
         if let (replica, server) = binding, server.blockedCount > 0 {
             if environment.isDraining { server.failBlocked(ConsulError(.shuttingDown)) }
-            if nextCheck <= now { checkBlocked(replica, server) }
+            if nextCheck <= now || port.takeReview() { checkBlocked(replica, server) }
             if deliveredIndex != replica.core.node.replica.keyspace.appliedIndex || server.deadline <= now {
                 server.deliver()
                 if replica.core.node.replica.keyspace.isHistoryComplete {
@@ -145,36 +139,13 @@ final class ConsulListener: EnvironmentAccess {
     // MARK: Calls
 
     private func begin(_ request: Request, on id: ConnectionID) {
-        let client = socket.server.connectionInfo(of: id)
-        let call = ConsulCall(request, on: ConsulConnection(id, client, self))
+        let client: ClientInfo = ClientInfo(socket.server.connectionInfo(of: id))
+        let call = ConsulCall(request, from: client, on: ConsulConnection(id, self), datacenter: datacenter)
         calls[id] = call
         do throws(Problem) {
             _ = try api.allowedOrigin(of: request)
         } catch { return call.fail(ConsulError(error.code.status, error.detail)) }
-        let isAuthEnabled = (binding?.replica.core ?? root.core).node.replica.keyspace.access.isEnabled
-        if let code = root.process.gate.rejectionCode(ofClient: client, isAuthEnabled: isAuthEnabled) {
-            return call.fail(ConsulError(code))
-        }
-        if binding?.replica.namespace != nil { binding?.replica.wake() }
-        admit(call, until: now + Self.maxDelay)
-    }
-
-    private func admit(_ call: ConsulCall, until deadline: Instant) {
-        guard !environment.isDraining else { return call.fail(ConsulError(.shuttingDown)) }
-        guard let (replica, server) = binding else {
-            let problem = monitor.reason(forMissing: socket.settings.namespace ?? "")
-            return call.fail(.unavailable("the namespace of this port \(problem)"))
-        }
-        if let outage = replica.components.hostedReplica.staleness.permanentOutage {
-            return call.fail(.unavailable(outage.detail))
-        }
-        let isReady =
-            replica.components.services.permissions.knowsAuthState
-            && replica.namespace?.isReady(accessVersion: root.accessVersion) ?? true
-        if isReady, replica.core.node.replica.keyspace.agreedLevel >= .consulAPI { return server.begin(call) }
-        guard deadline <= now else { return delayed.append((call, deadline)) }
-        let needsUpgrade = "the Consul API needs format level \(FormatLevel.consulAPI): upgrade all nodes"
-        call.fail(isReady ? .unavailable(needsUpgrade) : .noLeader)
+        port.admit(call, from: self)
     }
 
     fileprivate func finish(_ call: ConsulCall, _ response: Response?, on connection: ConsulConnection) {
@@ -185,20 +156,35 @@ final class ConsulListener: EnvironmentAccess {
                 response.body += " (in the namespace '\(name)')".utf8
             }
             socket.server.respond(to: connection.id, response, at: now, into: &inbound)
-            root.services.metrics.recordConsulRequest(to: call.route, status: response.status)
         }
-        binding?.replica.charge(call, on: connection, responseBytes: response?.body.count ?? 0)
         let denial: ProblemCode? =
             switch response?.status {
             case 403: call.caller == nil ? .unauthenticated : .permissionDenied
             case 429: .rateLimited
             default: nil
             }
-        guard denial != nil || call.auditedNames != nil else { return }
-        let path = PercentEncoding.decode(call.request.path[...]) ?? call.request.path
-        (binding?.replica.components.services.auditor ?? root.services.auditor).record(
-            AuditedRequest(call.request.method, path: path, changing: call.auditedNames),
-            from: connection.client,
-            by: call.caller?.principal, status: response?.status, problem: denial)
+        call.conclude(isDenied: denial != nil) {
+            if let response {
+                root.services.metrics.recordConsulRequest(to: call.route, status: response.status)
+            }
+        } audit: {
+            let path: [UInt8] = PercentEncoding.decode(call.request.path[...]) ?? call.request.path
+            port.audit(call, call.request.method, path: path, status: response?.status, denial: denial)
+        }
     }
+}
+
+extension ConsulListener: Frontend {
+    var traits: FrontendTraits { FrontendTraits() }
+
+    func obstacle(to call: ConsulCall) -> Obstacle? { port.obstacle(for: call.exposure) }
+    func isOpen(_ call: ConsulCall) -> Bool { !call.isFinished }
+
+    func assignConnection(of call: ConsulCall, to account: Int) -> Bool {
+        if let connection = call.connection { socket.server.assign(connection.id, to: account) }
+        return false
+    }
+
+    func serve(_ call: ConsulCall) { binding?.server.begin(call) }
+    func refuse(_ call: ConsulCall, _ refusal: Refusal) { call.refuse(refusal) }
 }

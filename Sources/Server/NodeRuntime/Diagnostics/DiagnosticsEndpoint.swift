@@ -187,7 +187,7 @@ final class DiagnosticsEndpoint: LoopComponent {
             }
             responder.send(
                 handle,
-                responder.nativeAPI.render(
+                responder.api.render(
                     report, nodes: consultation.positions + [position], traits: traits,
                     context: core.responseContext()))
         }

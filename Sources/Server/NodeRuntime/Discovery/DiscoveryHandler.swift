@@ -26,14 +26,13 @@ final class DiscoveryHandler: LoopComponent {
     private let gate: ConnectionAdmission
     private let responder: Responder
     private let permissions: PermissionChecker
-    private let authenticator: Authenticator
     /// The search for a running cluster. Set only while this node waits to bootstrap and has no data.
     private var search: DiscoveryWatch?
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
         gate: ConnectionAdmission,
-        responder: Responder, permissions: PermissionChecker, authenticator: Authenticator
+        responder: Responder, permissions: PermissionChecker
     ) {
         self.environment = environment
         self.core = core
@@ -41,7 +40,6 @@ final class DiscoveryHandler: LoopComponent {
         self.gate = gate
         self.responder = responder
         self.permissions = permissions
-        self.authenticator = authenticator
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -93,8 +91,9 @@ final class DiscoveryHandler: LoopComponent {
     /// Whether a request comes from a user who has permission to add members.
     private func mayAddMembers(_ request: Request, on handle: RequestHandle) -> Bool {
         guard
-            let principal = authenticator.principal(
-                inHeadOf: request, from: transport.connectionInfo(of: handle))
+            let principal = permissions.principal(
+                with: responder.api.credentials(inHeadOf: request), from: transport.connectionInfo(of: handle)
+            )
         else { return false }
         return permissions.authorizer(principal).allows(RequiredPermission(.admin, .cluster))
     }

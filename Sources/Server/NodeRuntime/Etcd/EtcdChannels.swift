@@ -7,16 +7,19 @@ import HTTPServer
 import Primitives
 
 extension EtcdCall {
-    var client: ConnectionInfo {
-        (channel as? GRPCChannel)?.client ?? (channel as? GatewayChannel)?.client ?? ConnectionInfo()
+    var connection: ConnectionID? {
+        (channel as? GRPCChannel)?.connection ?? (channel as? GatewayChannel)?.connection
     }
 }
 
 final class GRPCChannel: CallChannel {
-    let client: ConnectionInfo
+    let connection: ConnectionID
     private let stream: GRPCStream
 
-    init(_ stream: GRPCStream, client: ConnectionInfo) { (self.stream, self.client) = (stream, client) }
+    init(_ stream: GRPCStream, on connection: ConnectionID) {
+        self.stream = stream
+        self.connection = connection
+    }
 
     var unsentBytes: Int { stream.unsentBytes }
 
@@ -30,9 +33,8 @@ final class GRPCChannel: CallChannel {
 /// A request to the JSON gateway. A stream's response begins with its first message, so that an earlier error
 /// can have its own status.
 final class GatewayChannel: CallChannel {
-    let client: ConnectionInfo
+    let connection: ConnectionID
     private unowned let transport: EtcdTransport
-    private let connection: ConnectionID
     private let isStream: Bool
     private var response: Response
     private var hasBegun = false
@@ -44,7 +46,6 @@ final class GatewayChannel: CallChannel {
 
     init(_ transport: EtcdTransport, _ connection: ConnectionID, isStream: Bool, allowedOrigin: String?) {
         (self.transport, self.connection, self.isStream) = (transport, connection, isStream)
-        client = transport.socket.server.connectionInfo(of: connection)
         response = Response(status: 200, contentType: "application/json", body: [])
         if let allowedOrigin { response.addField("Access-Control-Allow-Origin", allowedOrigin) }
     }

@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 import EtcdAPI
 import HTTP
@@ -9,38 +10,36 @@ import Primitives
 import Replication
 import Store
 
-/// Connects one etcd port to the replica that it serves: admits calls, records them, and keeps streams
+/// Connects one etcd port to the replica that it serves: passes calls through admission, and keeps streams
 /// current.
 final class EtcdListener: EnvironmentAccess {
     private static let tickInterval = Instant.TimeAmount.seconds(1)
-    /// How long, and how many, calls may wait for a replica that has just started or woken.
-    private static let maxWait = Instant.TimeAmount.seconds(2), maxWaiting = 10_000
 
     private struct Binding {
-        let replica: EtcdReplicaAdapter, authenticator: EtcdAuthenticator, server: EtcdServer
+        let replica: EtcdReplicaAdapter, server: EtcdServer
     }
 
     let environment: NodeEnvironment
     let transport: EtcdTransport
     private let root: RootReplica
     private let host: NamespaceHost
-    private let monitor: PortMonitor
+    private let port: PortBinding
     private let worker: ReadWorker
     private let settings: APIPort
     /// Nil while this node has no replica of the port's namespace.
     private var binding: Binding?
-    private var waiting: [(call: EtcdCall, deadline: Instant)] = []
     private var metrics = EtcdMetrics()
     private var nextTick = Instant.zero
-    private var accessVersion: UInt64 = 0
     private var hasBegunShutdown = false
 
     init(_ socket: APISocket, components: NodeComponents, namespaces: NamespaceComponents, worker: ReadWorker)
     {
-        (root, host, monitor) = (namespaces.root, namespaces.host, namespaces.ports)
+        root = namespaces.root
+        host = namespaces.host
+        port = PortBinding(socket, apiName: "etcd", minLevel: .etcdAPI, namespaces: namespaces)
         (environment, self.worker, settings) = (root.environment, worker, socket.settings)
         transport = EtcdTransport(
-            environment: environment, socket: socket, api: root.services.responder.nativeAPI)
+            environment: environment, socket: socket, api: root.services.responder.api)
         if settings.namespace == nil { bind(components, namespace: nil) }
     }
 
@@ -51,10 +50,11 @@ final class EtcdListener: EnvironmentAccess {
             [weak transport] in
             transport?.unsentBytes ?? 0
         }
-        let authenticator = EtcdAuthenticator(root: root, replica: replica)
+        port.bind(to: replica)
         binding = Binding(
-            replica: replica, authenticator: authenticator,
-            server: EtcdServer(replica: replica, authority: authenticator))
+            replica: replica,
+            server: EtcdServer(replica: replica, authority: EtcdLogins(root: root), admission: port.admission)
+        )
     }
 
     /// Serves this node's replica of the namespace. When it moves away, clients are disconnected and fail
@@ -71,7 +71,8 @@ final class EtcdListener: EnvironmentAccess {
         // A pending transfer's completion holds the replica, which holds the transfer.
         binding?.replica.finishTransfers(at: .never)
         transport.closeAll()
-        (binding, waiting) = (nil, [])
+        binding = nil
+        port.bind(to: nil)
     }
 
     // MARK: Event loop
@@ -83,7 +84,7 @@ final class EtcdListener: EnvironmentAccess {
             core.node.replica.keyspace.isHistoryComplete
             && binding.server.hasWork(at: core.node.replica.keyspace.revision)
         return binding.replica.needsTurn || hasWork
-            ? .zero : min(transport.deadline, nextTick, waiting.first?.deadline ?? .never)
+            ? .zero : min(transport.deadline, nextTick, port.admission.deadline)
     }
 
     func dispatch(on poller: borrowing Poller) {
@@ -102,12 +103,9 @@ final class EtcdListener: EnvironmentAccess {
         if nextTick <= now { tick() }
         if let binding {
             let (replica, server) = (binding.replica, binding.server)
-            if !waiting.isEmpty { retryWaiting() }
+            port.retryDelayed()
             if environment.isDraining { server.endLongCalls { _ in .stopped } }
-            if accessVersion != replica.core.node.replica.keyspace.access.version {
-                accessVersion = replica.core.node.replica.keyspace.access.version
-                server.reauthorize()
-            }
+            if server.hasLongCalls, port.takeReview() { server.reauthorize() }
             if server.hasLongCalls || server.hasWork(at: replica.core.node.replica.keyspace.revision),
                 replica.core.node.replica.keyspace.isHistoryComplete
             {
@@ -150,52 +148,56 @@ final class EtcdListener: EnvironmentAccess {
         if !keyspace.hasCustomHistoryBounds { submitter.submitInternal(.history(.keepingAll)) }
     }
 
-    // MARK: Admission
-
-    /// Why a call can't be served yet; nil if it can.
-    private func delay(of call: EtcdCall, _ replica: EtcdReplicaAdapter) -> EtcdError? {
-        if call.method.isPublic, call.method != .authenticate { return nil }
-        guard replica.components.services.permissions.knowsAuthState,
-            replica.namespace?.isReady(accessVersion: root.accessVersion) ?? true
-        else { return .noLeader }
-        guard replica.core.node.replica.keyspace.agreedLevel >= .etcdAPI else {
-            return EtcdError(
-                .unavailable, "the etcd API needs format level \(FormatLevel.etcdAPI): upgrade all nodes")
-        }
-        return nil
-    }
-
-    private func retryWaiting() {
-        guard let binding else { return }
-        let calls = waiting
-        waiting = []
-        for (call, deadline) in calls where !call.isFinished {
-            guard let error = delay(of: call, binding.replica) else {
-                binding.server.begin(call)
-                continue
-            }
-            if deadline <= now { call.finish(error) } else { waiting.append((call, deadline)) }
-        }
-    }
+    // MARK: Outcomes
 
     private func record(_ call: EtcdCall, _ error: EtcdError?) {
-        metrics.record(call.method, error?.code)
-        binding?.authenticator.chargeResponses(of: call)
-        let denial: ProblemCode? =
-            switch error {
-            case .permissionDenied?: .permissionDenied
-            case .invalidToken?, .emptyUserName?, .wrongPassword?: .unauthenticated
-            case .tooManyRequests?: .rateLimited
-            default: nil
-            }
-        guard denial != nil || call.auditedNames != nil else { return }
-        let request = AuditedRequest(
-            path: Array("/v3\(call.method.route.path)".utf8), changing: call.auditedNames)
-        (binding?.replica.components.services ?? root.services).auditor.record(
-            request, from: call.client, by: call.caller?.principal,
-            status: error?.code == .canceled ? nil : denial?.status ?? error?.code.http.status ?? 200,
-            problem: denial)
+        call.conclude(
+            isDenied: error?.denial != nil, count: { metrics.record(call.method, error?.code) },
+            audit: { audit(call, error) })
     }
+
+    private func audit(_ call: EtcdCall, _ error: EtcdError?) {
+        let status: Int = error?.denial?.status ?? error?.code.http.status ?? 200
+        port.audit(
+            call, .post, path: Array("/v3\(call.method.route.path)".utf8),
+            status: error?.code == .canceled ? nil : status, denial: error?.denial)
+    }
+}
+
+extension EtcdError {
+    /// The audit log's code for the error, if it denies access.
+    fileprivate var denial: ProblemCode? {
+        switch self {
+        case .permissionDenied: .permissionDenied
+        case .emptyUserName, .wrongPassword: .unauthenticated
+        case .tooManyRequests: .rateLimited
+        default: code == .unauthenticated ? .unauthenticated : nil
+        }
+    }
+}
+
+extension EtcdListener: Frontend {
+    var traits: FrontendTraits { FrontendTraits() }
+
+    func obstacle(to call: EtcdCall) -> Obstacle? {
+        let obstacle: Obstacle? = port.obstacle(for: call.exposure)
+        if case .permanent? = obstacle { return obstacle }
+        // A dead leader's clients reconnect during the election, and would give up their watches.
+        guard call.requiresLeader, let replica = binding?.replica, replica.core.leaderHint == nil,
+            replica.components.hostedReplica.staleness.outage(maxLag: .zero) != nil
+        else { return obstacle }
+        return .permanent(.notCaughtUp(nil))
+    }
+
+    func isOpen(_ call: EtcdCall) -> Bool { !call.isFinished }
+
+    func assignConnection(of call: EtcdCall, to account: Int) -> Bool {
+        if let connection = call.connection { transport.socket.server.assign(connection, to: account) }
+        return false
+    }
+
+    func serve(_ call: EtcdCall) { binding?.server.begin(call) }
+    func refuse(_ call: EtcdCall, _ refusal: Refusal) { call.refuse(refusal) }
 }
 
 extension EtcdListener: EtcdTransportDelegate {
@@ -203,38 +205,16 @@ extension EtcdListener: EtcdTransportDelegate {
 
     func begin(_ call: EtcdCall) {
         call.onFinish = { [weak self] in self?.record($0, $1) }
-        if let code = rejection(of: call.client) { return call.finish(EtcdError(code)) }
-        guard !environment.isDraining else { return call.finish(.stopped) }
-        guard let binding else {
-            let problem = monitor.reason(forMissing: settings.namespace ?? "")
-            return call.finish(EtcdError(.unavailable, "the namespace of this port \(problem)"))
-        }
-        let replica = binding.replica
-        if replica.isNamespace { replica.wake() }
-        if let outage = replica.components.hostedReplica.staleness.permanentOutage {
-            return call.finish(EtcdError(.unavailable, outage.detail))
-        }
-        // A dead leader's clients reconnect during the election, and would give up their watches.
-        if call.requiresLeader, replica.core.leaderHint == nil,
-            replica.components.hostedReplica.staleness.outage(maxLag: .zero) != nil
-        {
-            return call.finish(.noLeader)
-        }
-        guard delay(of: call, replica) != nil else { return binding.server.begin(call) }
-        guard waiting.count < Self.maxWaiting else { return call.finish(.tooManyRequests) }
-        waiting.append((call, now + Self.maxWait))
+        if call.method.isLongLived { call.onDenial = { [weak self] in self?.audit($0, $1) } }
+        port.admit(call, from: self)
     }
 
-    private func rejection(of client: ConnectionInfo) -> ProblemCode? {
-        let isAuthEnabled = (binding?.replica.core ?? root.core).node.replica.keyspace.access.isEnabled
-        return root.process.gate.rejectionCode(ofClient: client, isAuthEnabled: isAuthEnabled)
-    }
-
-    func serve(_ request: Request, from client: ConnectionInfo, respond: @escaping (Response) -> Void) -> Bool
-    {
+    func serve(_ request: Request, from client: ClientInfo, respond: @escaping (Response) -> Void) -> Bool {
         let path = String(decoding: request.path, as: UTF8.self)
         guard path == "/metrics" || EtcdProbes.paths.contains(path) else { return false }
-        if path != "/livez", path != "/readyz", let code = rejection(of: client) {
+        if path != "/livez", path != "/readyz",
+            let code = port.admission.violation(by: client).map({ ProblemCode($0) })
+        {
             respond(EtcdTransport.text(code.status, code.entry.cause))
         } else if request.method != .get, request.method != .head {
             var response = EtcdTransport.text(405, "Method Not Allowed")

@@ -92,8 +92,6 @@ extension EtcdError {
         case .overloaded, .rateLimited: self = .tooManyRequests
         case .storageFull, .memoryFull: self = .noSpace
         case .shuttingDown: self = .stopped
-        case .unauthenticated: self = .wrongPassword
-        case .encryptionNeeded, .certificateNeeded: self.init(.unauthenticated, code.entry.cause)
         default: self = .timedOut
         }
     }

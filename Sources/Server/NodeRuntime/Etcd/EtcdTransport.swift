@@ -1,4 +1,5 @@
 import API
+import Admission
 import EtcdAPI
 import GRPC
 import HTTP
@@ -12,16 +13,16 @@ protocol EtcdTransportDelegate: AnyObject {
     var acceptsConnections: Bool { get }
     func begin(_ call: EtcdCall)
     /// Serves a request that is no call, such as `/health`. Returns false if the path is unknown.
-    func serve(_ request: Request, from client: ConnectionInfo, respond: @escaping (Response) -> Void) -> Bool
+    func serve(_ request: Request, from client: ClientInfo, respond: @escaping (Response) -> Void) -> Bool
 }
 
 /// Turns the connections of an etcd port into calls, over gRPC and over the JSON gateway.
 final class EtcdTransport: EnvironmentAccess {
     private final class Session {
-        let id: ConnectionID, client: ConnectionInfo, grpc: GRPCConnection
+        let id: ConnectionID, client: ClientInfo, grpc: GRPCConnection
         var isActive = false
 
-        init(_ id: ConnectionID, _ client: ConnectionInfo, _ grpc: GRPCConnection) {
+        init(_ id: ConnectionID, _ client: ClientInfo, _ grpc: GRPCConnection) {
             (self.id, self.client, self.grpc) = (id, client, grpc)
         }
     }
@@ -134,7 +135,7 @@ final class EtcdTransport: EnvironmentAccess {
             return nil
         }
         let grpc = GRPCConnection(budget: budget, keptHeaders: Self.keptHeaders)
-        let session = Session(id, socket.server.connectionInfo(of: id), grpc)
+        let session = Session(id, ClientInfo(socket.server.connectionInfo(of: id)), grpc)
         grpc.onActivity = { [unowned self, unowned session] in activate(session) }
         sessions[id] = session
         socket.server.enableKeepalive(on: id, timeout: .seconds(120))
@@ -161,7 +162,8 @@ final class EtcdTransport: EnvironmentAccess {
                     GRPCStatus(
                         code: 12, message: "unknown method \(String(decoding: stream.path, as: UTF8.self))"))
             }
-            let call = EtcdCall(method, .protobuf, on: GRPCChannel(stream, client: session.client))
+            let call = EtcdCall(
+                method, .protobuf, from: session.client, on: GRPCChannel(stream, on: session.id))
             for (index, value) in stream.metadata {
                 if index == 2 {
                     call.requiresLeader = value.elementsEqual("true".utf8)
@@ -194,7 +196,7 @@ final class EtcdTransport: EnvironmentAccess {
             origin = try api.allowedOrigin(of: request)
         } catch { return respond(Self.text(error.code.status, error.detail), on: id) }
         guard let method = EtcdMethod.at(gatewayPath: request.path) else {
-            let client = socket.server.connectionInfo(of: id)
+            let client = ClientInfo(socket.server.connectionInfo(of: id))
             if delegate.serve(request, from: client, respond: { [weak self] in self?.respond($0, on: id) }) {
                 return
             }
@@ -204,7 +206,8 @@ final class EtcdTransport: EnvironmentAccess {
             return respond(Self.response(toOther: request.method, origin), on: id)
         }
         let channel = GatewayChannel(self, id, isStream: method.streamsResponses, allowedOrigin: origin)
-        let call = EtcdCall(method, .json, on: channel)
+        let call = EtcdCall(
+            method, .json, from: ClientInfo(socket.server.connectionInfo(of: id)), on: channel)
         gatewayCalls[id] = (call, channel)
         call.token = request.field("authorization").map(Array.init)
         call.requiresLeader = request.fieldText("grpc-metadata-hasleader") == "true"

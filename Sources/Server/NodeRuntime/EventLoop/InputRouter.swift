@@ -19,7 +19,6 @@ final class InputRouter: EnvironmentAccess {
     private let serverSecrets: TLSCredentials?
     private let explainer: WriteExplainer
     private let reads: ReadHandler
-    private let authenticator: Authenticator
     private let issuer: CredentialIssuer
     private let resources: ResourceLimitEnforcer
     private let backups: BackupCoordinator
@@ -35,7 +34,7 @@ final class InputRouter: EnvironmentAccess {
         environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, doctor: Doctor,
         waiters: Waiters, gate: ConnectionAdmission, datagrams: DatagramTransport,
         serverSecrets: TLSCredentials?,
-        explainer: WriteExplainer, reads: ReadHandler, authenticator: Authenticator, issuer: CredentialIssuer,
+        explainer: WriteExplainer, reads: ReadHandler, issuer: CredentialIssuer,
         resources: ResourceLimitEnforcer, backups: BackupCoordinator, downloads: BackupDownloads,
         snapshots: SnapshotTransfer, discovery: DiscoveryHandler, peerRouter: PeerRouter,
         queries: NodeQueryHandler, health: HealthMonitor
@@ -50,7 +49,6 @@ final class InputRouter: EnvironmentAccess {
         self.serverSecrets = serverSecrets
         self.explainer = explainer
         self.reads = reads
-        self.authenticator = authenticator
         self.issuer = issuer
         self.resources = resources
         self.backups = backups
@@ -76,7 +74,7 @@ final class InputRouter: EnvironmentAccess {
         case .lookup(let peer, let host, let took, let isFound):
             let name = DNSStats(of: name(of: peer), authority: host, elapsed: took, isResolved: isFound)
             doctor.record(name, of: peer)
-        case .password(let result): authenticator.finishHashing(result) { issuer.commit($0, $1, on: $2) }
+        case .password(let result): issuer.finishHashing(result)
         case .read(let result): reads.finishBackgroundRead(result)
         case .backup(let report): downloads.handleReport(report, onDamage: handleCheckpoint)
         case .scheduledBackup(let position, let failure): backups.recordFullBackup(position, failure)

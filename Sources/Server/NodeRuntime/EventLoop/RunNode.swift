@@ -1,4 +1,5 @@
 import API
+import Admission
 import Clocks
 import Consensus
 import Curl
@@ -176,6 +177,7 @@ private func readSecrets(_ files: TLSFiles) throws(StartError) -> TLSCredentials
 /// Returns the HTTP size limits. Only peer requests and imports may have larger bodies than the default.
 private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
     var limits = HTTP.Limits()
+    limits.requestLine = SizeLimits.requestLineBytes
     limits.partialBodies = memory.share(of: limits.partialBodies)
     limits.bodyLimits = [
         .init(prefix: PeerKeyring.path, bytes: 1 << 10),
@@ -286,7 +288,7 @@ private func run(
     let core = ReplicaCore(
         environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
     let loop = NodeLoop(core: core, process: process, poller: resources.poller, signals: resources.signals)
-    let (api, search) = (loop.components.services.responder.nativeAPI, loop.components.cluster.discovery)
+    let (api, search) = (loop.components.services.responder.api, loop.components.cluster.discovery)
     let discoveryThread = try watchForCluster(discovery, search, mailbox)
     let workers: ReplicaWorkers = ReplicaWorkers(
         log: restored.log, on: pools.rootLog, store: store, api: api, environment: environment,

@@ -126,7 +126,6 @@ final class ShutdownCoordinator: LoopComponent {
                 responder.reject(handle, .shuttingDown, plan.traits)
             case .message(let handle, let plan): responder.reject(handle, .shuttingDown, plan.traits)
             case .messages(let handle, _, let traits): responder.reject(handle, .shuttingDown, traits)
-            case .authorizing(let handle, _): responder.reject(handle, .shuttingDown, RequestTraits())
             case .secret(let handle, let plan): responder.reject(handle, .shuttingDown, plan.traits)
             case .continuation(let resume): resume(.shuttingDown)
             case .proposal(let completion): completion(.failure(Problem(.outcomeUnknown)))

@@ -61,7 +61,7 @@ final class FaultEndpoint: EnvironmentAccess {
             let status = control.status(memberList, at: now, wall: wall)
             return responder.send(
                 handle,
-                responder.nativeAPI.render(fault: plan, status: status, context: core.responseContext()))
+                responder.api.render(fault: plan, status: status, context: core.responseContext()))
         case .order(let order): action = order
         case .unknownMember(let name):
             return responder.reject(
@@ -190,7 +190,7 @@ final class FaultEndpoint: EnvironmentAccess {
         }
         responder.send(
             change.handle,
-            responder.nativeAPI.render(
+            responder.api.render(
                 fault: change.plan, status: change.status, context: core.responseContext()))
     }
 

@@ -1,4 +1,5 @@
 import API
+import Admission
 import Clocks
 import Consensus
 import HTTP
@@ -21,7 +22,7 @@ final class LongPollManager: LoopComponent {
     private let tracer: RequestTracer
     private let responder: Responder
     private let submitter: CommandSubmitter
-    private let rateLimits: RateLimitEnforcer
+    private let rateLimits: RequestAccounts
     private let notifier: InboxNotifier
     /// Called to resume a request that was woken or has timed out. The request has already been removed from
     /// the table of waiters.
@@ -33,7 +34,7 @@ final class LongPollManager: LoopComponent {
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, waiters: Waiters,
         outbox: Outbox, datagrams: DatagramTransport, tracer: RequestTracer, responder: Responder,
-        submitter: CommandSubmitter, rateLimits: RateLimitEnforcer, notifier: InboxNotifier
+        submitter: CommandSubmitter, rateLimits: RequestAccounts, notifier: InboxNotifier
     ) {
         self.environment = environment
         self.core = core

@@ -1,4 +1,5 @@
 import API
+import Admission
 import HTTP
 import Primitives
 import Store
@@ -12,14 +13,14 @@ final class StreamManager: LoopComponent {
     private let datagrams: DatagramTransport
     private let buffers: ResponseBuffers
     private let responder: Responder
-    private let rateLimits: RateLimitEnforcer
+    private let rateLimits: RequestAccounts
     private let notifier: InboxNotifier
     let lockStates = LockStateCache()
 
     init(
         environment: NodeEnvironment, transport: any ClientTransport, streams: Streams,
         datagrams: DatagramTransport,
-        buffers: ResponseBuffers, responder: Responder, rateLimits: RateLimitEnforcer, notifier: InboxNotifier
+        buffers: ResponseBuffers, responder: Responder, rateLimits: RequestAccounts, notifier: InboxNotifier
     ) {
         self.environment = environment
         self.transport = transport

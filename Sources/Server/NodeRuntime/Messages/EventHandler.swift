@@ -44,14 +44,14 @@ final class EventHandler: EnvironmentAccess {
             }
             responder.send(
                 handle,
-                responder.nativeAPI.render(event: plan, outcome: outcome, context: core.responseContext()))
+                responder.api.render(event: plan, outcome: outcome, context: core.responseContext()))
         case .list(let query, let limit):
             let start = layer.position(after: query.after)
             let found = layer.events.stored(topic: query.topic, after: start.place, limit: limit)
             let views = found.compactMap { layer.view(of: $0) }
             responder.send(
                 handle,
-                responder.nativeAPI.render(
+                responder.api.render(
                     events: views, of: plan, isComplete: start.isKnown, context: core.responseContext()))
         case .show(let id):
             let memberList = memberList
@@ -60,7 +60,7 @@ final class EventHandler: EnvironmentAccess {
             }
             responder.send(
                 handle,
-                responder.nativeAPI.render(
+                responder.api.render(
                     event: id, event.flatMap { layer.view(of: $0) },
                     coverage: layer.events.coverage(of: id), of: plan, names: { memberList.name(of: $0) },
                     isOrigin: id.origin == memberList.localID, context: core.responseContext()))
@@ -75,9 +75,9 @@ final class EventHandler: EnvironmentAccess {
     ) {
         let log = datagrams.events
         let source = LogSource(
-            log, query, after: log.position(after: query.after), format, responder.nativeAPI)
+            log, query, after: log.position(after: query.after), format, responder.api)
         streamer.begin(
-            source, responder.nativeAPI.eventStream(format, of: plan, context: core.responseContext()),
+            source, responder.api.eventStream(format, of: plan, context: core.responseContext()),
             limit: limit, wait: wait,
             plan.traits, on: handle)
     }

@@ -60,6 +60,6 @@ final class GlobalSnapshotHandler: EnvironmentAccess {
         status.snapshot = GlobalSnapshot(record, memberList, registered, at: wall)
         responder.send(
             waiter.handle,
-            responder.nativeAPI.render(local: plan, status: status, context: core.responseContext()))
+            responder.api.render(local: plan, status: status, context: core.responseContext()))
     }
 }

@@ -36,12 +36,12 @@ final class InboxSource: StreamSource {
         // A dead client must not consume messages, because no other client would get them.
         if query.consumes, longPolls.dropIfSilent(handle) { return StreamChunk() }
         guard directory.home(of: inbox) == core.memberList.localID else {
-            let gone = responder.nativeAPI.inboxGone(inbox, format, context: core.responseContext())
+            let gone = responder.api.inboxGone(inbox, format, context: core.responseContext())
             return StreamChunk(lines: gone, isLast: true)
         }
         pending = reader.next(in: inbox, query, after: cursor, limit: min(16, limit))
         var chunk = StreamChunk(count: pending.items.count, hasMore: !pending.items.isEmpty)
-        for item in pending.items { chunk.lines += responder.nativeAPI.line(of: item, format) }
+        for item in pending.items { chunk.lines += responder.api.line(of: item, format) }
         return chunk
     }
 
@@ -55,5 +55,5 @@ final class InboxSource: StreamSource {
         pending = InboxBatch()
     }
 
-    func heartbeat() -> [UInt8] { responder.nativeAPI.heartbeatLine(format) }
+    func heartbeat() -> [UInt8] { responder.api.heartbeatLine(format) }
 }

@@ -48,7 +48,7 @@ final class MessageSender: EnvironmentAccess {
         let record = readableRecord(id, on: handle)
         responder.send(
             handle,
-            responder.nativeAPI.render(
+            responder.api.render(
                 record: record, of: id, traits: traits, context: core.responseContext()))
     }
 
@@ -60,7 +60,7 @@ final class MessageSender: EnvironmentAccess {
         var context = core.responseContext()
         context.requestID = id
         responder.send(
-            waiter.handle, responder.nativeAPI.render(awaited: plan, record: record, of: id, context: context)
+            waiter.handle, responder.api.render(awaited: plan, record: record, of: id, context: context)
         )
     }
 
@@ -81,11 +81,11 @@ final class MessageSender: EnvironmentAccess {
             var context = core.responseContext()
             context.requestID = record.id
             responder.send(
-                handle, responder.nativeAPI.render(message: plan, record: record, context: context))
+                handle, responder.api.render(message: plan, record: record, context: context))
         } catch {
             let maxBytes = StampedMessage.maxUnfragmentedBytes
             responder.send(
-                handle, responder.nativeAPI.tooLong(plan, maximum: maxBytes, context: core.responseContext()))
+                handle, responder.api.tooLong(plan, maximum: maxBytes, context: core.responseContext()))
         }
     }
 
@@ -102,7 +102,7 @@ final class MessageSender: EnvironmentAccess {
         if plan.wait != nil { return longPolls.awaitDelivery(of: record.id, plan, on: handle) }
         var context = core.responseContext()
         context.requestID = record.id
-        responder.send(handle, responder.nativeAPI.render(message: plan, record: record, context: context))
+        responder.send(handle, responder.api.render(message: plan, record: record, context: context))
     }
 
     /// Sends messages in order, or none of them if any recipient is unknown.
@@ -117,7 +117,7 @@ final class MessageSender: EnvironmentAccess {
         }) {
             return responder.send(
                 handle,
-                responder.nativeAPI.reusedKey(at: index, traits: traits, context: core.responseContext()))
+                responder.api.reusedKey(at: index, traits: traits, context: core.responseContext()))
         }
         var lastNames = MessagePlan.Recipients.named([])
         for (index, plan) in plans.enumerated() where plan.to != lastNames && known[index] == nil {
@@ -127,7 +127,7 @@ final class MessageSender: EnvironmentAccess {
                 let token = core.pending.insert(.messages(handle, plans, traits))
                 return core.step(.read(token: token, deadline: now + .seconds(5)))
             }
-            let response = responder.nativeAPI.unknownRecipient(
+            let response = responder.api.unknownRecipient(
                 name, at: index, traits: traits, context: core.responseContext())
             return responder.send(handle, response)
         }
@@ -139,7 +139,7 @@ final class MessageSender: EnvironmentAccess {
         }
         responder.send(
             handle,
-            responder.nativeAPI.render(messages: records, traits: traits, context: core.responseContext()))
+            responder.api.render(messages: records, traits: traits, context: core.responseContext()))
     }
 
     /// Returns the first recipient that this node does not know.
@@ -259,7 +259,7 @@ final class MessageSender: EnvironmentAccess {
         var context = core.responseContext()
         context.requestID = id
         responder.send(
-            handle, responder.nativeAPI.render(broadcast: plan, outcome: outcome, context: context))
+            handle, responder.api.render(broadcast: plan, outcome: outcome, context: context))
     }
 
     /// Prepares a message write for the Raft log. Attaches this node's logical timestamps, and the IDs of the

@@ -191,7 +191,7 @@ final class ParticipantHandler: EnvironmentAccess {
         status.acknowledgedCount = count
         status.inboxDepth = inboxReader.depth(of: removal.inbox)
         responder.send(
-            handle, responder.nativeAPI.render(local: plan, status: status, context: core.responseContext()))
+            handle, responder.api.render(local: plan, status: status, context: core.responseContext()))
     }
 
     /// Starts a stream of a local inbox.
@@ -202,7 +202,7 @@ final class ParticipantHandler: EnvironmentAccess {
             directory.inboxName(query.participant), query, stream.format, on: handle, reader: inboxReader,
             directory: directory, longPolls: longPolls, responder: responder, core: core)
         streamer.begin(
-            source, responder.nativeAPI.inboxStream(stream, traits: traits, context: core.responseContext()),
+            source, responder.api.inboxStream(stream, traits: traits, context: core.responseContext()),
             limit: stream.maxItems,
             wait: stream.wait, traits, on: handle)
     }

@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 import NodeCore
 import Primitives
@@ -94,19 +95,19 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     }
 
     func isVerified(_ password: Redacted, of user: String) -> Bool {
-        hasSamePassword(user) && root.authenticator.isVerified(password, of: user)
+        hasSamePassword(user) && root.passwords.isVerified(password, of: user)
     }
 
     func verify(
         _ password: Redacted, of user: String, from address: String,
-        then completion: @escaping (Problem?) -> Void
+        then completion: @escaping (PasswordVerdict) -> Void
     ) {
         guard hasSamePassword(user) else {
-            return completion(
-                Problem(.namespaceUnavailable, "this node has not caught up with a change of the password"))
+            let detail: String = "this node has not caught up with a change of the password"
+            return completion(.unchecked(Problem(.namespaceUnavailable, detail)))
         }
-        root.authenticator.verify(password, of: user, from: address) { [weak self] problem in
-            self?.completed.append { completion(problem) }
+        root.passwords.verify(password, of: user, from: address) { [weak self] verdict in
+            self?.completed.append { completion(verdict) }
         }
     }
 

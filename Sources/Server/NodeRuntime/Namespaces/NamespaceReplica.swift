@@ -87,7 +87,7 @@ final class NamespaceReplica: EnvironmentAccess {
         let mirror = AccessMirror(services: components.services, root: root, namespace: namespace.baseName)
         let placement = PlacementFollower(
             services: components.services, root: root, namespace: namespace)
-        components.authenticator.authority = mirror
+        components.services.admissionHost.authority = mirror
         components.operations.backups.startsWhenCurrent = namespace.isReady
         mirror.register(with: scheduler)
         placement.register(with: scheduler)
@@ -98,7 +98,7 @@ final class NamespaceReplica: EnvironmentAccess {
         let lock = restored.directory
         workers = ReplicaWorkers(
             log: restored.log, on: process.workers.namespaceLogs, store: store,
-            api: components.services.responder.nativeAPI, environment: environment, process: process,
+            api: components.services.responder.api, environment: environment, process: process,
             diskDelay: root.process.faultControl?.diskDelay)
         (self.environment, self.directory, self.components) = (environment, directory, components)
         (self.mirror, self.root, self.locator, self.placement) = (mirror, root, locator, placement)

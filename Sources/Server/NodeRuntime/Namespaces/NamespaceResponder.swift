@@ -1,20 +1,28 @@
 import API
+import Admission
 import HTTP
 import HTTPServer
 import NodeCore
+import Primitives
 import Replication
 import Store
 
 /// Responds to the requests for a namespace that reach no replica. With authentication, only known users are
 /// relayed, redirected or told that a namespace is missing.
 struct NamespaceResponder {
-    let root: RootReplica
+    private let root: RootReplica
+    private let frontend: RelayFrontend
+
+    init(root: RootReplica) {
+        self.root = root
+        frontend = RelayFrontend(services: root.services)
+    }
 
     private var services: RequestServices { root.services }
 
     func redirect(_ request: Request, to replicas: [String], on handle: RequestHandle) {
-        authenticate(request, on: handle) { _ in
-            let response = services.responder.nativeAPI.redirect(
+        admit(request, .denialsOnly, on: handle) { _ in
+            let response = services.responder.api.redirect(
                 request, to: replicas, context: root.core.responseContext())
             send(response, to: request, on: handle)
         }
@@ -23,7 +31,7 @@ struct NamespaceResponder {
     func reject(_ request: Request, _ problem: Problem, on handle: RequestHandle) {
         // A node that is stopping or out of service must not authenticate, and says so to every client.
         guard problem.code == .shuttingDown || problem.code == .outOfService else {
-            return authenticate(request, on: handle) { _ in send(problem, to: request, on: handle) }
+            return admit(request, .denialsOnly, on: handle) { _ in send(problem, to: request, on: handle) }
         }
         var problem = problem
         problem.closesConnection = true
@@ -36,7 +44,7 @@ struct NamespaceResponder {
             of: request, from: services.transport.connectionInfo(of: handle))
         {
             send(rejection, to: request, on: handle)
-        } else if let problem = services.responder.nativeAPI.hostProblem(of: request) {
+        } else if let problem = services.responder.api.hostProblem(of: request) {
             send(problem, to: request, on: handle)
         } else {
             return true
@@ -44,55 +52,28 @@ struct NamespaceResponder {
         return false
     }
 
-    /// Calls `proceed` if the client may have this node relay the request, and rejects it otherwise.
-    func admitForRelay(_ request: Request, on handle: RequestHandle, then proceed: @escaping () -> Void) {
+    /// Calls `proceed` with the request to forward if the client may have this node relay it.
+    func admitForRelay(
+        _ request: Request, on handle: RequestHandle, then proceed: @escaping (Request) -> Void
+    ) {
         // A CORS preflight request has no credentials.
-        if request.method == .options { return admits(request, on: handle) ? proceed() : () }
-        authenticate(request, on: handle) { if isWithinLimits(request, of: $0, on: handle) { proceed() } }
+        if request.method == .options { return admits(request, on: handle) ? proceed(request) : () }
+        // A replica of an earlier release would serve every request whose limit is left to it.
+        admit(request, .relaying(defersRenewals: root.level >= .outageGrace), on: handle, then: proceed)
     }
 
-    /// Counts a request that reaches its replicas through the relay, and rejects it if it exceeds a rate
-    /// limit.
-    func isWithinLimits(_ request: Request, of user: String?, on handle: RequestHandle) -> Bool {
-        // The audit log records a rejection only for a request in flight.
-        begin(request, on: handle)
-        if let user { services.inFlight.record(Principal(user: user), on: handle) }
-        defer { _ = services.inFlight.end(handle) }
-        return services.rateLimits.admitRelayed(request, by: user, handle)
-    }
-
-    /// Calls `proceed` with the user if the client is a known one or need not be, and rejects the request
-    /// otherwise.
-    func authenticate(_ request: Request, on handle: RequestHandle, then proceed: @escaping (String?) -> Void)
-    {
+    /// Calls `proceed` if the root replica admits the request, and rejects it otherwise.
+    func admit(
+        _ request: Request, _ metering: Metering, on handle: RequestHandle,
+        then proceed: @escaping (Request) -> Void
+    ) {
         guard admits(request, on: handle) else { return }
-        let connection = services.transport.connectionInfo(of: handle)
-        var caller: String?
-        func finish(_ problem: Problem?) {
-            guard services.transport.isWaiting(handle) else { return }
-            if let problem { send(problem, to: request, on: handle) } else { proceed(caller) }
-        }
-        func isAuthenticated() -> Bool {
-            guard root.core.node.replica.keyspace.access.isEnabled else { return true }
-            guard let principal = root.authenticator.principal(inHeadOf: request, from: connection) else {
-                return false
-            }
-            caller = principal.user
-            return services.permissions.authorizer(principal).rejection(of: []) == nil
-        }
-        if isAuthenticated() { return finish(nil) }
-        // The credentials may have just been created through another node.
-        root.catchUp { _ in
-            if isAuthenticated() { return finish(nil) }
-            guard
-                case .password(let user, let password) = services.responder.api.credentials(inHeadOf: request)
-            else {
-                return finish(
-                    Problem(.unauthenticated, "the request has no valid token or client certificate"))
-            }
-            caller = user
-            root.authenticator.verify(password, of: user, from: connection.address, then: finish)
-        }
+        let ticket: Ticket = begin(request, on: handle)
+        if services.transport.origin(of: handle) == nil { ticket.metering = metering }
+        services.admission.admit(
+            UnroutedCall(
+                request: request, handle: handle, ticket: ticket, api: services.responder.api,
+                proceed: proceed), from: frontend)
     }
 
     func send(_ problem: Problem, to request: Request, on handle: RequestHandle) {
@@ -107,11 +88,12 @@ struct NamespaceResponder {
         services.responder.send(handle, response)
     }
 
-    private func begin(_ request: Request, on handle: RequestHandle) {
-        let connection = services.transport.connectionInfo(of: handle)
-        services.inFlight.begin(
-            InFlightRequest(
-                audited: AuditedRequest(request), connectionInfo: connection, startedAt: root.now), on: handle
-        )
+    @discardableResult private func begin(_ request: Request, on handle: RequestHandle) -> Ticket {
+        let ticket: InFlightRequest = InFlightRequest(
+            audited: AuditedRequest(request), connectionInfo: services.transport.connectionInfo(of: handle),
+            startedAt: root.now)
+        ticket.metering = .unmetered
+        services.inFlight.begin(ticket, on: handle)
+        return ticket
     }
 }

@@ -1,4 +1,5 @@
 import API
+import Admission
 import HTTP
 import NodeCore
 import Primitives
@@ -195,7 +196,7 @@ final class NamespaceRouter: EnvironmentAccess {
             }
             if namespace.replicas.count == 1 { return expire(pending, "has no running replica yet") }
         }
-        if pending.scope == .replica || root.services.responder.nativeAPI.prefersRedirect(pending.request) {
+        if pending.scope == .replica || root.services.responder.api.prefersRedirect(pending.request) {
             let nodes = relay.client.candidates(of: namespace).filter { $0 != memberList.localID }
             let urls = nodes.compactMap { memberList.member($0)?.baseURL(of: namespace.name) }
             // A probe concerns this node's replica, if it is to have one.
@@ -204,8 +205,8 @@ final class NamespaceRouter: EnvironmentAccess {
             }
             responder.redirect(pending.request, to: urls, on: pending.handle)
         } else {
-            responder.admitForRelay(pending.request, on: pending.handle) { [relay] in
-                relay.forward(pending.request, to: namespace, on: pending.handle)
+            responder.admitForRelay(pending.request, on: pending.handle) { [relay] request in
+                relay.forward(request, to: namespace, on: pending.handle)
             }
         }
         return true
@@ -218,7 +219,7 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     private func chooseShard(for pending: NamespaceRequest, _ sharding: Sharding) -> Bool {
-        let router = ShardRouter(pending.name, sharding, api: root.services.responder.nativeAPI)
+        let router = ShardRouter(pending.name, sharding, api: root.services.responder.api)
         let isShard = host.catalogue[pending.name] != nil
         // A probe is public, and has nothing to parse.
         if pending.scope == .replica, isShard {
@@ -236,15 +237,17 @@ final class NamespaceRouter: EnvironmentAccess {
             return waitForCreation(of: unready, pending)
         }
         // Parse the body, and multiply the request, only for a known user.
-        responder.authenticate(pending.request, on: pending.handle) { [self] user in
+        responder.admit(pending.request, .denialsOnly, on: pending.handle) { [self] _ in
             switch quick ?? router.route(pending.request) {
             case .shard(let index, let request):
                 pending.request = request
                 select(index, of: sharding, for: pending)
                 serveOrPark(pending)
             case .merged(let merger):
-                guard responder.isWithinLimits(pending.request, of: user, on: pending.handle) else { return }
-                relay.merge(merger, for: pending.request, shards: shards, on: pending.handle)
+                responder.admit(pending.request, .relaying(defersRenewals: false), on: pending.handle) {
+                    [relay] request in
+                    relay.merge(merger, for: request, shards: shards, on: pending.handle)
+                }
             case .response(var response):
                 root.services.responder.api.complete(&response, context: root.core.responseContext())
                 responder.send(response, to: pending.request, on: pending.handle)
@@ -301,7 +304,7 @@ final class NamespaceRouter: EnvironmentAccess {
     private func expire(_ pending: NamespaceRequest, _ reason: @autoclosure () -> String) -> Bool {
         // Leave the client time to receive the error before its own timeout.
         let timeout =
-            root.services.responder.nativeAPI.timeout(of: pending.request) - ParkedRequests.retryInterval * 2
+            root.services.responder.api.timeout(of: pending.request) - ParkedRequests.retryInterval * 2
         let deadline = pending.deadline ?? now + timeout
         pending.deadline = deadline
         return deadline <= now

@@ -23,12 +23,12 @@ final class RootReplica: EnvironmentAccess {
     }
 
     /// How long a request waits for the root group before it proceeds with this node's copy of it.
-    private static let catchUpTimeout = Instant.TimeAmount.seconds(1)
+    static let catchUpTimeout = Instant.TimeAmount.seconds(1)
 
     let environment: NodeEnvironment
     let services: RequestServices
     let process: ProcessResources
-    let authenticator: Authenticator
+    let passwords: PasswordVerifier
     let backups: BackupCoordinator
     let locator: any PeerLocator
     let status: StatusReporter
@@ -46,11 +46,13 @@ final class RootReplica: EnvironmentAccess {
 
     init(components: NodeComponents, process: ProcessResources) {
         (environment, services) = (components.services.environment, components.services)
-        (authenticator, locator) = (components.authenticator, components.cluster.locator)
+        passwords = components.services.admissionHost.passwords
+        locator = components.cluster.locator
         backups = components.operations.backups
         self.process = process
         status = components.operations.statusReporter
         usedMemory = { [resources = components.operations.resources] in resources.usedMemory }
+        services.admissionHost.onInput = { [weak self] in self?.needsTurn = true }
     }
 
     var core: ReplicaCore { services.core }

@@ -54,9 +54,9 @@ final class TransitionRecorder: EnvironmentAccess {
         let readable = ReadableTransitions(trail) { [unowned self] in permissions.reader(on: handle) }
         let source = LogSource(
             readable, plan.query, after: trail.position(after: plan.query.after), plan.format,
-            responder.nativeAPI)
+            responder.api)
         streamer.begin(
-            source, responder.nativeAPI.transitionStream(of: plan, context: core.responseContext()),
+            source, responder.api.transitionStream(of: plan, context: core.responseContext()),
             limit: plan.maximum, wait: plan.wait,
             plan.traits, on: handle)
     }

@@ -1,3 +1,4 @@
+import Admission
 import HTTP
 import HTTPServer
 import Platform
@@ -74,6 +75,7 @@ final class APISocket {
         _ report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws -> [APISocket] {
         var limits = HTTP.Limits()
+        if kind == .consul { limits.requestLine = SizeLimits.requestLineBytes }
         // The largest value, in base 64.
         (limits.body, limits.tunnelsHTTP2) = (3 << 20, kind == .etcd)
         limits.partialBodies = configuration.memory.share(of: 64 << 20)
@@ -101,6 +103,12 @@ final class APISocket {
         self.settings = settings
         self.server = server
     }
+}
+
+extension APISocket: ConnectionMeter {
+    func connections(of account: Int) -> Int { server.account(account).connections }
+    /// Calls charge their own bytes, because a gRPC connection can carry those of several users.
+    func bytes(of _: Int) -> UInt64 { 0 }
 }
 
 extension NamespaceHost {

@@ -74,7 +74,7 @@ final class StopCheckHandler: EnvironmentAccess {
         let responder: Responder = root.services.responder
         responder.send(
             request.handle,
-            responder.nativeAPI.render(result, traits: request.traits, context: root.core.responseContext()))
+            responder.api.render(result, traits: request.traits, context: root.core.responseContext()))
         return true
     }
 }

@@ -26,7 +26,7 @@ final class ForwardedRequest: RelayedWork {
         if sent.method == .head { sent.method = .get }
         call = RelayCall(
             sent, to: namespace, from: transport.connectionInfo(of: handle), through: service.client)
-        isLongLived = service.services.responder.nativeAPI.isLongLived(request)
+        isLongLived = service.services.responder.api.isLongLived(request)
         writer = StreamWriter(transport: transport, handle: handle)
         nextSilenceCheck = service.now + LongPollManager.maxSilence
     }

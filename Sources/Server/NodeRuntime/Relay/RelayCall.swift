@@ -1,4 +1,5 @@
 import API
+import Admission
 import Gossip
 import HTTP
 import HTTPServer
@@ -46,7 +47,7 @@ final class RelayCall {
         _ request: Request, to namespace: Namespace, from info: ConnectionInfo, hold: HoldDescriptor? = nil,
         through client: RelayClient
     ) {
-        let api = client.root.services.responder.nativeAPI
+        let api = client.root.services.responder.api
         (self.client, name, startedAt) = (client, namespace.name, client.now)
         content = .init(
             request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
@@ -61,7 +62,9 @@ final class RelayCall {
     /// Sends the request. The handler may be called before this returns.
     func start(_ handler: @escaping (Event) -> Void) {
         let hasRoom: Bool = client.hasRoom(forLongLived: isLongLived) {
-            client.root.services.responder.nativeAPI.isLeaseTraffic(content.request, in: nil)
+            CallClass.isRenewal(
+                client.root.services.responder.api.operation(of: content.request),
+                size: content.request.body.count, in: nil)
         }
         // An existing hold must not be lost to other clients' requests.
         guard content.hold != nil || hasRoom else {

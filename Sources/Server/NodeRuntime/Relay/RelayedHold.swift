@@ -116,7 +116,7 @@ final class RelayedHold: RelayedWork {
 
     func resume() {}
     func clientClosed() { call.take()?.cancel(clientClosed: true) }
-    func endIfLongLived() { end(service.services.responder.nativeAPI.shutdownLine()) }
+    func endIfLongLived() { end(service.services.responder.api.shutdownLine()) }
 
     private func end(_ problem: Problem) {
         end(service.services.responder.api.lastLine(problem, .lines, context: .init(revision: .zero)))

@@ -80,7 +80,7 @@ final class HoldManager: LoopComponent {
                     HTTPAPI.problem(denial), traits: plan.traits, context: core.responseContext()))
         }
         responder.recordResponse(on: handle, response)
-        var head = responder.nativeAPI.renderHold(response)
+        var head = responder.api.renderHold(response)
         responder.addHeaders(to: &head, for: handle)
         let timeToLive = Instant.TimeAmount.milliseconds(Int(lease.settings.timeToLive))
         // Renew immediately, to learn exactly how long the lease is valid.
@@ -164,7 +164,7 @@ final class HoldManager: LoopComponent {
         hold.validUntil = start + hold.timeToLive
         table[handle] = hold
         deadline = table.nextDue()
-        let line = responder.nativeAPI.holdLine(
+        let line = responder.api.holdLine(
             lease: lease.id, renewedAt: wall, remaining: (hold.validUntil - now).milliseconds)
         write(line, to: handle)
     }
@@ -205,7 +205,7 @@ final class HoldManager: LoopComponent {
         table[handle] = nil
         // If only this replica has failed, the relaying node continues the hold at another one.
         if code.status >= 500, transport.origin(of: handle) != nil { return transport.close(handle) }
-        let line = responder.nativeAPI.errorLine(code, detail: detail, context: core.responseContext())
+        let line = responder.api.errorLine(code, detail: detail, context: core.responseContext())
         transport.watch(handle, false)
         transport.endStream(handle, line)
     }
@@ -244,7 +244,7 @@ final class HoldManager: LoopComponent {
         for handle in table.handles {
             table[handle] = nil
             if transport.origin(of: handle) != nil { transport.close(handle) }
-            transport.endStream(handle, responder.nativeAPI.shutdownLine())
+            transport.endStream(handle, responder.api.shutdownLine())
         }
     }
 
@@ -283,7 +283,7 @@ final class HoldManager: LoopComponent {
         member.generation = assignment.generation
         hold.member = member
         table[handle] = hold
-        write(responder.nativeAPI.assignmentLine(assignment), to: handle)
+        write(responder.api.assignmentLine(assignment), to: handle)
     }
 }
 

@@ -86,7 +86,7 @@ final class HostedReplica: LoopComponent {
             staleness: staleness, longPolls: longPolls, watches: watches, holds: holds)
         reads = ReadHandler(
             environment: services.environment, core: services.core, transport: services.transport,
-            inFlight: services.inFlight, waiters: services.waiters, callers: services.callers,
+            inFlight: services.inFlight, waiters: services.waiters,
             longReadQueue: process.queues.longReads, buffers: services.buffers, responder: services.responder,
             permissions: services.permissions, staleness: staleness, longPolls: longPolls, streamer: streamer,
             watches: watches)
@@ -101,7 +101,7 @@ final class HostedReplica: LoopComponent {
             submitter: services.submitter, explainer: services.explainer, rateLimits: services.rateLimits,
             staleness: staleness, longPolls: longPolls, holds: holds)
         imports = ImportHandler(
-            environment: services.environment, core: services.core, callers: services.callers,
+            environment: services.environment, core: services.core, inFlight: services.inFlight,
             responder: services.responder, submitter: services.submitter)
         heartbeats = HeartbeatHandler(core: services.core, permissions: services.permissions)
         health = HealthMonitor(
@@ -109,7 +109,7 @@ final class HostedReplica: LoopComponent {
             doctor: services.doctor, mailbox: process.queues.mailbox, probes: process.workers.probes)
         writes = WriteHandler(
             environment: services.environment, core: services.core, transport: services.transport,
-            inFlight: services.inFlight, callers: services.callers, outbox: services.outbox,
+            inFlight: services.inFlight, outbox: services.outbox,
             quorum: services.quorum, buffers: services.buffers, responder: services.responder,
             submitter: services.submitter, explainer: services.explainer, longPolls: longPolls,
             membershipWaits: membershipWaits, coordination: coordination, heartbeats: heartbeats)
@@ -182,7 +182,7 @@ final class HostedReplica: LoopComponent {
             }
             delegate.finishRemoval(removal, count: count, failure: nil)
         case .proposal(let completion): completion(.success(outcome))
-        case .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret, .continuation,
+        case .read, .local, .message, .messages, .log, .largeBody, .secret, .continuation,
             .hashing,
             .background, nil:
             break
@@ -206,7 +206,7 @@ final class HostedReplica: LoopComponent {
         case .removingMessages(let removal): delegate.finishRemoval(removal, count: 0, failure: code)
         case .proposal(let completion): completion(.failure(Problem(code, detail)))
         case .renewal(let handle, _): holds.retryRenewal(of: handle)
-        case .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret,
+        case .read, .local, .message, .messages, .log, .largeBody, .secret,
             .continuation, .hashing, .background, nil:
             break
         }

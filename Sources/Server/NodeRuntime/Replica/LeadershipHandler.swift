@@ -42,7 +42,7 @@ final class LeadershipHandler: EnvironmentAccess {
         func finish(_ outcome: API.TransferOutcome) {
             responder.send(
                 handle,
-                responder.nativeAPI.render(transfer: plan, outcome: outcome, context: core.responseContext()))
+                responder.api.render(transfer: plan, outcome: outcome, context: core.responseContext()))
         }
         var target: NodeID?
         if let name = plan.to {
@@ -100,7 +100,7 @@ final class LeadershipHandler: EnvironmentAccess {
         }
         responder.send(
             waiter.handle,
-            responder.nativeAPI.render(transfer: plan, outcome: outcome, context: core.responseContext()))
+            responder.api.render(transfer: plan, outcome: outcome, context: core.responseContext()))
     }
 
     func endTransfer(to target: NodeID?, _ outcome: Consensus.TransferOutcome) {

@@ -1,4 +1,5 @@
 import API
+import Admission
 import HTTP
 import HTTPServer
 import Platform
@@ -10,6 +11,7 @@ import TLS
 /// Authorization is checked elsewhere.
 final class ConnectionAdmission: Sendable {
     let keyring: PeerKeyring
+    let policy: TransportPolicy
     private let api: HTTPAPI
     private let usesTLS: Bool
     /// Whether clients must present certificates while authentication is off.
@@ -44,6 +46,9 @@ final class ConnectionAdmission: Sendable {
         requiresClientCertificate = configuration.tls?.clientAuthorities != nil
         identifiesPeers = configuration.tls?.identifiesPeers == true
         allowsInsecure = configuration.allowsInsecure
+        policy = TransportPolicy(
+            requiresEncryption: usesTLS && !configuration.allowsInsecure,
+            requiresCertificate: requiresClientCertificate && !configuration.allowsInsecure)
         listen = configuration.listen
         isExposed = !Self.isLoopback(listen)
         let ports =
@@ -104,24 +109,16 @@ final class ConnectionAdmission: Sendable {
 
     private func rejectionCode(of request: Request, from connectionInfo: ConnectionInfo) -> ProblemCode? {
         guard request.hasPathPrefix("/peer/"), !lacksEncryption(connectionInfo) else {
-            let code = rejectionCode(
-                ofClient: connectionInfo, isAuthEnabled: isAuthEnabled.load(ordering: .relaxed))
-            return code == nil || isProbe(request) ? nil : code
+            let violation: TransportPolicy.Violation? = policy.violation(
+                isEncrypted: connectionInfo.isEncrypted, hasCertificate: connectionInfo.certificate != nil,
+                isAuthEnabled: isAuthEnabled.load(ordering: .relaxed))
+            return violation.flatMap { isProbe(request) ? nil : ProblemCode($0) }
         }
         return admitsPeer(request, from: connectionInfo) || admitsRestoredPeer(request) ? nil : .unprovenPeer
     }
 
-    /// Returns why a client's connection is not admitted; nil if it is.
-    func rejectionCode(ofClient connectionInfo: ConnectionInfo, isAuthEnabled: Bool) -> ProblemCode? {
-        if lacksEncryption(connectionInfo) { return .encryptionNeeded }
-        guard requiresClientCertificate, !allowsInsecure, connectionInfo.certificate == nil else {
-            return nil
-        }
-        return isAuthEnabled ? nil : .certificateNeeded
-    }
-
     private func lacksEncryption(_ connectionInfo: ConnectionInfo) -> Bool {
-        usesTLS && !allowsInsecure && !connectionInfo.isEncrypted
+        policy.requiresEncryption && !connectionInfo.isEncrypted
     }
 
     private func admitsPeer(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {

@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 import HTTP
 import NodeCore
@@ -20,7 +21,7 @@ final class CoordinationHandler: EnvironmentAccess {
     private let permissions: PermissionChecker
     private let submitter: CommandSubmitter
     private let explainer: WriteExplainer
-    private let rateLimits: RateLimitEnforcer
+    private let rateLimits: RequestAccounts
     private let staleness: StalenessPolicy
     private let longPolls: LongPollManager
     private let holds: HoldManager
@@ -29,7 +30,7 @@ final class CoordinationHandler: EnvironmentAccess {
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
         inFlight: InFlightRequests, waiters: Waiters, outbox: Outbox, tracer: RequestTracer,
         responder: Responder, permissions: PermissionChecker, submitter: CommandSubmitter,
-        explainer: WriteExplainer, rateLimits: RateLimitEnforcer, staleness: StalenessPolicy,
+        explainer: WriteExplainer, rateLimits: RequestAccounts, staleness: StalenessPolicy,
         longPolls: LongPollManager, holds: HoldManager
     ) {
         self.environment = environment
@@ -79,7 +80,7 @@ final class CoordinationHandler: EnvironmentAccess {
         if parkForRetry(plan, outcome, on: handle) { return }
         if outcome.isWaiting { return wait(for: id, plan, on: handle) }
         if let message = plan.message,
-            let (record, deliveries) = responder.nativeAPI.record(
+            let (record, deliveries) = responder.api.record(
                 of: plan, id: id, outcome: outcome, at: wall)
         {
             outbox.add(record, deliveries, by: permissions.user(on: handle))

@@ -7,17 +7,17 @@ import Store
 final class ImportHandler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let callers: Callers
+    private let inFlight: InFlightRequests
     private let responder: Responder
     private let submitter: CommandSubmitter
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, callers: Callers, responder: Responder,
+        environment: NodeEnvironment, core: ReplicaCore, inFlight: InFlightRequests, responder: Responder,
         submitter: CommandSubmitter
     ) {
         self.environment = environment
         self.core = core
-        self.callers = callers
+        self.inFlight = inFlight
         self.responder = responder
         self.submitter = submitter
     }
@@ -36,7 +36,7 @@ final class ImportHandler: LoopComponent {
     }
 
     private func nextID(on handle: RequestHandle) -> RequestID {
-        core.nextRequestID().sent(by: callers.resolvedPrincipal(on: handle))
+        core.nextRequestID().sent(by: inFlight.caller(on: handle))
     }
 
     /// Advances each paused import by one step.
@@ -64,7 +64,7 @@ final class ImportHandler: LoopComponent {
             }
             var context = core.responseContext()
             context.requestID = importing.requestID
-            responder.send(handle, responder.nativeAPI.render(import: importing.plan, context: context))
+            responder.send(handle, responder.api.render(import: importing.plan, context: context))
         }
     }
 }

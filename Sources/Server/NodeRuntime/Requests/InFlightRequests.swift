@@ -1,21 +1,27 @@
 // Information about the client requests in flight, for metrics and the audit log.
 import API
+import Admission
 import HTTP
 import HTTPServer
 import Primitives
 import Store
+import TLS
 
-/// A parsed request that has no response yet.
-final class InFlightRequest {
-    var audited: AuditedRequest
-    let connectionInfo: ConnectionInfo
+extension ClientInfo {
+    init(_ connection: ConnectionInfo) {
+        self.init(
+            address: connection.address, isEncrypted: connection.isEncrypted,
+            certificateName: connection.certificate?.name, isNode: connection.certificate?.isNode == true)
+    }
+}
+
+/// The ticket of a request on the native port. It is concluded when its response starts or its client
+/// disconnects.
+final class InFlightRequest: Ticket {
+    var audited: AuditedRequest { didSet { isMutating = audited.isMutating } }
     let startedAt: Instant
-    /// The claimed or authenticated sender, if known.
-    var principal: Principal?
     /// The request ID of a write.
     var id: RequestID?
-    /// Whether its response has started or its client has disconnected.
-    fileprivate(set) var hasEnded = false
     fileprivate var generation: UInt32 = 0
     /// The request without its body. It is kept while authentication is off, so that its credentials can be
     /// checked if authentication is enabled.
@@ -25,7 +31,11 @@ final class InFlightRequest {
     var unfilteredPermissions: [RequiredPermission] = []
 
     init(audited: AuditedRequest, connectionInfo: ConnectionInfo, startedAt: Instant) {
-        (self.audited, self.connectionInfo, self.startedAt) = (audited, connectionInfo, startedAt)
+        let isMutating: Bool = audited.isMutating
+        self.audited = audited
+        self.startedAt = startedAt
+        super.init(client: ClientInfo(connectionInfo))
+        self.isMutating = isMutating
     }
 
     func keepHead(of request: Request) {
@@ -41,7 +51,7 @@ final class InFlightRequests {
 
     /// The request in flight on a connection.
     subscript(handle: RequestHandle) -> InFlightRequest? {
-        last(on: handle).flatMap { $0.hasEnded ? nil : $0 }
+        last(on: handle).flatMap { $0.isConcluded ? nil : $0 }
     }
 
     /// Returns the request with this handle even if its response has already begun, as with an open stream.
@@ -67,16 +77,9 @@ final class InFlightRequests {
         }
     }
 
-    /// Records a request's sender.
-    func record(_ principal: Principal, on handle: RequestHandle) { last(on: handle)?.principal = principal }
+    /// Returns a request's authenticated caller.
+    func caller(on handle: RequestHandle) -> ResolvedPrincipal? { last(on: handle)?.caller }
 
     /// Records a write's request ID.
     func record(_ id: RequestID, on handle: RequestHandle) { last(on: handle)?.id = id }
-
-    /// Ends and returns a connection's request, when its response starts or its client disconnects.
-    func end(_ handle: RequestHandle) -> InFlightRequest? {
-        let request = self[handle]
-        request?.hasEnded = true
-        return request
-    }
 }

@@ -151,7 +151,7 @@ final class NodeQueryHandler: EnvironmentAccess {
         default: break
         }
         responder.send(
-            handle, responder.nativeAPI.render(local: plan, status: status, context: core.responseContext()))
+            handle, responder.api.render(local: plan, status: status, context: core.responseContext()))
     }
 
     private func readLog(from: LogIndex?, limit: Int, _ plan: LocalPlan, on handle: RequestHandle) {
@@ -183,7 +183,7 @@ final class NodeQueryHandler: EnvironmentAccess {
                 requestID: entry.kind == .command ? Command.requestID(of: entry.payload) : nil)
         }
         responder.send(
-            handle, responder.nativeAPI.render(local: plan, status: status, context: core.responseContext()))
+            handle, responder.api.render(local: plan, status: status, context: core.responseContext()))
     }
 
     private func summary(of entry: Entry) -> String? {

@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 import HTTP
 import NodeCore
@@ -18,7 +19,6 @@ final class ReadHandler: LoopComponent {
     private let transport: any ClientTransport
     private let inFlight: InFlightRequests
     private let waiters: Waiters
-    private let callers: Callers
     private let buffers: ResponseBuffers
     private let responder: Responder
     private let permissions: PermissionChecker
@@ -33,7 +33,7 @@ final class ReadHandler: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: InFlightRequests, waiters: Waiters, callers: Callers, longReadQueue: WorkQueue<LongRead?>,
+        inFlight: InFlightRequests, waiters: Waiters, longReadQueue: WorkQueue<LongRead?>,
         buffers: ResponseBuffers, responder: Responder, permissions: PermissionChecker,
         staleness: StalenessPolicy, longPolls: LongPollManager, streamer: StreamManager, watches: WatchManager
     ) {
@@ -42,7 +42,6 @@ final class ReadHandler: LoopComponent {
         self.transport = transport
         self.inFlight = inFlight
         self.waiters = waiters
-        self.callers = callers
         longReads = LongReadScheduler(worker: longReadQueue)
         self.buffers = buffers
         self.responder = responder
@@ -201,7 +200,7 @@ final class ReadHandler: LoopComponent {
     }
 
     private func bookmarks(_ format: WatchFormat) -> StateBookmarks {
-        StateBookmarks(format: format, core: core, staleness: staleness, api: responder.nativeAPI)
+        StateBookmarks(format: format, core: core, staleness: staleness, api: responder.api)
     }
 
     /// For `?explain`: the time spent on ReadIndex, and the total so far.
@@ -239,11 +238,10 @@ final class ReadHandler: LoopComponent {
             responder.api.render(
                 read: plan, keyspace: node.replica.keyspace, context: context, isFinal: isFinal)
         }
-        guard let known = callers.resolvedPrincipal(on: handle) else { return render(from: &core.node) }
+        guard let known = inFlight.caller(on: handle) else { return render(from: &core.node) }
         // Check the caller's permissions again only if they may have changed since the request arrived, which
         // is rare.
-        if !permissions.isCurrent(known), let rejection = callers[handle].flatMap(permissions.rejection(of:))
-        {
+        if !permissions.isCurrent(known), let rejection = permissions.rejection(on: handle) {
             return .response(
                 responder.api.problem(HTTPAPI.problem(rejection), traits: plan.traits, context: context))
         }
@@ -294,7 +292,7 @@ final class ReadHandler: LoopComponent {
             let plan = result.plan
             // Forget the recorded visible key ranges, so that the next attempt uses the caller's permissions
             // at that time.
-            callers[result.handle]?.visibleRanges = nil
+            inFlight.last(on: result.handle)?.visibleRanges = nil
             return longPolls.park(result.handle, .change(plan), until: result.deadline, plan.traits)
         }
         deliver(result.response, to: result.plan, on: result.handle)

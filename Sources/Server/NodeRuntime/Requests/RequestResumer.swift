@@ -4,12 +4,10 @@ import Watches
 /// Passes a request back to its handler after it has waited for a read index or in a long poll.
 final class RequestResumer: EnvironmentAccess {
     let environment: NodeEnvironment
-    private let callers: Callers
     private let responder: Responder
     private let reads: ReadHandler
     private let coordination: CoordinationHandler
     private let leadership: LeadershipHandler
-    private let authenticator: Authenticator
     private let largeBodies: LargeBodyScreen
     private let messageSender: MessageSender
     private let globalSnapshots: GlobalSnapshotHandler
@@ -17,18 +15,16 @@ final class RequestResumer: EnvironmentAccess {
     private let queries: NodeQueryHandler
 
     init(
-        environment: NodeEnvironment, callers: Callers, responder: Responder, reads: ReadHandler,
-        coordination: CoordinationHandler, leadership: LeadershipHandler, authenticator: Authenticator,
+        environment: NodeEnvironment, responder: Responder, reads: ReadHandler,
+        coordination: CoordinationHandler, leadership: LeadershipHandler,
         largeBodies: LargeBodyScreen, messageSender: MessageSender, globalSnapshots: GlobalSnapshotHandler,
         downloads: BackupDownloads, queries: NodeQueryHandler
     ) {
         self.environment = environment
-        self.callers = callers
         self.responder = responder
         self.reads = reads
         self.coordination = coordination
         self.leadership = leadership
-        self.authenticator = authenticator
         self.largeBodies = largeBodies
         self.messageSender = messageSender
         self.globalSnapshots = globalSnapshots
@@ -48,9 +44,6 @@ final class RequestResumer: EnvironmentAccess {
         case .messages(let handle, let plans, let traits):
             if let failure { return responder.reject(handle, failure, traits) }
             messageSender.send(plans, traits, on: handle, isCurrent: true)
-        case .authorizing(let handle, let pending):
-            if failure == nil { callers.readiness.confirm() }
-            authenticator.retry(pending, on: handle, failure: failure ?? .noLeader)
         case .largeBody(let connection): largeBodies.rejectIfUnauthenticated(on: connection)
         case .continuation(let resume): resume(failure)
         case .read, .write, .importing, .log, .renewal, .removingMessages, .secret, .proposal, .hashing,

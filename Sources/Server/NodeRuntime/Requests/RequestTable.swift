@@ -25,13 +25,11 @@ enum PendingRequest {
     case renewal(RequestHandle, since: Instant)
     /// The removal of inbox messages from the replicated state.
     indirect case removingMessages(MessageRemoval)
-    /// A request that has not been authorized yet.
-    indirect case authorizing(RequestHandle, PendingAuthorization)
     /// A write for which a password is being hashed.
     indirect case secret(RequestHandle, SecretPlan)
     /// A large body that is still arriving from a client that may have no valid credentials.
     case largeBody(ConnectionID)
-    /// A read index or a password check that another replica in the process has asked for. The closure gets
+    /// A read index or a password check for admission, another API or another replica. The closure gets
     /// the error, if there is one.
     case continuation((ProblemCode?) -> Void)
     /// A command of another API, or a password that is hashed for it.
@@ -64,7 +62,7 @@ enum PendingRequest {
     /// write's permissions are checked when its command is applied.
     fileprivate var client: (handle: RequestHandle, isCheckedLater: Bool)? {
         switch self {
-        case .write(let handle, _), .authorizing(let handle, _), .secret(let handle, _):
+        case .write(let handle, _), .secret(let handle, _):
             (handle, true)
         case .importing(let importing): (importing.handle, true)
         case .removingMessages(let removingMessages): removingMessages.client.map { ($0.handle, true) }

@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 import HTTP
 import NodeCore
@@ -13,7 +14,6 @@ final class WriteHandler: LoopComponent {
     private let core: ReplicaCore
     private let transport: any ClientTransport
     private let inFlight: InFlightRequests
-    private let callers: Callers
     private let outbox: Outbox
     private let quorum: QuorumMonitor
     private let buffers: ResponseBuffers
@@ -31,7 +31,7 @@ final class WriteHandler: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: InFlightRequests, callers: Callers, outbox: Outbox, quorum: QuorumMonitor,
+        inFlight: InFlightRequests, outbox: Outbox, quorum: QuorumMonitor,
         buffers: ResponseBuffers, responder: Responder, submitter: CommandSubmitter,
         explainer: WriteExplainer, longPolls: LongPollManager, membershipWaits: MembershipChangeWaits,
         coordination: CoordinationHandler, heartbeats: HeartbeatHandler
@@ -40,7 +40,6 @@ final class WriteHandler: LoopComponent {
         self.core = core
         self.transport = transport
         self.inFlight = inFlight
-        self.callers = callers
         self.outbox = outbox
         self.quorum = quorum
         self.buffers = buffers
@@ -71,6 +70,9 @@ final class WriteHandler: LoopComponent {
                 return longPolls.awaitDelivery(of: original, message, on: handle)
             }
         }
+        if case .transaction(let result, _) = outcome, !result.succeeded {
+            inFlight[handle]?.audited.details.conditionFailed = true
+        }
         coordination.endAttempt(plan, on: handle)
         respond(to: plan, outcome, explainer.writeContext(plan, id), on: handle)
     }
@@ -98,7 +100,7 @@ final class WriteHandler: LoopComponent {
             return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }
         let token = core.pending.insert(.write(handle, plan))
-        let id = core.nextRequestID().sent(by: callers.resolvedPrincipal(on: handle))
+        let id = core.nextRequestID().sent(by: inFlight.caller(on: handle))
         inFlight.record(id, on: handle)
         if plan.traits.flags.contains(.explain) { explainer.begin(id) }
         submitter.submit(
@@ -114,7 +116,7 @@ final class WriteHandler: LoopComponent {
             return true
         }
         guard let update = action as? UpdateCheck, plan.idempotencyKey == nil else { return false }
-        heartbeats.confirm(update, by: callers.resolvedPrincipal(on: handle), deadline: now + plan.timeout) {
+        heartbeats.confirm(update, by: inFlight.caller(on: handle), deadline: now + plan.timeout) {
             [weak self] result in
             guard let self, transport.isWaiting(handle) else { return }
             switch result {

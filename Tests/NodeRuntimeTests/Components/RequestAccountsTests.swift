@@ -1,4 +1,5 @@
 import API
+import Admission
 import HTTP
 import Primitives
 import Store
@@ -6,16 +7,13 @@ import Testing
 
 @testable import NodeRuntime
 
-@Suite struct RateLimitEnforcerTests {
+@Suite struct RequestAccountsTests {
     private let harness: ComponentHarness
-    private let limits: RateLimitEnforcer
+    private let limits: RequestAccounts
 
     init() throws {
         harness = try ComponentHarness()
-        limits = RateLimitEnforcer(
-            environment: harness.environment, core: harness.core, transport: harness.transport,
-            callers: Callers(),
-            accounting: harness.transport, responder: harness.services.responder)
+limits = harness.services.rateLimits
         let token = NewToken { ($0.id, $0.digest) = ("t0", Redacted([1])) }
         harness.commit(.act(BootstrapAccess { ($0.user, $0.token) = ("root", token) }))
     }
@@ -27,24 +25,25 @@ import Testing
         harness.commit(.act(action), as: "root")
     }
 
-    private func send() throws -> (isAdmitted: Bool, handle: RequestHandle) {
-        let (request, handle) = try harness.request(.get, "/kv/a")
-        return (limits.admit(request.request, on: request.route, handle), handle)
+    private func send() -> (isAdmitted: Bool, handle: RequestHandle) {
+let handle: RequestHandle = harness.route("/kv/a")
+harness.confirmReads()
+return (harness.dispatched.contains(handle), handle)
     }
 
-    @Test func `requests beyond the rate get 429 until the bucket refills`() throws {
-        #expect(try (0..<5).allSatisfy { _ in try send().isAdmitted })
+    @Test func `requests beyond the rate get 429 until the bucket refills`() {
+        #expect((0..<5).allSatisfy { _ in send().isAdmitted })
         setLimits { $0.requests = 2 }
-        let results = try (0..<3).map { _ in try send() }
+        let results = (0..<3).map { _ in send() }
         #expect(results.map(\.isAdmitted) == [true, true, false])
         #expect(results.map { harness.status(of: $0.handle) } == [nil, nil, 429])
         harness.advance(by: .seconds(1))
-        #expect(try send().isAdmitted)
+        #expect(send().isAdmitted)
     }
 
-    @Test func `a watch counts against the limit until its request ends`() throws {
+    @Test func `a watch counts against the limit until its request ends`() {
         setLimits { $0.watches = 1 }
-        let (first, second, third) = (try send().handle, try send().handle, try send().handle)
+        let (first, second, third) = (send().handle, send().handle, send().handle)
         #expect(limits.mayBegin(.watch, on: first, RequestTraits()))
         #expect(!limits.mayBegin(.watch, on: second, RequestTraits()))
         #expect(harness.status(of: second) == 429)

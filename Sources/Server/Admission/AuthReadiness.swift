@@ -1,15 +1,26 @@
-import Primitives
+package import Primitives
 
 /// Decides what a node may serve after startup, until a leader confirms that its state is up to date. Before
 /// that, authentication may have been enabled, or a token revoked, without the node knowing.
-struct AuthReadiness {
+package struct AuthReadiness {
     /// The node's state when a request arrives.
-    struct NodeState {
+    package struct NodeState {
         var appliedIndex: LogIndex
         var hasLeader: Bool
         /// Whether the data directory was emptied, is an older copy, or has never been complete.
         var hasLostData: Bool
         var now: Instant
+        var isRemoved: Bool
+
+        package init(
+            appliedIndex: LogIndex, hasLeader: Bool, hasLostData: Bool, now: Instant, isRemoved: Bool = false
+        ) {
+            self.appliedIndex = appliedIndex
+            self.hasLeader = hasLeader
+            self.hasLostData = hasLostData
+            self.now = now
+            self.isRemoved = isRemoved
+        }
     }
 
     enum Decision: Equatable {
@@ -34,7 +45,7 @@ struct AuthReadiness {
     init() {}
 
     /// Creates the policy for a node whose state was readable by every client when the node last stopped.
-    init(publicIndex: LogIndex, graceEnd: Instant) {
+    package init(publicIndex: LogIndex, graceEnd: Instant) {
         if publicIndex > .zero { (self.publicIndex, self.graceEnd) = (publicIndex, graceEnd) }
     }
 

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import NodeRuntime
+@testable import Admission
 
 @Suite struct AuthReadinessTests {
     private let timeout = Instant.TimeAmount.seconds(5)

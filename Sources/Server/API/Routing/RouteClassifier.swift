@@ -1,0 +1,55 @@
+package import Admission
+package import HTTP
+import Primitives
+package import Store
+
+/// Derives a route's class from its declaration.
+enum RouteClassifier {
+    /// These routes are renewals whatever their size, because a task's result can be large.
+    private static let renewals: [String] = ["renew", "heartbeat", "extend", "sync", "hold", "pass"]
+    private static let releases: [String] = [
+        "release", "resign", "leave", "ack", "nack", "complete", "fail", "cancel", "assignment",
+    ]
+    private static let probes: [String] = ["/livez", "/readyz", "/startupz", "/health"]
+
+    static func onlyRenews(_ pattern: String) -> Bool { renewals.contains { pattern.hasSuffix("}/\($0)") } }
+
+    static func callClass(_ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization)
+        -> CallClass
+    {
+        if onlyRenews(pattern) || releases.contains(where: { pattern.hasSuffix("}/\($0)") }) {
+            return .renewal
+        }
+        if pattern == "/metrics" || probes.contains(where: { pattern.hasPrefix($0) }) { return .probe }
+        guard case .permission(let permission, let kind, _) = authorization else {
+            return pattern.hasPrefix("/auth") ? .administration : .ordinary
+        }
+        if kind == .cluster || kind == .auth { return .administration }
+        if method == .delete && permission == .acquire || pattern == "/jobs/{job}/parts/{part}" {
+            return .renewal
+        }
+        return permission == .watch ? .watch : .ordinary
+    }
+}
+
+extension HTTPAPI {
+    /// Returns a request's class without parsing its body.
+    package func declaredClass(of request: HTTP.Request) -> CallClass {
+        let declared: CallClass = route(of: request)?.entry.callClass ?? .ordinary
+        return declared == .ordinary && longestWait(of: request) > .zero ? .waiter : declared
+    }
+
+    /// Parses a request, and returns the write that it asks for.
+    package func operation(of request: HTTP.Request) -> Store.Operation? {
+        guard case .write(let write) = plan(for: request), case .operation(let operation) = write.change
+        else {
+            return nil
+        }
+        return operation
+    }
+
+    package static func identityRule(_ method: HTTP.Method, _ route: RouteIndex?) -> IdentityRule {
+        guard let route, !isPublic(method, route) else { return .never }
+        return route.entry.isAuthRoute ? .onceUsersExist : .whileAuthIsEnabled
+    }
+}

@@ -1,0 +1,39 @@
+package import Store
+
+/// What an audit record says about a call beyond its path. It never contains values or secrets.
+package struct AuditDetails: Sendable {
+    /// The maximum number of names, and of ranges, in a record.
+    package static let maxNames: Int = 20
+
+    /// The keys and other resources that the request's body names.
+    package private(set) var names: [[UInt8]] = []
+    /// The ranges of more than one key that the call may delete.
+    package private(set) var deletedRanges: [KeyRange] = []
+    package private(set) var parameters: [(name: String, value: String)] = []
+    /// Whether the call's condition did not hold, which its status may not show.
+    package var conditionFailed: Bool = false
+
+    package init() {}
+
+    package mutating func setNames(_ all: [[UInt8]]) {
+        names = all.count > Self.maxNames ? Array(all.prefix(Self.maxNames)) : all
+    }
+
+    package mutating func addDeletion(of range: KeyRange) {
+        if range.onlyKey == nil, deletedRanges.count < Self.maxNames { deletedRanges.append(range) }
+    }
+
+    package mutating func setParameter(_ name: String, to value: String) {
+        parameters.removeAll { $0.name == name }
+        parameters.append((name, value))
+    }
+
+    /// The number of bytes that this value retains.
+    package var byteCount: Int {
+        var count: Int = 0
+        for name in names { count += name.count }
+        for range in deletedRanges { count += range.start.count + (range.end?.count ?? 0) }
+        for parameter in parameters { count += parameter.value.utf8.count }
+        return count
+    }
+}

@@ -1,0 +1,94 @@
+package import Primitives
+package import Store
+
+/// What a call is for.
+package enum CallClass: Sendable {
+    case probe
+    /// Renews, releases or completes something that the client holds.
+    case renewal
+    case administration
+    case ordinary
+    case watch
+    /// May wait for a change, a lock or a message.
+    case waiter
+
+    /// A rate limit must not fail a probe, make a client lose a lock, or lock out an administrator.
+    package var isRateLimitExempt: Bool { self == .probe || self == .renewal || self == .administration }
+
+    /// Whether an operation only keeps or releases something. A large request is not even parsed.
+    package static func isRenewal(
+        _ operation: @autoclosure () -> Operation?, size: Int, in state: @autoclosure () -> Keyspace?
+    ) -> Bool {
+        guard size <= LeaseTraffic.maxBytes, let operation = operation() else { return false }
+        return LeaseTraffic.includes(operation, in: state())
+    }
+}
+
+/// When a call needs credentials.
+package enum IdentityRule: Sendable {
+    case never
+    case whileAuthIsEnabled
+    /// For calls that manage users, which are protected before authentication is enabled.
+    case onceUsersExist
+}
+
+/// What a call reveals, which decides whether it waits for a node that has just started.
+package enum Exposure: Sendable {
+    case nothing
+    case nodeStatus
+    case data
+}
+
+/// A call as its API describes it. Each property is read only if a decision depends on it, so it may be
+/// computed by parsing the request.
+package protocol CallDescription {
+    var ticket: Ticket { get }
+    var credentials: Credentials { get }
+    var identityRule: IdentityRule { get }
+    var exposure: Exposure { get }
+    /// The bytes of the request's body.
+    var size: Int { get }
+    /// The class that follows from the route or method. ``operation`` can make the call a renewal.
+    var declaredClass: CallClass { get }
+    /// The write that the call asks for; nil if it is invalid, or certainly renews nothing.
+    var operation: Operation? { get }
+
+    /// The permissions that are known before the call is served.
+    var permissions: [RequiredPermission] { get }
+    /// Whether the caller is identified even if it need not be, for the audit log and as an owner.
+    var offersIdentity: Bool { get }
+    /// The unparsed token and its connection's slot, if its verification may be cached.
+    var cacheableToken: (slot: Int, text: ArraySlice<UInt8>)? { get }
+    /// Whether a node that is out of service answers the call.
+    var isDiagnostic: Bool { get }
+    /// How long the call may wait for a replica that has just started or woken.
+    var readinessTimeout: Instant.TimeAmount { get }
+}
+
+extension CallDescription {
+    package var permissions: [RequiredPermission] { [] }
+    package var offersIdentity: Bool { false }
+    package var cacheableToken: (slot: Int, text: ArraySlice<UInt8>)? { nil }
+    package var isDiagnostic: Bool { false }
+    package var readinessTimeout: Instant.TimeAmount { .seconds(2) }
+
+    /// Returns the call's class. `state` is nil on a node that only relays the call.
+    package func callClass(in state: @autoclosure () -> Keyspace?) -> CallClass {
+        let declared: CallClass = declaredClass
+        if declared.isRateLimitExempt { return declared }
+        return CallClass.isRenewal(operation, size: size, in: state()) ? .renewal : declared
+    }
+
+    /// Whether there is a state in which the call's operation is a renewal.
+    var mayBeRenewal: Bool { size <= LeaseTraffic.maxBytes && operation?.mayBeRenewal == true }
+}
+
+extension Operation {
+    fileprivate var mayBeRenewal: Bool {
+        switch self {
+        case .fenced(_, let inner), .typed(_, let inner): inner.mayBeRenewal
+        case .leasedPut(_, _, _, false, .dedicated): true
+        default: action is RegisterInstance || LeaseTraffic.includes(self, in: nil)
+        }
+    }
+}

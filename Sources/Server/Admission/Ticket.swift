@@ -1,0 +1,104 @@
+package import Store
+
+/// Which node applies the client's limits to a call.
+package enum Metering: Equatable, Sendable {
+    case local
+    /// This node counts the call and relays it. If `defersRenewals`, the replica can be asked whether a call
+    /// that is over a limit is a renewal.
+    case relaying(defersRenewals: Bool)
+    /// The call will be counted where it is served, unless it is denied here.
+    case denialsOnly
+    /// The call is not counted here, for example because its relay has counted it.
+    case unmetered
+}
+
+/// A call's caller, permissions, share of the limits and audit record, from its arrival to its end.
+///
+/// Each API's call object is a subclass, so that a ticket needs no allocation of its own.
+open class Ticket {
+    package final let client: ClientInfo
+    /// The user for the audit log: the caller, or an existing user that the client claimed to be.
+    package final var principal: Principal?
+    /// The caller, as of the last check that it passed.
+    package final var caller: ResolvedPrincipal?
+    /// The caller with the permissions that it had at the start of the call.
+    package internal(set) final var initialCaller: ResolvedPrincipal?
+    /// The permissions that the caller must keep while the call is open.
+    package final var heldPermissions: [RequiredPermission] = []
+    /// The keys to which the response was restricted, and the permission that selected them.
+    package final var visibleRanges: (keys: ReadableRanges, permission: Permission)?
+    /// Whether the call waits in admission, which will check it again.
+    package internal(set) final var isSuspended: Bool = false
+
+    package final var metering: Metering = .local
+    /// The limit that a relayed call exceeds. The replica serves the call only if it is a renewal.
+    package final var deferredLimit: LimitExceeded?
+    final var isCounted: Bool = false
+    /// Nil while the client has no limits.
+    private(set) final var usage: ClientUsage?
+    private final var slots: SlotCounts = SlotCounts()
+
+    /// Whether the call tries to change something. Renewals do not count.
+    package final var isMutating: Bool = false
+    package final var auditDetails: AuditDetails = AuditDetails()
+    /// Whether the outcome has been counted and audited.
+    package private(set) final var isConcluded: Bool = false
+
+    package init(client: ClientInfo) { self.client = client }
+
+    // MARK: Accounting
+
+    /// The client whose limits the call counts against.
+    package final var consumer: RateLimitKey {
+        caller.map { .user($0.principal.user) } ?? .address(client.address)
+    }
+
+    /// Counts bytes that no ``ConnectionMeter`` sees.
+    package final func charge(bytes: Int) { usage?.unsettledBytes += bytes }
+
+    package final func holds(_ slot: Slot) -> Bool { slots[slot] > 0 }
+
+    /// Takes one of the client's watches or waiters, or returns the limit that forbids it.
+    package final func acquire(_ slot: Slot) -> LimitExceeded? {
+        if let exceeded = usage?.limit(onAnother: slot) { return exceeded }
+        slots[slot] += 1
+        usage?.slots[slot] += 1
+        return nil
+    }
+
+    package final func release(_ slot: Slot) {
+        assert(holds(slot), "a call released a slot that it does not hold")
+        slots[slot] -= 1
+        usage?.slots[slot] -= 1
+    }
+
+    /// Releases all slots at the end of the call, and stops charging it.
+    package final func closeAccount() {
+        move(to: nil)
+        slots = SlotCounts()
+    }
+
+    final func move(to account: ClientUsage?) {
+        guard account !== usage else { return }
+        usage?.slots.add(slots, times: -1)
+        usage = account
+        usage?.slots.add(slots, times: 1)
+    }
+
+    // MARK: Metrics and the audit log
+
+    /// Marks the call as a change of these resources.
+    package final func audit(_ names: [[UInt8]] = []) {
+        isMutating = true
+        auditDetails.setNames(names)
+    }
+
+    /// Reports the call's outcome once: always to the metrics, and to the audit log if the call is a change
+    /// or was denied.
+    package final func conclude(isDenied: Bool, count: () -> Void, audit: () -> Void) {
+        guard !isConcluded else { return }
+        isConcluded = true
+        count()
+        if isMutating || isDenied { audit() }
+    }
+}

@@ -1,0 +1,95 @@
+import API
+import Admission
+import Consensus
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+
+/// The source of a namespace's copy of users and permissions.
+protocol AccessAuthority: AnyObject {
+    /// Calls `completion` once the copy has every change that was committed before the call, or after a
+    /// timeout.
+    func catchUp(then completion: @escaping () -> Void)
+    func isVerified(_ password: Redacted, of user: String) -> Bool
+    func verify(
+        _ password: Redacted, of user: String, from address: String,
+        then completion: @escaping (PasswordVerdict) -> Void)
+}
+
+/// Shows a replica to its `AdmissionControl`.
+final class AdmissionAdapter: AdmissionHost {
+    let passwords: PasswordVerifier
+    /// Nil in the root replica, whose users and permissions are no copy.
+    weak var authority: (any AccessAuthority)?
+    /// Called when the replica gets input, possibly after its part of the turn.
+    var onInput: () -> Void = {}
+    private let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let recoveryToken: RecoveryToken?
+
+    init(core: ReplicaCore, passwordQueue: Mailbox<PasswordJob?>, recoveryToken: RecoveryToken?) {
+        environment = core.environment
+        self.core = core
+        self.recoveryToken = recoveryToken
+        passwords = PasswordVerifier(core: core, queue: passwordQueue)
+    }
+
+    var now: Instant { environment.now }
+    var wall: WallTime { environment.wall }
+    var authTime: WallTime { max(core.node.replica.keyspace.lastTime, environment.wall) }
+    var access: AccessSummary { AccessSummary(core.node.replica.keyspace.access) }
+    var accessState: Access { core.node.replica.keyspace.access }
+    var keyspace: Keyspace { core.node.replica.keyspace }
+    var hasBeenCurrent: Bool { core.node.replica.currentAsOf != nil }
+    var hasFailed: Bool { environment.failure != nil }
+
+    var outage: Refusal? {
+        if environment.isDraining { return .shuttingDown }
+        guard let reason = core.outOfService else { return nil }
+        return .outOfService(reason.message(node: environment.configuration.name))
+    }
+
+    var startupState: AuthReadiness.NodeState {
+        .init(
+            appliedIndex: core.node.replica.keyspace.appliedIndex,
+            hasLeader: core.node.replica.raft.leader != nil,
+            hasLostData: core.missingVote != nil, now: now, isRemoved: core.node.isRemoved)
+    }
+
+    func readIndex(within timeout: Instant.TimeAmount, then completion: @escaping ((any Error)?) -> Void) {
+        read(register(completion), within: timeout)
+    }
+
+    func refreshAccess(within timeout: Instant.TimeAmount, then completion: @escaping ((any Error)?) -> Void)
+    {
+        // Registered first, so that a shutdown finds the call while it waits for the root group.
+        let token: UInt64 = register(completion)
+        guard let authority else { return read(token, within: timeout) }
+        authority.catchUp { [weak self] in self?.read(token, within: timeout) }
+    }
+
+    private func register(_ completion: @escaping ((any Error)?) -> Void) -> UInt64 {
+        core.pending.insert(.continuation { code in completion(code.map { Problem($0) }) })
+    }
+
+    private func read(_ token: UInt64, within timeout: Instant.TimeAmount) {
+        onInput()
+        core.step(.read(token: token, deadline: now + timeout))
+    }
+
+    func isRecoveryToken(_ secret: Redacted) -> Bool { recoveryToken?.matches(secret) == true }
+
+    func isVerified(_ password: Redacted, of user: String) -> Bool {
+        authority?.isVerified(password, of: user) ?? passwords.isVerified(password, of: user)
+    }
+
+    func verify(
+        _ password: Redacted, of user: String, from address: String,
+        then completion: @escaping (PasswordVerdict) -> Void
+    ) {
+        if let authority { return authority.verify(password, of: user, from: address, then: completion) }
+        passwords.verify(password, of: user, from: address, then: completion)
+    }
+}

@@ -1,0 +1,48 @@
+import API
+import Admission
+
+/// Ties the tickets of native requests to their connections.
+final class RequestAccounts: LoopComponent {
+    let environment: NodeEnvironment
+    let accounting: any ConnectionAccounting
+    private let admission: AdmissionControl
+    private let inFlight: InFlightRequests
+    private let refusals: RefusalResponder
+
+    init(
+        admission: AdmissionControl, accounting: any ConnectionAccounting, inFlight: InFlightRequests,
+        refusals: RefusalResponder
+    ) {
+        environment = refusals.environment
+        self.admission = admission
+        self.accounting = accounting
+        self.inFlight = inFlight
+        self.refusals = refusals
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.idle) { [self] in
+            admission.limiter.settle(at: now, hasLimits: admission.access.hasLimits)
+        }
+    }
+
+    /// Returns whether the client may start another long-lived request, and rejects the request if not.
+    func mayBegin(_ slot: Slot, on handle: RequestHandle, _ traits: RequestTraits) -> Bool {
+        guard let ticket = inFlight.last(on: handle), !ticket.holds(slot) else { return true }
+        // A long poll has become a stream.
+        if ticket.holds(.waiter) { ticket.release(.waiter) }
+        if let exceeded = ticket.acquire(slot) {
+            refusals.send(.limited(exceeded), of: ticket, traits, on: handle)
+            return false
+        }
+        accounting.closeAccount(of: ticket, after: handle)
+        return true
+    }
+
+    /// Applies changed limits to an open request.
+    func update(_ ticket: Ticket, on handle: RequestHandle) {
+        if let account = admission.updateAccount(of: ticket) {
+            accounting.assignConnection(of: handle, to: account)
+        }
+    }
+}

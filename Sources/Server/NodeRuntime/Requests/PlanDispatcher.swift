@@ -1,0 +1,90 @@
+import API
+import Clocks
+import HTTP
+import Primitives
+
+/// Passes each admitted request to the handler of its plan.
+final class PlanDispatcher {
+    private let core: ReplicaCore
+    private let clocks: ClockService
+    private let responder: Responder
+    private let reads: ReadHandler
+    private let imports: ImportHandler
+    private let writes: WriteHandler
+    private let leadership: LeadershipHandler
+    private let transitions: TransitionRecorder
+    private let issuer: CredentialIssuer
+    private let auditEndpoint: AuditEndpoint
+    private let messageSender: MessageSender
+    private let events: EventHandler
+    private let faultEndpoint: FaultEndpoint
+    private let queries: NodeQueryHandler
+
+    init(
+        services: RequestServices, replica: HostedReplica, auth: AuthComponents,
+        messaging: MessagingComponents, faultEndpoint: FaultEndpoint, queries: NodeQueryHandler
+    ) {
+        core = services.core
+        clocks = services.clocks
+        responder = services.responder
+        reads = replica.reads
+        imports = replica.imports
+        writes = replica.writes
+        leadership = replica.leadership
+        transitions = replica.transitions
+        issuer = auth.issuer
+        auditEndpoint = auth.auditEndpoint
+        messageSender = messaging.messageSender
+        events = messaging.events
+        self.faultEndpoint = faultEndpoint
+        self.queries = queries
+    }
+
+    func dispatch(_ plan: Plan, of request: Request, on handle: RequestHandle) {
+        guard acceptsClock(of: request, on: handle) else { return }
+        switch plan {
+        case .deferred: preconditionFailure("a request reached its handler before its body was parsed")
+        case .response(var response):
+            responder.api.complete(&response, context: core.responseContext())
+            responder.send(handle, response)
+        case .write(let plan):
+            guard plan.message != nil else { return writes.write(plan, on: handle) }
+            writes.write(messageSender.stamped(plan), on: handle)
+        case .importLines(let plan): imports.begin(plan, on: handle)
+        case .read(let plan): reads.read(plan, on: handle)
+        case .local(let plan): queries.serve(plan, on: handle)
+        case .transfer(let plan): leadership.transfer(plan, on: handle)
+        case .message(let plan): messageSender.send(plan, on: handle, isCurrent: false)
+        case .messages(let plans, let traits): messageSender.send(plans, traits, on: handle, isCurrent: false)
+        case .messageRecord(let id, let traits):
+            messageSender.serveRecord(id, traits, on: handle)
+        case .events(let plan): events.serve(plan, on: handle)
+        case .transitions(let plan): transitions.stream(plan, on: handle)
+        case .audit(let plan): auditEndpoint.serve(plan, on: handle)
+        case .broadcast(let plan): messageSender.broadcast(plan, on: handle)
+        case .fault(let plan): faultEndpoint.serve(plan, on: handle)
+        case .secret(let plan): issuer.issue(plan, on: handle)
+        }
+    }
+
+    /// Merges a request's hybrid timestamp into this node's clock. If the timestamp is invalid, rejects the
+    /// request and returns false.
+    private func acceptsClock(of request: Request, on handle: RequestHandle) -> Bool {
+        switch responder.api.clock(of: request) {
+        case .none: return true
+        case .malformed(var response):
+            responder.api.complete(&response, context: core.responseContext())
+            responder.send(handle, response)
+            return false
+        case .time(let time):
+            do throws(ClockError) {
+                try clocks.observe(time, on: handle)
+                return true
+            } catch {
+                responder.send(
+                    handle, responder.api.reject(request, error, context: core.responseContext()))
+                return false
+            }
+        }
+    }
+}

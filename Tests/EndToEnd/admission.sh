@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# One table of admission rules, run against the native, etcd and Consul ports of a namespace and against its relay.
+# shellcheck source=Tests/EndToEnd/lib.sh
+. "$(dirname "$0")/lib.sh"
+NODES="1 2"
+etcd=$((PORT + 50)) consul=$((PORT + 30))
+start 1 --listen-etcd "shop=127.0.0.1:$etcd" --listen-consul "shop=127.0.0.1:$consul"
+start 2
+wait_ready
+export PARLEY_ENDPOINTS
+PARLEY_ENDPOINTS=$(url 1)
+has_level() { [ "$(get "$(url "$1")/cluster" | jq .level)" -ge 4 ]; }
+within 30 has_level 1
+within 30 has_level 2
+"$PARLEY_BIN" ns create shop --nodes n1 >/dev/null
+within 30 get -o /dev/null -X PUT "http://127.0.0.1:$consul/v1/kv/ready"
+PARLEY_AUTH_TOKEN=$(get -X POST "$(url 1)/auth/bootstrap" | jq -r .token)
+export PARLEY_AUTH_TOKEN
+"$PARLEY_BIN" role set app --allow read,write,watch=shop/kv:app/\* --allow read,acquire=shop/leases \
+    --allow read,write=shop/services >/dev/null
+get -o /dev/null -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" -X PUT "$(url 1)/auth?enabled=true"
+
+run_rules() { python3 "$(dirname "$0")/admission_rules.py" "$PORT" "$etcd" "$consul" $((PORT + 1)) >"$WORK/results"; }
+check "the whole table runs" run_rules
+while IFS=$'\t' read -r rule expected actual; do same "$rule" "$expected" "$actual"; done <"$WORK/results"
