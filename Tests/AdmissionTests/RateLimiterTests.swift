@@ -12,20 +12,20 @@ private func limits(_ say: (inout RateLimits) -> Void) -> RateLimits {
 
 /// One client's use of a node.
 private final class Client: ConnectionMeter {
-let limiter: RateLimiter = RateLimiter()
-var open: Int = 0
-var transferred: UInt64 = 0
+    let limiter: RateLimiter = RateLimiter()
+    var open: Int = 0
+    var transferred: UInt64 = 0
 
-init() { limiter.add(self) }
+    init() { limiter.add(self) }
 
-func connections(of _: Int) -> Int { open }
-func bytes(of _: Int) -> UInt64 { transferred }
+    func connections(of _: Int) -> Int { open }
+    func bytes(of _: Int) -> UInt64 { transferred }
 
-func ask(_ limits: RateLimits, at milliseconds: Int, size: Int = 0) -> LimitExceeded? {
-let now: Instant = .zero + .milliseconds(milliseconds)
-let usage: ClientUsage = limiter.account(of: .user("zoe"), limits, at: now)
-return limiter.connectionLimit(exceededBy: usage) ?? usage.countRequest(size: size, at: now)
-}
+    func ask(_ limits: RateLimits, at milliseconds: Int, size: Int = 0) -> LimitExceeded? {
+        let now: Instant = .zero + .milliseconds(milliseconds)
+        let usage: ClientUsage = limiter.account(of: .user("zoe"), limits, at: now)
+        return limiter.connectionLimit(exceededBy: usage) ?? usage.countRequest(size: size, at: now)
+    }
 }
 
 @Suite struct `Per-client rate limits` {
@@ -69,36 +69,36 @@ return limiter.connectionLimit(exceededBy: usage) ?? usage.countRequest(size: si
         #expect(use.ask(limits, at: 2) == LimitExceeded(limit: .connections, maximum: 2))
     }
 
-@Test func `a long stream below the limit leaves no debt, nor does one after the limit is removed`() {
-let use: Client = Client()
-let limits: RateLimits = limits { $0.bytes = 1_000 }
-#expect(use.ask(limits, at: 1) == nil)
-for second in 1...100 {
-use.transferred += 900
-use.limiter.settle(at: .zero + .seconds(second), hasLimits: true)
-}
-#expect(use.ask(limits, at: 100_001) == nil)
-use.transferred += 1_000_000
-use.limiter.settle(at: .zero + .seconds(101), hasLimits: false)
-#expect(use.ask(limits, at: 101_001) == nil)
-}
+    @Test func `a long stream below the limit leaves no debt, nor does one after the limit is removed`() {
+        let use: Client = Client()
+        let limits: RateLimits = limits { $0.bytes = 1_000 }
+        #expect(use.ask(limits, at: 1) == nil)
+        for second in 1...100 {
+            use.transferred += 900
+            use.limiter.settle(at: .zero + .seconds(second), hasLimits: true)
+        }
+        #expect(use.ask(limits, at: 100_001) == nil)
+        use.transferred += 1_000_000
+        use.limiter.settle(at: .zero + .seconds(101), hasLimits: false)
+        #expect(use.ask(limits, at: 101_001) == nil)
+    }
 
-@Test func `watches and waiters count until they end, also if they are older than the limit`() {
-var limits: RateLimits = RateLimits()
-limits.watches = 2
-limits.waiters = 1
-let usage: ClientUsage = RateLimiter().account(of: .user("zoe"), limits, at: .zero)
-let old: Ticket = Ticket(client: ClientInfo(address: "a"))
-let new: Ticket = Ticket(client: ClientInfo(address: "a"))
-#expect(old.acquire(.watch) == nil && old.acquire(.watch) == nil)
-for ticket in [old, new] { ticket.move(to: usage) }
-#expect(new.acquire(.watch)?.limit == .watches)
-#expect(old.acquire(.waiter) == nil && new.acquire(.waiter)?.limit == .waiters)
-old.release(.watch)
-#expect(new.acquire(.watch) == nil && new.acquire(.watch) != nil)
-for ticket in [old, new, old] { ticket.closeAccount() }
-#expect(usage.slots.isEmpty)
-}
+    @Test func `watches and waiters count until they end, also if they are older than the limit`() {
+        var limits: RateLimits = RateLimits()
+        limits.watches = 2
+        limits.waiters = 1
+        let usage: ClientUsage = RateLimiter().account(of: .user("zoe"), limits, at: .zero)
+        let old: Ticket = Ticket(client: ClientInfo(address: "a"))
+        let new: Ticket = Ticket(client: ClientInfo(address: "a"))
+        #expect(old.acquire(.watch) == nil && old.acquire(.watch) == nil)
+        for ticket in [old, new] { ticket.move(to: usage) }
+        #expect(new.acquire(.watch)?.limit == .watches)
+        #expect(old.acquire(.waiter) == nil && new.acquire(.waiter)?.limit == .waiters)
+        old.release(.watch)
+        #expect(new.acquire(.watch) == nil && new.acquire(.watch) != nil)
+        for ticket in [old, new, old] { ticket.closeAccount() }
+        #expect(usage.slots.isEmpty)
+    }
 
     @Test func `idle clients are evicted, and an active client's account number is not reused`() {
         let limiter = RateLimiter()
@@ -109,7 +109,8 @@ for ticket in [old, new, old] { ticket.closeAccount() }
         #expect(numbers == Set(1...RateLimiter.maxClients))
         #expect(limiter.account(of: .address("7"), RateLimits(), at: .zero + .seconds(11)).number == 8)
         for client in 0..<20 {
-            let number = limiter.account(of: .user("\(client)"), RateLimits(), at: .zero + .seconds(12)).number
+            let number = limiter.account(of: .user("\(client)"), RateLimits(), at: .zero + .seconds(12))
+                .number
             #expect(numbers.contains(number) && number != 8)
         }
         #expect(limiter.count == 21)

@@ -38,7 +38,10 @@ final class TestNode: ConsulBackend {
     var holdsJobs = false
     private(set) var jobCount = 0
     private var jobs: [() -> Void] = []
-    private(set) lazy var server = ConsulServer(backend: self, admission: AdmissionControl(host: self, policy: TransportPolicy(), limiter: RateLimiter()), datacenter: "dc1")
+    private(set) lazy var server = ConsulServer(
+        backend: self,
+        admission: AdmissionControl(host: self, policy: TransportPolicy(), limiter: RateLimiter()),
+        datacenter: "dc1")
 
     init() { apply(.coordinate(.agree(.consulAPI))) }
 
@@ -53,7 +56,8 @@ final class TestNode: ConsulBackend {
     {
         let exchange = Exchange()
         let call = ConsulCall(
-            Request(method: method, target: "/v1/" + path, body: Array(body.utf8)), from: ClientInfo(address: address), on: exchange, datacenter: "dc1")
+            Request(method: method, target: "/v1/" + path, body: Array(body.utf8)),
+            from: ClientInfo(address: address), on: exchange, datacenter: "dc1")
         exchange.call = call
         server.begin(call)
         server.deliver()
@@ -98,18 +102,22 @@ final class TestNode: ConsulBackend {
 
 /// A replica that is up to date, and whose clients have no passwords.
 extension TestNode: AdmissionHost {
-var wall: WallTime { WallTime(milliseconds: 1) }
-var authTime: WallTime { wall }
-var access: AccessSummary { AccessSummary(keyspace.access) }
-var accessState: Access { keyspace.access }
-var outage: Refusal? { nil }
-var hasBeenCurrent: Bool { true }
-var hasFailed: Bool { false }
-var startupState: AuthReadiness.NodeState { .init(appliedIndex: .zero, hasLeader: true, hasLostData: false, now: now) }
+    var wall: WallTime { WallTime(milliseconds: 1) }
+    var authTime: WallTime { wall }
+    var access: AccessSummary { AccessSummary(keyspace.access) }
+    var accessState: Access { keyspace.access }
+    var outage: Refusal? { nil }
+    var hasBeenCurrent: Bool { true }
+    var hasFailed: Bool { false }
+    var startupState: AuthReadiness.NodeState {
+        .init(appliedIndex: .zero, hasLeader: true, hasLostData: false, now: now)
+    }
 
-func readIndex(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
-func refreshAccess(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
-func isRecoveryToken(_: Redacted) -> Bool { false }
-func isVerified(_: Redacted, of _: String) -> Bool { false }
-func verify(_: Redacted, of _: String, from _: String, then: @escaping (PasswordVerdict) -> Void) { then(.wrong) }
+    func readIndex(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
+    func refreshAccess(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
+    func isRecoveryToken(_: Redacted) -> Bool { false }
+    func isVerified(_: Redacted, of _: String) -> Bool { false }
+    func verify(_: Redacted, of _: String, from _: String, then: @escaping (PasswordVerdict) -> Void) {
+        then(.wrong)
+    }
 }

@@ -54,7 +54,7 @@ for n in $(seq 120); do
     case $code in 20?) ;; *) refused=$((refused + 1)) ;; esac
 done
 check "with the leader's disk full writes go on through all nodes ($refused of 120 were refused)" [ "$refused" -le 3 ]
-check "another node leads" [ "$(leader)" != 1 ]
+check "another node leads" differs 1 "$(leader)"
 same "the full one says that it is not ready" 503 "$(status "$(url 1)/readyz")"
 rm "$WORK/n1/filler"
 is_ready() { [ "$(status "$(url 1)/readyz")" = 200 ]; }

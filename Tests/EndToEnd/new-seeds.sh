@@ -6,7 +6,7 @@ export SEED=${SEED:-$(date +%s)}
 # More than one run gets through, so that the ranges of two runs do not overlap.
 seeds_per_run=1000000
 say "SEED=$SEED"
-for profile in lite std members scarce lifecycle placement planner; do
+for profile in lite std members scarce lifecycle placement planner node; do
     check "the simulator's profile $profile" \
         "$PARLEY_BIN" simulate --profile "$profile" --from $((SEED * seeds_per_run)) --minutes "${MINUTES:-4}"
 done

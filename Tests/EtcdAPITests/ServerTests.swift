@@ -20,13 +20,13 @@ private final class Node: EtcdReplica, EtcdAuthority {
     }
 
     func limit(_ configure: (inout RateLimits) -> Void) {
-var limits: RateLimits = RateLimits()
-limits.user = RateLimits.defaultUser
-configure(&limits)
-keyspace.set(limits)
-}
+        var limits: RateLimits = RateLimits()
+        limits.user = RateLimits.defaultUser
+        configure(&limits)
+        keyspace.set(limits)
+    }
 
-func put(_ key: String, bytes: Int = 1) {
+    func put(_ key: String, bytes: Int = 1) {
         apply(
             .put(
                 key: Array(key.utf8), value: .init(repeating: 1, count: bytes), guard: nil,
@@ -58,23 +58,26 @@ func put(_ key: String, bytes: Int = 1) {
     }
 }
 
-
 /// A replica that is up to date, and whose clients have no passwords.
 extension Node: AdmissionHost {
-var wall: WallTime { WallTime(milliseconds: 1) }
-var authTime: WallTime { wall }
-var access: AccessSummary { AccessSummary(keyspace.access) }
-var accessState: Access { keyspace.access }
-var outage: Refusal? { nil }
-var hasBeenCurrent: Bool { true }
-var hasFailed: Bool { false }
-var startupState: AuthReadiness.NodeState { .init(appliedIndex: .zero, hasLeader: true, hasLostData: false, now: now) }
+    var wall: WallTime { WallTime(milliseconds: 1) }
+    var authTime: WallTime { wall }
+    var access: AccessSummary { AccessSummary(keyspace.access) }
+    var accessState: Access { keyspace.access }
+    var outage: Refusal? { nil }
+    var hasBeenCurrent: Bool { true }
+    var hasFailed: Bool { false }
+    var startupState: AuthReadiness.NodeState {
+        .init(appliedIndex: .zero, hasLeader: true, hasLostData: false, now: now)
+    }
 
-func readIndex(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
-func refreshAccess(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
-func isRecoveryToken(_: Redacted) -> Bool { false }
-func isVerified(_: Redacted, of _: String) -> Bool { false }
-func verify(_: Redacted, of _: String, from _: String, then: @escaping (PasswordVerdict) -> Void) { then(.wrong) }
+    func readIndex(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
+    func refreshAccess(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
+    func isRecoveryToken(_: Redacted) -> Bool { false }
+    func isVerified(_: Redacted, of _: String) -> Bool { false }
+    func verify(_: Redacted, of _: String, from _: String, then: @escaping (PasswordVerdict) -> Void) {
+        then(.wrong)
+    }
 }
 
 private final class Client: CallChannel {
@@ -100,12 +103,12 @@ private final class Client: CallChannel {
 @Suite struct ServerTests {
     private let node = Node()
     private let server: EtcdServer
-private let admission: AdmissionControl
+    private let admission: AdmissionControl
 
     init() {
-admission = AdmissionControl(host: node, policy: TransportPolicy(), limiter: RateLimiter())
-server = EtcdServer(replica: node, authority: node, admission: admission)
-}
+        admission = AdmissionControl(host: node, policy: TransportPolicy(), limiter: RateLimiter())
+        server = EtcdServer(replica: node, authority: node, admission: admission)
+    }
 
     @discardableResult private func call(_ method: EtcdMethod, _ request: String) -> Client {
         let client = Client()
@@ -113,7 +116,7 @@ server = EtcdServer(replica: node, authority: node, admission: admission)
         client.call = call
         call.receive(Array(request.utf8))
         admission.updateAccount(of: call)
-server.begin(call)
+        server.begin(call)
         return client
     }
 
@@ -254,23 +257,23 @@ server.begin(call)
     }
 
     @Test func `each further watch on a stream counts as a request`() {
-node.limit { $0.requests = 2 }
-let client: Client = watchAll()
-for _ in 0..<5 { client.call?.receive(Array(#"{"create_request":{"key":"YQ=="}}"#.utf8)) }
-#expect(server.watcherCount == 3)
-}
+        node.limit { $0.requests = 2 }
+        let client: Client = watchAll()
+        for _ in 0..<5 { client.call?.receive(Array(#"{"create_request":{"key":"YQ=="}}"#.utf8)) }
+        #expect(server.watcherCount == 3)
+    }
 
-@Test func `a blocked lock is a waiter, and leaves the queue if it is refused`() {
-node.limit { $0.waiters = 1 }
-let clients: [Client] = (1...3).map { lease in
-call(.leaseGrant, #"{"TTL":60,"ID":\#(lease)}"#)
-return call(.lock, #"{"name":"YQ==","lease":\#(lease)}"#)
-}
-#expect(clients.map { $0.call?.isFinished } == [true, false, true])
-#expect(node.keyspace.countKeys(in: .all, upTo: 9) == 2)
-}
+    @Test func `a blocked lock is a waiter, and leaves the queue if it is refused`() {
+        node.limit { $0.waiters = 1 }
+        let clients: [Client] = (1...3).map { lease in
+            call(.leaseGrant, #"{"TTL":60,"ID":\#(lease)}"#)
+            return call(.lock, #"{"name":"YQ==","lease":\#(lease)}"#)
+        }
+        #expect(clients.map { $0.call?.isFinished } == [true, false, true])
+        #expect(node.keyspace.countKeys(in: .all, upTo: 9) == 2)
+    }
 
-@Test func `every observer sees each leader of its own election`() {
+    @Test func `every observer sees each leader of its own election`() {
         let observers = ["YQ==", "Yg==", "YQ=="].map { call(.observe, #"{"name":"\#($0)"}"#) }
         for key in ["a/2", "b/1", "a/1", "a/2"] { node.put(key) }
         node.apply(.deleteRange(.only(Array("a/2".utf8))))

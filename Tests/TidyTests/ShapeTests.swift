@@ -177,6 +177,8 @@ import Testing
         "CWebUI": "embedded files, each with a header comment",
         "COpenSSL": "a module map and wrappers for OpenSSL's macros",
         "CNghttp2": "a module map",
+        "CSimulation": "explained in the overview of NodeSimulator",
+        "CSimulationPreload": "explained in the overview of NodeSimulator",
         "GRPC": "a thin layer over nghttp2, explained in the overview of EtcdAPI",
         "DNS": "the message format of RFC 1035, and the names that the manual explains",
         "Cryptography": "thin wrappers for OpenSSL",

@@ -24,6 +24,7 @@ struct OutageDetector: Sendable {
         quiescentGap = options.quiescentHeartbeatInterval
         confirmation = options.electionTimeout.lowerBound
         initialTerm = term
+        if isPlanted(.overlooksOutage) { suspectsOutage = false }
     }
 
     /// Records that this node leads or follows a working leader. Returns whether that ends a long gap.
@@ -53,6 +54,7 @@ struct OutageDetector: Sendable {
     mutating func recordQuiescence() { isQuiescent = true }
 
     mutating func suspectOutage() {
+        if isPlanted(.overlooksOutage) { return }
         suspectsOutage = true
         confirmedAt = .never
     }

@@ -25,8 +25,8 @@ package enum NodeSimulation {
         seed: UInt64, programs: Programs, trace: ((Instant, String) -> Void)?
     ) -> ProcessSimulation.Result {
         let scheduler: Scheduler = Scheduler(seed: seed, trace: trace)
-        // The path of a Unix socket must be short.
-        let directory: String = "/tmp/parley-simulation-" + hexadecimal(Entropy.seed(), digits: 16)
+        // TMPDIR may be too long for the path of a Unix socket.
+        let directory: String = "\(P_tmpdir)/parley-simulation-" + hexadecimal(Entropy.seed(), digits: 16)
         var cluster: Cluster?
         _ = ProcessLimits.raiseDescriptorLimit(descriptors)
         simulation_pin(1)

@@ -7,11 +7,10 @@ import Testing
 
 @Suite struct AuditRecorderTests {
     private let harness: ComponentHarness
-    
 
     init() throws {
         harness = try ComponentHarness()
-harness.services.auditor.register(with: harness.scheduler)
+        harness.services.auditor.register(with: harness.scheduler)
     }
 
     private var records: [AuditRecord] { harness.services.auditTrail.newest(AuditQuery(), limit: 10) }

@@ -36,7 +36,7 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
 
     func respond(to handle: RequestHandle, _ response: Response) {
         if isWaiting(handle) { responses[handle] = response }
-close(handle)
+        close(handle)
     }
 
     func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool {
@@ -54,9 +54,9 @@ close(handle)
 
     func endStream(_ handle: RequestHandle, _ last: [UInt8]) { if write(handle, last) { close(handle) } }
     func close(_ handle: RequestHandle) {
-waiting.remove(handle)
-holders.removeValue(forKey: handle)?.closeAccount()
-}
+        waiting.remove(handle)
+        holders.removeValue(forKey: handle)?.closeAccount()
+    }
     func isWaiting(_ handle: RequestHandle) -> Bool { waiting.contains(handle) }
     func isStreaming(_ handle: RequestHandle) -> Bool { isWaiting(handle) && streaming.contains(handle) }
     func connectionInfo(of handle: RequestHandle) -> ConnectionInfo { ConnectionInfo(address: "127.0.0.1") }
@@ -72,10 +72,10 @@ holders.removeValue(forKey: handle)?.closeAccount()
     func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount) {}
     func silence(of handle: RequestHandle) -> Instant.TimeAmount { .zero }
 
-func connections(of _: Int) -> Int { 0 }
-func bytes(of _: Int) -> UInt64 { 0 }
-func assignConnection(of _: RequestHandle, to _: Int) -> Bool { false }
-func closeAccount(of ticket: Ticket, after handle: RequestHandle) { holders[handle] = ticket }
+    func connections(of _: Int) -> Int { 0 }
+    func bytes(of _: Int) -> UInt64 { 0 }
+    func assignConnection(of _: RequestHandle, to _: Int) -> Bool { false }
+    func closeAccount(of ticket: Ticket, after handle: RequestHandle) { holders[handle] = ticket }
 }
 
 /// Records what would be sent to peers.
@@ -106,10 +106,12 @@ final class ComponentHarness {
     let gate: ConnectionAdmission
     let datagrams: DatagramTransport
     let services: RequestServices
-let passwordQueue: Mailbox<PasswordJob?>
-/// The requests that ``route(_:fields:)`` has passed to their handlers.
-private(set) var dispatched: Set<RequestHandle> = []
-private lazy var router: RequestRouter = RequestRouter(services: services, gate: gate, peers: { _, _ in }, dispatch: { [unowned self] in dispatched.insert($2) })
+    let passwordQueue: Mailbox<PasswordJob?>
+    /// The requests that ``route(_:fields:)`` has passed to their handlers.
+    private(set) var dispatched: Set<RequestHandle> = []
+    private lazy var router: RequestRouter = RequestRouter(
+        services: services, gate: gate, peers: { _, _ in },
+        dispatch: { [unowned self] in dispatched.insert($2) })
     let transport = FakeTransport()
     let peers = FakePeerChannel()
     let scheduler = TurnScheduler()
@@ -141,9 +143,10 @@ private lazy var router: RequestRouter = RequestRouter(services: services, gate:
         datagrams = DatagramTransport(
             socket: try UDPSocket(on: "127.0.0.1:0"), environment: environment, processID: 1)
         passwordQueue = try Mailbox(capacity: 4)
-services = RequestServices(
+        services = RequestServices(
             core: core, transport: transport, accounting: transport, gate: gate, datagrams: datagrams,
-            auditFile: nil, processID: 1, admissionHost: AdmissionAdapter(core: core, passwordQueue: passwordQueue, recoveryToken: nil))
+            auditFile: nil, processID: 1,
+            admissionHost: AdmissionAdapter(core: core, passwordQueue: passwordQueue, recoveryToken: nil))
         guard members == 1 else { return }
         advance(by: .seconds(2))
         core.step(.timeout)
@@ -195,18 +198,18 @@ services = RequestServices(
     }
 
     /// Takes a GET through the request router and admission.
-func route(_ target: String, fields: [(name: String, value: String)] = []) -> RequestHandle {
-let handle: RequestHandle = transport.open()
-router.route(Request(method: .get, target: target, fields: [("Host", "n1")] + fields), on: handle)
-return handle
-}
+    func route(_ target: String, fields: [(name: String, value: String)] = []) -> RequestHandle {
+        let handle: RequestHandle = transport.open()
+        router.route(Request(method: .get, target: target, fields: [("Host", "n1")] + fields), on: handle)
+        return handle
+    }
 
-/// Reports success to everything that waits for a read index.
-func confirmReads() {
-for case .continuation(let resume) in core.pending.removeAll() { resume(nil) }
-}
+    /// Reports success to everything that waits for a read index.
+    func confirmReads() {
+        for case .continuation(let resume) in core.pending.removeAll() { resume(nil) }
+    }
 
-func status(of handle: RequestHandle) -> Int? { transport.responses[handle]?.status }
+    func status(of handle: RequestHandle) -> Int? { transport.responses[handle]?.status }
 
     /// The warnings since the last call.
     func takeWarnings() -> [String] {

@@ -13,7 +13,7 @@ import Testing
 
     init() throws {
         harness = try ComponentHarness()
-limits = harness.services.rateLimits
+        limits = harness.services.rateLimits
         let token = NewToken { ($0.id, $0.digest) = ("t0", Redacted([1])) }
         harness.commit(.act(BootstrapAccess { ($0.user, $0.token) = ("root", token) }))
     }
@@ -26,9 +26,9 @@ limits = harness.services.rateLimits
     }
 
     private func send() -> (isAdmitted: Bool, handle: RequestHandle) {
-let handle: RequestHandle = harness.route("/kv/a")
-harness.confirmReads()
-return (harness.dispatched.contains(handle), handle)
+        let handle: RequestHandle = harness.route("/kv/a")
+        harness.confirmReads()
+        return (harness.dispatched.contains(handle), handle)
     }
 
     @Test func `requests beyond the rate get 429 until the bucket refills`() {

@@ -64,6 +64,7 @@ package struct StartupReadiness: Sendable {
             }
         }
         pendingPeers = peers.filter { $0.value == .silent || !callers.contains($0.key) }.keys.sorted()
+        if isPlanted(.readyBeforeRebuild) { pendingGroups = [] }
         isReady = pendingGroups.isEmpty && (pendingPeers.isEmpty || now - startedAt >= Self.linkTimeout)
     }
 

@@ -192,13 +192,13 @@ private struct LineFields {
     private(set) var type: String?
     private var leaseID: String?
     private var timeToLive: Int64?
-private var expires: Bool = true
+    private var expires: Bool = true
 
     /// The key's lease: a new lease for this key alone if the line has a TTL, otherwise the lease that the
     /// line names.
     var lease: LeaseChoice? {
         guard expires else { return nil }
-return timeToLive.map { .dedicated(milliseconds: $0) } ?? leaseID.map { .existing($0) }
+        return timeToLive.map { .dedicated(milliseconds: $0) } ?? leaseID.map { .existing($0) }
     }
 
     /// Fields that an export writes but an import ignores, because imported keys get new revisions.
@@ -218,8 +218,9 @@ return timeToLive.map { .dedicated(milliseconds: $0) } ?? leaseID.map { .existin
                 case "lease": leaseID = try Self.checked(lease: reader.string())
                 case "ttl_ms": timeToLive = try Self.checked(timeToLive: reader.int64())
                 // Clamp to a valid TTL, so that a key that had almost expired is still imported.
-                case "remaining_ms": timeToLive = min(max(try reader.int64(), 1_000), Store.Limits.queueMilliseconds)
-case "expires": expires = try reader.bool()
+                case "remaining_ms":
+                    timeToLive = min(max(try reader.int64(), 1_000), Store.Limits.queueMilliseconds)
+                case "expires": expires = try reader.bool()
                 case let name where Self.ignoredFields.contains(name): try reader.skip()
                 default: throw Self.unknown(name)
                 }

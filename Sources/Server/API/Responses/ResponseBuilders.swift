@@ -63,7 +63,7 @@ extension HTTPAPI {
         if let lease = row.lease {
             json.field("lease", lease)
             if let remaining = times.remaining(lease) { json.field("remaining_ms", remaining) }
-if times.keepsKeys(lease) { json.field("expires", false) }
+            if times.keepsKeys(lease) { json.field("expires", false) }
         }
         json.endObject()
     }
@@ -80,11 +80,11 @@ struct LeaseTimes: Sendable {
     }
 
     /// Whether the lease is a Consul session that never expires, or only unlocks its keys when it does.
-func keepsKeys(_ lease: String) -> Bool {
-keyspace.session(lease).map { !$0.deletesKeys || timeLeft != nil && remaining(lease) == nil } ?? false
-}
+    func keepsKeys(_ lease: String) -> Bool {
+        keyspace.session(lease).map { !$0.deletesKeys || timeLeft != nil && remaining(lease) == nil } ?? false
+    }
 
-/// Returns the lease's remaining time in milliseconds.
+    /// Returns the lease's remaining time in milliseconds.
     func remaining(_ lease: String) -> Int64? {
         guard let timeLeft, let lease = keyspace.lease(lease) else { return nil }
         return timeLeft(lease.timer)

@@ -71,6 +71,7 @@ final class WatchHub {
         finishRemovals(limit: 1)
         if count == 0 || synced.isEmpty { revision = current }
         count += 1
+        if isPlanted(.etcdWatchSkipsHistory) { watcher.next = max(watcher.next, current) }
         place(watcher)
     }
 

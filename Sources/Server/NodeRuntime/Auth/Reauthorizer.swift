@@ -67,6 +67,7 @@ final class Reauthorizer: LoopComponent {
 
     /// Ends the open requests that are no longer allowed.
     private func reauthorize() {
+        if isPlanted(.skipsReauthorization) { return }
         let access: AccessSummary = AccessSummary(core.node.replica.keyspace.access)
         guard access.hasUsers else { return }
         var denied: [(handle: RequestHandle, problem: Problem)] = []

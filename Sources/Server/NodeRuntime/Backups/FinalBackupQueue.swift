@@ -96,6 +96,7 @@ final class FinalBackupQueue: EnvironmentAccess {
 
     /// Adds the root replica after the event loop has ended, and waits a limited time for all backups.
     func finish(root: BackupSource, isInterrupted: () -> Bool) {
+        if isPlanted(.skipsFinalBackup) { return }
         environment.now = Clock.now()
         let end: Instant = now + Self.shutdownTimeout
         for job in jobs.values { job.retry = FinalBackupRetry(at: now) }

@@ -41,7 +41,15 @@ final class AccessMirror: LoopComponent, AccessAuthority {
 
     /// Whether the copy includes every change that this node knows of.
     private var isCurrent: Bool { includes(root.accessVersion) }
-    func includes(_ rootVersion: UInt64) -> Bool { core.node.replica.keyspace.access.mirrors(rootVersion) }
+    func includes(_ rootVersion: UInt64) -> Bool {
+        if isPlanted(.mirrorKeepsTokens),
+            core.node.replica.keyspace.access.tokens.count
+                > root.core.node.replica.keyspace.access.tokens.count
+        {
+            return true
+        }
+        return core.node.replica.keyspace.access.mirrors(rootVersion)
+    }
     var hasResults: Bool { !completed.isEmpty }
 
     /// A quiescent group has no client, so it updates its copy when the next request wakes it.

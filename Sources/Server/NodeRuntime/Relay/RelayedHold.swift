@@ -81,6 +81,7 @@ final class RelayedHold: RelayedWork {
             skipsLine = false
         }
         if isLast { return end([]) }
+        if isPlanted(.relayKeepsHold) { return }
         if !writer.isReady() { end(Problem(.overloaded, "the client is not reading the stream")) }
     }
 
@@ -115,7 +116,10 @@ final class RelayedHold: RelayedWork {
     }
 
     func resume() {}
-    func clientClosed() { call.take()?.cancel(clientClosed: true) }
+    func clientClosed() {
+        if isPlanted(.relayKeepsHold) { return }
+        call.take()?.cancel(clientClosed: true)
+    }
     func endIfLongLived() { end(service.services.responder.api.shutdownLine()) }
 
     private func end(_ problem: Problem) {

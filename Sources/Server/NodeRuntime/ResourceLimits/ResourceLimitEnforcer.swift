@@ -168,7 +168,8 @@ final class ResourceLimitEnforcer: LoopComponent {
         account.condition.areDisksFull = shortage?.kind == .disk
         let own: Int = usage.localAllowance(state: ledger.total.state)
         let shared: Int = clusterAllowance
-        let bytes = shortage == nil ? min(own, shared) : 0
+        var bytes: Int = shortage == nil ? min(own, shared) : 0
+        if isPlanted(.namespaceIgnoresMemory), !environment.isRoot { bytes = usage.budget.limit }
         usage.earlyCheck = shortage == nil && own < min(shared, 64 << 20) ? now + .milliseconds(5) : .never
         core.node.allowWrites(bytes: bytes, reserve: usage.memoryReserve, at: now, wall: wall)
         core.sharedAllowance?.renew(bytes: bytes)

@@ -55,6 +55,7 @@ final class Scheduler {
 
     /// Starts a task. If it throws, the run fails.
     func spawn(_ body: @escaping () async throws -> Void) {
+        // The executor runs every task on this thread.
         nonisolated(unsafe) let task: () async -> Void = { [self] in
             do { try await body() } catch { fail(error) }
         }

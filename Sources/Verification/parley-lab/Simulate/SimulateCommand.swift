@@ -54,7 +54,7 @@ struct SimulateCommand: ParsableCommand {
     private func plant() throws(CommandFailure) {
         guard let name = clusters.plant else { return }
         #if PARLEY_PLANTED
-            if clusters.profile == .node, PlantedMachineBug(rawValue: name) != nil { return }
+            if clusters.profile == .node, PlantedNodeBug(rawValue: name) != nil { return }
             guard let bug = PlantedBug.allCases.first(where: { "\($0)" == name }) else {
                 throw .usage("--plant: there is no bug named \(name)")
             }

@@ -1,0 +1,31 @@
+/// A bug outside the consensus core that a test build can enable. The simulator's `node` profile must find
+/// each one (`Tests/EndToEnd/planted-nodes.sh`).
+public enum PlantedNodeBug: String, Sendable {
+    /// A node reports that it is ready before its replicas have been rebuilt.
+    case readyBeforeRebuild
+    /// A namespace's writes do not count against the node's memory.
+    case namespaceIgnoresMemory
+    /// A node stops without copying its last writes to the backups.
+    case skipsFinalBackup
+    /// Leases get no grace period after an outage.
+    case overlooksOutage
+    /// An etcd watch that resumes at an earlier revision skips the history.
+    case etcdWatchSkipsHistory
+    /// A relay keeps holding the lock of a client that has disconnected.
+    case relayKeepsHold
+    /// A namespace's copy of the users is not updated when a token is revoked.
+    case mirrorKeepsTokens
+    /// Open requests are not reauthorized.
+    case skipsReauthorization
+}
+
+#if PARLEY_PLANTED
+    private let planted: PlantedNodeBug? = plantedName.flatMap(PlantedNodeBug.init)
+
+    /// Whether `bug` is enabled in this process.
+    public func isPlanted(_ bug: PlantedNodeBug) -> Bool { planted == bug }
+#else
+    /// Always false: a production build has no planted bugs.
+    @inlinable @inline(__always)
+    public func isPlanted(_ bug: PlantedNodeBug) -> Bool { false }
+#endif

@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# The simulator's node profile must find each bug of PlantedNodeBug.swift, or the named ones, with a seed that passes
+# without the bug. PLANTED_BIN saves the build.
+set -euo pipefail
+# shellcheck source=Tests/EndToEnd/checks.sh
+. "$(dirname "$0")/checks.sh"
+cd "$(dirname "$0")/../.."
+[ -n "${PLANTED_BIN:-}" ] || swift build -c release -Xswiftc -DPARLEY_PLANTED --scratch-path .build-planted -debug-info-format none
+export PARLEY_BIN=${PLANTED_BIN:-.build-planted/release/parley}
+max_seeds=300
+
+verdict() { { "$PARLEY_BIN" simulate --profile node "$@" || true; } | tail -1; }
+finds() { # finds BUG
+    local seed result
+    for ((seed = 1; seed <= max_seeds; seed++)); do
+        result=$(verdict --seed "$seed" --plant "$1")
+        [ "$result" != passed ] || continue
+        echo "$1: seed $seed ${result:0:200}"
+        [[ $result == "failed at"* && $(verdict --seed "$seed") == passed ]]
+        return
+    done
+    return 1
+}
+
+bugs=("$@")
+[ $# -gt 0 ] || mapfile -t bugs < <(sed -n 's/^    case //p' Sources/Core/Primitives/PlantedNodeBug.swift)
+for bug in "${bugs[@]}"; do check "$bug is found" finds "$bug"; done
+summary
