@@ -125,12 +125,16 @@ let package = Package(
             name: "CNghttp2", path: "Sources/Server/CNghttp2", pkgConfig: "libnghttp2",
             providers: [.apt(["libnghttp2-dev"])]),
         target("Server/GRPC", ["Primitives", "CNghttp2"]),
+        target("Server/DiskIO", ["Primitives", "Platform", "WAL"]),
         target("Server/Workers", ["Primitives", "Platform"]),
         target("Server/Telemetry", ["Primitives", "Platform", log]),
 
         // Node
         target("Server/HTTPServer", ["Primitives", "HTTP", "Platform", "TLS"]),
         target("Server/PeerTransport", ["Primitives", "Platform", "Curl"]),
+        target(
+            "Server/BackupStorage",
+            ["Primitives", "HTTP", "Store", "WAL", "API", "Platform", "DiskIO", "Curl", "Cryptography"]),
         target("Server/DNS", ["Primitives"], pure),
         target("Server/Admission", ["Primitives", "Store", "Cryptography"], pure),
         target("Server/COpenAPI"),
@@ -155,7 +159,8 @@ let package = Package(
                 "ConsulAPI",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
                 "Watches", "Cryptography", "GRPC", "EtcdAPI", "Admission",
-                "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Workers",
+                "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Workers", "DiskIO",
+                "BackupStorage",
             ]),
 
         // Client library and command line
@@ -257,7 +262,7 @@ let package = Package(
             [
                 "NodeCore", "API", "Clocks", "Consensus", "Curl", "FaultInjection", "Gossip", "HTTP",
                 "HTTPServer",
-                "Links", "Diagnostics", "PeerTransport", "Workers",
+                "Links", "Diagnostics", "PeerTransport", "Workers", "DiskIO", "BackupStorage",
                 "Platform", "Primitives", "Replication", "Cryptography", "Store", "WAL", "WatchProtocol",
                 "Watches",
                 "Wire", "TLS", "Admission",
@@ -266,7 +271,7 @@ let package = Package(
         tests(
             "Simulator",
             [
-                "Linearizability", "NodeCore", "NodeRuntime", "Replication", "Wire", "WAL", "Store",
+                "Linearizability", "NodeCore", "DiskIO", "Replication", "Wire", "WAL", "Store",
                 "Consensus",
                 "Primitives",
             ], exclude: ["RecordedLog.txt"]),

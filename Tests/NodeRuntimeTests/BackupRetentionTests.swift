@@ -1,10 +1,12 @@
 import Consensus
+import DiskIO
 import Platform
 import Primitives
 import Store
 import Testing
 import WAL
 
+@testable import BackupStorage
 @testable import NodeRuntime
 
 private func minute(_ number: Int) -> WallTime {

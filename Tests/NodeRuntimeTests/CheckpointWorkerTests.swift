@@ -1,4 +1,5 @@
 import Consensus
+import DiskIO
 import HTTPServer
 import NodeCore
 import Platform

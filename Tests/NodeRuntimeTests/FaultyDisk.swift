@@ -1,5 +1,6 @@
 // A disk that fails or stalls on demand, with real files behind it.
 
+import DiskIO
 import Platform
 import Primitives
 import Synchronization

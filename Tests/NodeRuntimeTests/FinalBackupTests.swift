@@ -1,4 +1,5 @@
 import Consensus
+import DiskIO
 import NodeCore
 import Platform
 import Primitives
@@ -6,6 +7,7 @@ import Store
 import Testing
 import WAL
 
+@testable import BackupStorage
 @testable import NodeRuntime
 
 private let cluster: ClusterID = ClusterID(7)

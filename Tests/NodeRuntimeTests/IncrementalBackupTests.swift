@@ -4,6 +4,7 @@ import Primitives
 import Store
 import Testing
 
+@testable import BackupStorage
 @testable import NodeRuntime
 
 /// A log whose entry number `n` sets the key `n` to `label`, at second `n` after `start`.

@@ -1,8 +1,10 @@
+import DiskIO
 import Glibc
 import Platform
 import Testing
 import WAL
 
+@testable import BackupStorage
 @testable import NodeRuntime
 
 @Suite struct FilePermissionTests {

@@ -2,6 +2,7 @@ import Glibc
 import Testing
 import WAL
 
+@testable import DiskIO
 @testable import NodeRuntime
 
 @Suite struct PosixDiskTests {

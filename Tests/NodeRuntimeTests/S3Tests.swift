@@ -1,6 +1,7 @@
 import Primitives
 import Testing
 
+@testable import BackupStorage
 @testable import NodeRuntime
 
 @Suite struct S3Tests {

@@ -2,6 +2,7 @@
 
 import API
 import Consensus
+import DiskIO
 import Glibc
 import HTTP
 import NodeCore

@@ -1,7 +1,7 @@
 import Consensus
+import DiskIO
 import Glibc
 import NodeCore
-import NodeRuntime
 import Primitives
 import Replication
 import Store

@@ -47,7 +47,8 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "WatchProtocol": (["Primitives", "JSON", "Store"], []),
     ],
     [
-        "Watches": (["Primitives", "JSON", "Store", "WatchProtocol"], [])
+        "DiskIO": (["Primitives", "Platform", "WAL"], ["Glibc"]),
+        "Watches": (["Primitives", "JSON", "Store", "WatchProtocol"], []),
     ],
     [
         "CLISupport": (
@@ -89,6 +90,10 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Wire": (["Primitives", "Clocks", "JSON", "Consensus", "Replication"], []),
     ],
     [
+        "BackupStorage": (
+            ["Primitives", "HTTP", "Store", "WAL", "API", "Platform", "DiskIO", "Curl", "Cryptography"],
+            ["Glibc", "Synchronization"]
+        ),
         "NodeCore": (["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], []),
         "Linearizability": (["Primitives", "JSON"], []),
     ],
@@ -104,7 +109,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "NodeRuntime": (
             [
-                "DNS", "Workers",
+                "DNS", "Workers", "DiskIO", "BackupStorage",
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
                 "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
                 "Watches", "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Cryptography",
@@ -143,22 +148,26 @@ private let onlyIn: [String: [String: Set<String>]] = [
     // File system access, and a thread that blocks on it.
     "NodeRuntime": [
         "Glibc": [
-            "PosixDisk.swift", "ReadOnlyDisk.swift", "SecretReloader.swift",
+            "SecretReloader.swift",
             "ClusterKeys.swift",
-            "AuditFile.swift", "BackupInput.swift", "BackupDestination.swift", "S3Credentials.swift",
+            "AuditFile.swift", "BackupInput.swift",
         ],
         // Authorization runs on the node's thread, using data that another thread has read.
         "Synchronization": [
             "ConnectionAdmission.swift", "SecretReloader.swift", "AuditFile.swift", "InjectedDiskDelay.swift",
             "DigestJob.swift",
-            "Discovery.swift", "S3Bucket.swift", "PeerKeyring.swift", "BackupDestination.swift",
+            "Discovery.swift", "PeerKeyring.swift",
         ],
-        // Used for S3 backups. Peer traffic goes through PeerTransport, which is given the credentials.
+        // Used for probes. Peer traffic goes through PeerTransport, which is given the credentials.
         "Curl": [
-            "S3Client.swift", "PeerCredentials.swift", "PeerProbe.swift", "RunNode.swift",
+            "PeerCredentials.swift", "PeerProbe.swift", "RunNode.swift",
             "SecretClient.swift", "ProbeThread.swift",
             "SecretExchange.swift",
         ],
+    ],
+    "BackupStorage": [
+        "Glibc": ["BackupDirectory.swift", "S3Credentials.swift"], "Curl": ["S3Client.swift"],
+        "Synchronization": ["BackupDirectory.swift", "S3Bucket.swift"],
     ],
     // Reads the process environment.
     "Curl": ["Glibc": ["ClientFiles.swift"]],

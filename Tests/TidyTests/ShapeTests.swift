@@ -181,6 +181,7 @@ import Testing
         "CSimulationPreload": "explained in the overview of NodeSimulator",
         "GRPC": "a thin layer over nghttp2, explained in the overview of EtcdAPI",
         "DNS": "the message format of RFC 1035, and the names that the manual explains",
+        "DiskIO": "the system calls behind the Disk protocol of WAL",
         "Cryptography": "thin wrappers for OpenSSL",
         "Primitives": "small independent types",
         "Curl": "a thin layer over libcurl, explained in PeerTransport's overview",

@@ -1,6 +1,7 @@
 import API
 import Admission
 import Consensus
+import DiskIO
 import HTTP
 import HTTPServer
 import NodeCore

@@ -1,4 +1,5 @@
 import API
+import BackupStorage
 import Consensus
 import Diagnostics
 import NodeCore

@@ -1,5 +1,7 @@
 // The worker that copies one snapshot to the scheduled backup destination and applies the retention policy.
+import BackupStorage
 import Consensus
+import DiskIO
 import NodeCore
 import Platform
 import Primitives

@@ -1,3 +1,4 @@
+import BackupStorage
 import Platform
 import Primitives
 import Store

@@ -1,6 +1,7 @@
 // The worker that reads backups for clients, so that a slow read of an old file blocks nothing else.
 import API
 import Consensus
+import DiskIO
 import NodeCore
 import Platform
 import Primitives

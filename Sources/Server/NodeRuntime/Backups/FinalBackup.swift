@@ -1,4 +1,6 @@
+import BackupStorage
 import Consensus
+import DiskIO
 import NodeCore
 import Platform
 import Primitives

@@ -1,5 +1,6 @@
 // Incremental backups: the log entries between full backups, copied to the same destination. They allow a
 // restore to any later time.
+import BackupStorage
 import Consensus
 import NodeCore
 import Platform

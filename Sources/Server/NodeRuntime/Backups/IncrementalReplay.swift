@@ -1,5 +1,7 @@
 // Rolls a full backup forward to a later time, by replaying incremental files from the same cluster.
+import BackupStorage
 import Consensus
+import DiskIO
 import Primitives
 import Store
 

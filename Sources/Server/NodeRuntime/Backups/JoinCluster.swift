@@ -1,6 +1,7 @@
 // Creates the data directory of a node that joins a running cluster. It starts from a backup, so only later
 // entries need to be replicated.
 import Consensus
+import DiskIO
 import NodeCore
 import Platform
 import Primitives

@@ -1,4 +1,5 @@
 import Consensus
+import DiskIO
 import NodeCore
 import Platform
 import Primitives

@@ -1,5 +1,6 @@
 // Reads the surviving data directories of a cluster that has permanently lost its quorum.
 import Consensus
+import DiskIO
 import NodeCore
 import Platform
 public import Primitives

@@ -1,6 +1,8 @@
 // Offline operations on a backup file: verification and restore.
 import API
+import BackupStorage
 import Consensus
+import DiskIO
 import NodeCore
 import Platform
 public import Primitives

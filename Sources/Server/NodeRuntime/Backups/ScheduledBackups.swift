@@ -1,5 +1,6 @@
 // Backups that a node writes on a schedule, preferably to another machine.
 import API
+import BackupStorage
 import Consensus
 import Diagnostics
 import NodeCore
@@ -11,12 +12,7 @@ import Telemetry
 
 /// The settings for a node's scheduled backups.
 public struct ScheduledBackups: Sendable {
-    /// The directory or URL, as the operator gave it.
-    private(set) var destination: String
-    /// The S3 bucket's settings; nil if the destination is a directory.
-    private var bucket: S3BucketSettings?
-    /// The directory that contains the destination, if that is a namespace's subdirectory.
-    private var parent: String?
+    private var target: BackupTarget
     /// The time between full backups.
     let interval: Instant.TimeAmount
     let retention: BackupRetention
@@ -24,20 +20,16 @@ public struct ScheduledBackups: Sendable {
     /// Creates the settings for backups to a directory, which is created if it is missing, or to a bucket
     /// URL, for which the `AWS_…` variables are read.
     public init(
-        to destination: String, every interval: Instant.TimeAmount, count: Int, variables: VariableLookup
+        to destination: String, every interval: Instant.TimeAmount, count: Int, variables: (String) -> String?
     ) throws(StartError) {
         guard !destination.isEmpty else { throw .usage("--backup-to is empty: give a directory or a bucket") }
         guard !destination.utf8.contains(where: { $0 < 32 }) else {
             throw .usage("--backup-to has a control character, such as a Windows line ending")
         }
-        (self.destination, self.interval) = (destination, interval)
+        self.interval = interval
         retention = BackupRetention(count: count, interval: interval)
-        guard destination.firstRange(of: "://") != nil else {
-            bucket = nil
-            return
-        }
         do throws(BackupError) {
-            bucket = try S3BucketSettings(destination, variables: variables)
+            target = try BackupTarget(destination, variables: variables)
         } catch {
             // The message omits the URL, which may contain a password.
             throw .usage("--backup-to: \(error)")
@@ -47,9 +39,7 @@ public struct ScheduledBackups: Sendable {
     /// Returns the same settings for a subdirectory of the destination.
     func inSubdirectory(_ name: String) -> ScheduledBackups {
         var settings = self
-        settings.parent = destination
-        settings.destination += destination.hasSuffix("/") ? name : "/\(name)"
-        settings.bucket = bucket.map { S3BucketSettings($0, subdirectory: name) }
+        settings.target = target.subdirectory(name)
         return settings
     }
 
@@ -58,12 +48,10 @@ public struct ScheduledBackups: Sendable {
         max(.seconds(1), Instant.TimeAmount(nanoseconds: interval.nanoseconds / 60))
     }
 
-    func open() throws -> any BackupDestination {
-        if let bucket { return S3Bucket(bucket) }
-        // A namespace may be backed up before the root replica has created the parent.
-        if let parent { _ = try BackupDirectory(parent) }
-        return try BackupDirectory(destination)
-    }
+    /// The directory or URL, as the operator gave it.
+    var destination: String { target.text }
+
+    func open() throws -> any BackupDestination { try target.open() }
 }
 
 /// A full backup that incremental files can follow.

@@ -2,6 +2,7 @@ import API
 import Admission
 import Consensus
 import Diagnostics
+import DiskIO
 import HTTP
 import NodeCore
 import Primitives

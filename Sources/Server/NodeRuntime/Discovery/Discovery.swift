@@ -1,3 +1,4 @@
+import DiskIO
 import Platform
 import Primitives
 import Store

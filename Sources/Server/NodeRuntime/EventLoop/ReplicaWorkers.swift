@@ -1,4 +1,5 @@
 import API
+import DiskIO
 import NodeCore
 import Platform
 import Primitives

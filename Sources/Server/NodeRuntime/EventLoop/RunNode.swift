@@ -1,8 +1,10 @@
 import API
 import Admission
+import BackupStorage
 import Clocks
 import Consensus
 import Curl
+import DiskIO
 import Gossip
 import HTTP
 import HTTPServer

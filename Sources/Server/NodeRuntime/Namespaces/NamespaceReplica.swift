@@ -1,5 +1,7 @@
 import API
+import BackupStorage
 import Consensus
+import DiskIO
 import HTTP
 import NodeCore
 import Platform

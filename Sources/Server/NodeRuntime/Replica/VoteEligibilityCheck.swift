@@ -1,5 +1,6 @@
 import API
 import Consensus
+import DiskIO
 import HTTP
 import NodeCore
 import PeerTransport

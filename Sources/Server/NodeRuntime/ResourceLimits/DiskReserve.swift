@@ -1,3 +1,4 @@
+import DiskIO
 import WAL
 
 /// A file that reserves disk space, so that deleting data leads out of a disk that other programs have

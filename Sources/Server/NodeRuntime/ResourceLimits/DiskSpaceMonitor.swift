@@ -1,5 +1,6 @@
 import API
 import Consensus
+import DiskIO
 import NodeCore
 import Platform
 import Primitives

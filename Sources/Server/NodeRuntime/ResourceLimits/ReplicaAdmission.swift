@@ -1,3 +1,4 @@
+import DiskIO
 import HTTPServer
 import Platform
 import TLS

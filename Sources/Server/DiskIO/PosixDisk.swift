@@ -15,8 +15,8 @@ public struct PosixDisk: Disk, Sendable {
     /// Creates a handle to the real file system.
     public init() {}
 
-    /// The disk for the root replica's threads, whose failure would end the process.
-    static var waitingForDescriptors: PosixDisk {
+    /// The disk for the root replica's workers, whose failure would end the process.
+    package static var waitingForDescriptors: PosixDisk {
         var disk: PosixDisk = PosixDisk()
         disk.descriptorTimeout = .seconds(60)
         return disk

@@ -1,23 +1,31 @@
-import Cryptography
 // Identifies the backup files that belong to a node.
+import Cryptography
 import Platform
-import Primitives
+package import Primitives
 
 /// The identity of the node that writes backups. Cluster and node names are not unique, so file ownership
 /// also depends on random IDs.
-struct BackupOwner: Sendable {
-    let node: String
+package struct BackupOwner: Sendable {
+    package let node: String
     /// The random ID of the node's data directory.
-    let writer: UInt64
-    let history: HistoryID?
+    package let writer: UInt64
+    package let history: HistoryID?
+
+    package init(node: String, writer: UInt64, history: HistoryID?) {
+        self.node = node
+        self.writer = writer
+        self.history = history
+    }
 
     /// The owner tag in this node's backup file names. It is the history ID (the cluster's random identity)
     /// if there is one, so that a node still owns its files after losing its disk.
-    var tag: UInt64 { history?.rawValue ?? writer }
+    package var tag: UInt64 { history?.rawValue ?? writer }
 
-    func owns(_ file: BackupFileName) -> Bool { file.node == node && (file.tag == tag || file.tag == writer) }
+    package func owns(_ file: BackupFileName) -> Bool {
+        file.node == node && (file.tag == tag || file.tag == writer)
+    }
 
-    func name(_ content: BackupFileName.Content, at time: WallTime) -> BackupFileName {
+    package func name(_ content: BackupFileName.Content, at time: WallTime) -> BackupFileName {
         BackupFileName(time: time, tag: tag, content, node: node)
     }
 }
@@ -27,7 +35,7 @@ extension BackupOwner {
     ///
     /// The ID also depends on the write-ahead log's salt, so it changes if the log is recreated. If the file
     /// can't be written, the ID lasts only for this process, and retention may delete too few files.
-    static func writer(of directory: String, salt: UInt32) -> UInt64 {
+    package static func writer(of directory: String, salt: UInt32) -> UInt64 {
         let path = "\(directory)/backup-id"
         var secret = (try? Files.open(path, .read).read(at: 0, count: 16)) ?? []
         if secret.count < 16 {

@@ -1,24 +1,24 @@
 // Decides which of a node's own backup files may be deleted.
-import Primitives
+package import Primitives
 
 /// The retention policy: keep the newest `count` backups, and all files needed to restore to any time within
 /// the last `span`.
 ///
 /// A count alone could cover too short a period, because restarts and gaps in the incremental files cause
 /// extra backups.
-struct BackupRetention: Sendable {
-    var count: Int
+package struct BackupRetention: Sendable {
+    package var count: Int
     /// The period that must remain restorable, in milliseconds.
     let span: Int64
 
     /// Sets `span` to the period that `count` backups at this interval cover.
-    init(count: Int, interval: Instant.TimeAmount) {
+    package init(count: Int, interval: Instant.TimeAmount) {
         self.count = count
         span = interval.milliseconds * Int64(count - 1)
     }
 
     /// Returns the expired files, oldest first, each backup before the incremental files that follow it.
-    func expired(_ files: [BackupFileName], at now: WallTime) -> [BackupFileName] {
+    package func expired(_ files: [BackupFileName], at now: WallTime) -> [BackupFileName] {
         // Files dated in the future (the clock was set back) are neither counted nor deleted.
         let files = files.filter { $0.time <= now }
         let backups = files.filter(\.isFull).sorted { ($0.time, $0.last) > ($1.time, $1.last) }

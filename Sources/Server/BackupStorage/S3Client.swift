@@ -5,17 +5,17 @@ import Platform
 import Primitives
 
 /// A request that the store rejected or did not answer.
-struct S3Error: Error, CustomStringConvertible {
+package struct S3Error: Error, CustomStringConvertible {
     /// The HTTP status; 0 without a response.
-    var status = 0
+    package var status = 0
     /// The store's error code, such as `AccessDenied`.
-    var code = ""
-    let description: String
+    package var code = ""
+    package let description: String
     var retryAfter: Instant.TimeAmount?
 
     /// Whether the S3 server is throttling or has failed, so that a retry may succeed. S3 can report such an
     /// error in the body of a 200 response.
-    var isTransient: Bool {
+    package var isTransient: Bool {
         [200, 408, 429].contains(status) || status >= 500 && status != 501
             || ["RequestTimeout", "SlowDown", "BadDigest", "OperationAborted"].contains(code)
     }

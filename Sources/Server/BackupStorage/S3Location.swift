@@ -3,7 +3,7 @@ import HTTP
 import Primitives
 
 /// Looks up an environment variable; nil if it is unset or empty.
-public typealias VariableLookup = (String) -> String?
+package typealias VariableLookup = (String) -> String?
 
 /// A key prefix in a bucket, and the region that requests are signed for.
 struct S3Location: Equatable, Sendable {

@@ -1,14 +1,14 @@
 // The names of scheduled backups and of their incremental files.
 import API
-import Primitives
+package import Primitives
 
 /// A backup's file name: `TIME.TAG.INDEX-TERM.NODE.parley` (full) or `TIME.TAG.FIRST-LAST.NODE.changes`
 /// (incremental; `.tail` if its entries are not known to be committed).
 ///
 /// TAG identifies the owner. Earlier releases wrote no tag and do not recognise tagged names, so they never
 /// delete those files.
-struct BackupFileName: Equatable, Sendable {
-    enum Content: Equatable, Sendable {
+package struct BackupFileName: Equatable, Sendable {
+    package enum Content: Equatable, Sendable {
         /// The full state after this log entry.
         case full(index: UInt64, term: UInt64)
         /// The log entries in this range.
@@ -18,19 +18,19 @@ struct BackupFileName: Equatable, Sendable {
     }
 
     /// The timestamp in the name, rounded down to whole seconds.
-    let time: WallTime
+    package let time: WallTime
     /// Identifies the file's owner (see ``BackupOwner/tag``); nil in file names written by earlier releases.
-    let tag: UInt64?
-    let content: Content
-    let node: String
+    package let tag: UInt64?
+    package let content: Content
+    package let node: String
 
-    init(time: WallTime, tag: UInt64?, _ content: Content, node: String) {
+    package init(time: WallTime, tag: UInt64?, _ content: Content, node: String) {
         self.time = WallTime(milliseconds: time.milliseconds / 1_000 * 1_000)
         (self.tag, self.content, self.node) = (tag, content, node)
     }
 
     /// Returns nil for any name that Parley would not have written.
-    init?(_ name: String) {
+    package init?(_ name: String) {
         var parts = name.split(separator: ".", omittingEmptySubsequences: false)[...]
         guard let stamp = parts.popFirst().map({ Array($0.utf8) }), stamp.count == 17,
             let suffix = parts.popLast(), parts.count >= 2
@@ -51,7 +51,7 @@ struct BackupFileName: Equatable, Sendable {
         guard text == name else { return nil }
     }
 
-    var text: String {
+    package var text: String {
         let stamp = String(time.rfc3339.prefix { $0 != "." }.filter { $0 != ":" })
         let start = tag.map { "\(stamp).\(hexadecimal($0, digits: 16))" } ?? stamp
         switch content {
@@ -61,11 +61,11 @@ struct BackupFileName: Equatable, Sendable {
         }
     }
 
-    var isFull: Bool { if case .full = content { true } else { false } }
-    var isCommitted: Bool { if case .tail = content { false } else { true } }
+    package var isFull: Bool { if case .full = content { true } else { false } }
+    package var isCommitted: Bool { if case .tail = content { false } else { true } }
 
     /// The first log entry in the file.
-    var first: UInt64 {
+    package var first: UInt64 {
         switch content {
         case .full: 0
         case .changes(let first, _), .tail(let first, _): first
@@ -73,7 +73,7 @@ struct BackupFileName: Equatable, Sendable {
     }
 
     /// The last log entry in the file.
-    var last: UInt64 {
+    package var last: UInt64 {
         switch content {
         case .full(let last, _), .changes(_, let last), .tail(_, let last): last
         }
@@ -81,12 +81,12 @@ struct BackupFileName: Equatable, Sendable {
 }
 
 /// The path of a backup, split into its directory and its name.
-struct BackupLocation {
-    let directory: String
+package struct BackupLocation {
+    package let directory: String
     /// Nil unless the file has the name of a scheduled backup.
-    let name: BackupFileName?
+    package let name: BackupFileName?
 
-    init(_ path: String) {
+    package init(_ path: String) {
         let start: String.Index = path.lastIndex(of: "/").map(path.index(after:)) ?? path.startIndex
         directory = start == path.startIndex ? "." : String(path[..<start])
         name = BackupFileName(String(path[start...]))

@@ -1,12 +1,12 @@
-import Primitives
+package import Primitives
 
 /// The log entries of one history that a destination's files contain, judged by their names.
-struct BackupCoverage: Sendable {
+package struct BackupCoverage: Sendable {
     /// The files that any node has written for this history.
     private let all: [BackupFileName]
     private let own: [BackupFileName]
 
-    init(_ files: [BackupFileName], for owner: BackupOwner) {
+    package init(_ files: [BackupFileName], for owner: BackupOwner) {
         all = files.filter { $0.isCommitted && ($0.tag == owner.tag || owner.owns($0)) }
         own = all.filter(owner.owns)
     }
@@ -16,19 +16,19 @@ struct BackupCoverage: Sendable {
     ///
     /// A node continues its own files if it can. A replica that has moved here continues those of the other
     /// nodes, or else copies its whole log, because its predecessor may still write the entries before that.
-    func resumeIndex(logBase: LogIndex) -> LogIndex? {
+    package func resumeIndex(logBase: LogIndex) -> LogIndex? {
         if let end = Self.end(of: own), end >= logBase { return end }
         return Self.end(of: all).map { max($0, logBase) }
     }
 
     /// Returns the last entry before a gap that this node has left, if its log no longer reaches back to it.
-    func gap(before logBase: LogIndex) -> LogIndex? {
+    package func gap(before logBase: LogIndex) -> LogIndex? {
         guard !own.isEmpty, let end = Self.end(of: all), end < logBase else { return nil }
         return end
     }
 
     /// Returns whether a full backup, and the incremental files that follow it without a gap, reach `index`.
-    func reaches(_ index: LogIndex) -> Bool {
+    package func reaches(_ index: LogIndex) -> Bool {
         guard var end: UInt64 = all.filter(\.isFull).map(\.last).max() else { return false }
         for file in all.sorted(by: { $0.first < $1.first }) where file.last > end && file.first <= end + 1 {
             end = file.last

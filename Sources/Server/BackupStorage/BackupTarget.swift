@@ -1,0 +1,31 @@
+/// Where backups go: a directory or a bucket. Each worker opens its own ``BackupDestination`` from it.
+package struct BackupTarget: Sendable {
+    /// The directory or URL, as the operator gave it.
+    package private(set) var text: String
+    /// The S3 bucket's settings; nil for a directory.
+    private var bucket: S3BucketSettings?
+    /// The directory that contains the target, if that is a namespace's subdirectory.
+    private var parent: String?
+
+    /// Parses a path, or a bucket URL, for which the `AWS_…` variables are read.
+    package init(_ text: String, variables: VariableLookup) throws(BackupError) {
+        self.text = text
+        if text.firstRange(of: "://") != nil { bucket = try S3BucketSettings(text, variables: variables) }
+    }
+
+    package func subdirectory(_ name: String) -> BackupTarget {
+        var target: BackupTarget = self
+        target.parent = text
+        target.text += text.hasSuffix("/") ? name : "/\(name)"
+        target.bucket = bucket.map { S3BucketSettings($0, subdirectory: name) }
+        return target
+    }
+
+    /// Creates the directory if it is missing.
+    package func open() throws -> any BackupDestination {
+        if let bucket { return S3Bucket(bucket) }
+        // A namespace may be backed up before the root replica has created the parent.
+        if let parent { _ = try BackupDirectory(parent) }
+        return try BackupDirectory(text)
+    }
+}
