@@ -26,6 +26,9 @@ struct PasswordResult: Sendable {
 
 /// The password hashing thread and its state.
 struct PasswordLoop: ~Copyable {
+    /// Below the event loop, but high enough that a login on a busy machine ends before its timeout.
+    private static let niceness: Int32 = 4
+
     /// The queue of passwords to hash. A nil element stops the thread.
     private let inbox: Mailbox<PasswordJob?>
     private let reports: Mailbox<NodeInput>
@@ -37,7 +40,7 @@ struct PasswordLoop: ~Copyable {
     }
 
     consuming func run() {
-        try? CurrentThread.lowerPriority()
+        try? CurrentThread.lowerPriority(to: Self.niceness)
         var batch: [PasswordJob?] = []
         var quietUntil = Instant.zero
         while true {
