@@ -56,7 +56,7 @@ def keys():
     call("GET /kv/s/missing", status=[404], headers={"Accept": "text/plain"})
     call("GET /kv/s/a?rev=99999999", status=[400])
     call("GET /kv/s/a?timeout=soon", status=[400])
-    call("GET /kv/" + "k" * 5000, status=[400])
+    call("GET /kv/" + "k" * 65434, status=[400])
     call("POST /kv/s/a?op=incr", status=[422])
     call("POST /txn", b"{", [400], {"Content-Type": "application/json"})
     call("PUT /kv/s/a", b"1", [415], {"Content-Encoding": "gzip"})
