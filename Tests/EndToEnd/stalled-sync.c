@@ -1,5 +1,5 @@
-// A library for LD_PRELOAD. While the file $STALL exists, it blocks the syncs of files whose path contains its first word, and
-// creates $STALL.reached.
+// A library for LD_PRELOAD. While the file $STALL exists, it blocks the syncs of log files whose path contains its first word,
+// and creates $STALL.reached. Other files are left alone: the event loop itself syncs a new replica's format level.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <limits.h>
@@ -17,7 +17,8 @@ int fdatasync(int file) {
         int words = fscanf(stream, "%255s", pattern);
         fclose(stream);
         snprintf(name, sizeof name, "/proc/self/fd/%d", file);
-        if (words == 1 && readlink(name, path, sizeof path - 1) > 0 && strstr(path, pattern) != NULL) {
+        if (words == 1 && readlink(name, path, sizeof path - 1) > 0 && strstr(path, pattern) != NULL &&
+            strstr(path, "/log/") != NULL) {
             snprintf(name, sizeof name, "%s.reached", control);
             close(creat(name, 0600));
             while (access(control, F_OK) == 0) usleep(10000);
