@@ -27,9 +27,9 @@ import Workers
         // Posting from the pool's only thread puts the write's step right before the marker's.
         pool.run { [inbox = runner.inbox, reports = runner.reports.mailbox] in
             inbox.deliver(.persist(Persist(sequence: 1, hardState: nil, entries: [entry(1)])))
-            pool.run { reports.deliver(.clusterFound) }
+            pool.run { reports.deliver(.chunksProcessed(0)) }
         }
-        _ = try runner.reports.next { if case .clusterFound = $0 { true } else { nil } }
+        _ = try runner.reports.next { if case .chunksProcessed(0) = $0 { true } else { nil } }
         runner.post(.persist(Persist(sequence: 2, hardState: nil, entries: [entry(2)])))
         for sequence: UInt64 in [1, 2] {
             let duration: Instant.TimeAmount = try runner.reports.next {

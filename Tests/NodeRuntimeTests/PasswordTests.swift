@@ -59,7 +59,7 @@ import Testing
     }
 
     @Test func `a verified password is cached for one minute`() {
-        var known = PasswordCache()
+        let known = PasswordCache()
         let (now, form) = (Instant.zero + .seconds(100), Self.bytes("form"))
         func show(_ password: String, _ ticket: UInt64, _ form: Redacted? = form)
             -> PasswordCache.AttemptStatus
@@ -78,7 +78,7 @@ import Testing
     }
 
     @Test func `a user gets ten failed attempts a minute, counting checks in progress`() {
-        var known = PasswordCache()
+        let known = PasswordCache()
         var now = Instant.zero + .seconds(100)
         func show(_ number: Int, by user: String = "zoe") -> PasswordCache.AttemptStatus {
             known.beginAttempt(

@@ -98,13 +98,14 @@ extension Instant {
 final class Reports {
     struct Missing: Error {}
 
-    let mailbox: Mailbox<NodeInput>
-    private var taken: [NodeInput] = []
+    let mailbox: Mailbox<ReplicaInput>
+    private var taken: [ReplicaInput] = []
 
     init(capacity: Int = 1024) throws { mailbox = try Mailbox(capacity: capacity) }
 
     /// Returns the next report that `pick` selects, dropping those before it.
-    func next<Result>(within span: Instant.TimeAmount = .seconds(20), _ pick: (NodeInput) -> Result?) throws
+    func next<Result>(within span: Instant.TimeAmount = .seconds(20), _ pick: (ReplicaInput) -> Result?)
+        throws
         -> Result
     {
         let deadline = Clock.now() + span

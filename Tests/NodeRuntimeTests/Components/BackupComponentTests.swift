@@ -24,8 +24,7 @@ import Workers
 
     private func start(reasonNotCurrent: String? = nil) throws -> BackupCoordinator {
         let backups = BackupCoordinator(
-            environment: harness.environment, core: harness.core, mailbox: try Mailbox(capacity: 4),
-            diskQueue: WorkQueue(capacity: 4),
+            services: harness.services, mailbox: try Mailbox(capacity: 4), diskQueue: WorkQueue(capacity: 4),
             backupQueue: queue, writer: 7, uploads: try makePool(), reasonNotCurrent: { reasonNotCurrent })
         backups.register(with: harness.scheduler)
         return backups
@@ -40,7 +39,7 @@ import Workers
         let backups = try start()
         #expect(harness.scheduler.nextDeadline <= harness.environment.startedAt + .seconds(10))
         run(after: .seconds(10))
-        #expect(backups.schedule?.requiredIndex == harness.core.node.replica.keyspace.appliedIndex)
+        #expect(backups.schedule?.requiredIndex == harness.core.keyspace.appliedIndex)
         #expect(queue.takeAll().isEmpty && backups.schedule?.failure == nil)
         run(after: .seconds(61))
         #expect(backups.schedule?.failure != nil && harness.takeWarnings().count == 1)
@@ -62,9 +61,8 @@ import Workers
         let harness = try ComponentHarness()
         let queue = WorkQueue<BackupCommand>(capacity: 64)
         let downloads = BackupDownloads(
-            environment: harness.environment, core: harness.core, transport: harness.transport,
-            backupQueue: queue,
-            responder: harness.services.responder, longPolls: harness.makeLongPolls())
+            services: harness.services, backupQueue: queue,
+            longPolls: LongPollManager(services: harness.services))
         downloads.register(with: harness.scheduler)
         func list() throws -> RequestHandle {
             let (request, handle) = try harness.request(.get, "/health")

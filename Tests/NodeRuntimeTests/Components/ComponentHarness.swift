@@ -63,6 +63,10 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
     func connectionInfo(of handle: RequestHandle) -> ConnectionInfo { ConnectionInfo(address: "127.0.0.1") }
 
     var bufferedOutput = 0
+    let counters = HTTPServer.Counters()
+    let openConnections = 0
+    let maxConnections = 1
+    func connection(of _: RequestHandle) -> ConnectionID? { nil }
     func outputCount(of handle: RequestHandle) -> Int { 0 }
     func reportDrain(of handle: RequestHandle) {}
     func limitUnsent(_ handle: RequestHandle, to bytes: Int32) {}
@@ -108,6 +112,7 @@ final class ComponentHarness {
     let datagrams: DatagramTransport
     let services: RequestServices
     let passwordQueue: Mailbox<PasswordJob?>
+    let passwords: PasswordVerifier
     /// The requests that ``route(_:fields:)`` has passed to their handlers.
     private(set) var dispatched: Set<RequestHandle> = []
     private lazy var router: RequestRouter = RequestRouter(
@@ -132,7 +137,13 @@ final class ComponentHarness {
         self.events = events
         let memberList = try MemberList(configuration)
         var restored = try createReplica(configuration, memberList)
-        environment = NodeEnvironment(configuration: configuration, memberList: memberList) {
+        gate = ConnectionAdmission(configuration, try PeerKeyring(name: "n1", keys: []))
+        let shared = try SharedServices(
+            configuration, memberList: memberList, clock: LoopClock(), transport: transport, gate: gate,
+            socket: try UDPSocket(on: "127.0.0.1:0"), auditFile: nil)
+        environment = NodeEnvironment(
+            configuration: configuration, memberList: memberList, policy: .root, ledger: shared.ledger
+        ) {
             _ = events.post($0)
         }
         let eligibility = VoteEligibility(
@@ -140,19 +151,19 @@ final class ComponentHarness {
             newDisk: restored.newDisk, at: environment.now)
         core = ReplicaCore(
             environment: environment, replica: restored.takeReplica(), eligibility: eligibility, seed: 1)
-        gate = ConnectionAdmission(configuration, try PeerKeyring(name: "n1", keys: []))
-        datagrams = DatagramTransport(
-            socket: try UDPSocket(on: "127.0.0.1:0"), environment: environment, processID: 1)
+        datagrams = shared.datagrams
         passwordQueue = try Mailbox(capacity: 4)
+        passwords = PasswordVerifier(core: core, cache: shared.passwords, queue: passwordQueue)
         services = RequestServices(
-            core: core, transport: transport, accounting: transport, gate: gate, datagrams: datagrams,
-            auditFile: nil, processID: 1,
-            admissionHost: AdmissionAdapter(core: core, passwordQueue: passwordQueue, recoveryToken: nil))
+            core: core, shared: shared,
+            resources: ReplicaResources(
+                queues: try ReplicaQueues(), peerChannel: peers, directory: restored.directory))
+        services.admissionHost.authority = passwords
         guard members == 1 else { return }
         advance(by: .seconds(2))
         core.step(.timeout)
         settle()
-        try #require(core.node.replica.raft.role == .leader)
+        try #require(core.isLeader)
         services.submitter.submitInternal(.agree(.newest))
         settle()
     }
@@ -219,17 +230,6 @@ final class ComponentHarness {
         return batch.compactMap { if case .warning(let text) = $0 { text } else { nil } }
     }
 
-    func makeLongPolls() -> LongPollManager {
-        let notifier = InboxNotifier(
-            environment: environment, streams: services.streams, waiters: services.waiters,
-            inboxes: services.inboxes, outbox: services.outbox)
-        return LongPollManager(
-            environment: environment, core: core, transport: transport, waiters: services.waiters,
-            outbox: services.outbox,
-            datagrams: datagrams, tracer: services.tracer, responder: services.responder,
-            submitter: services.submitter,
-            rateLimits: services.rateLimits, notifier: notifier)
-    }
 }
 
 /// Thrown when a request has another plan than the test expects.

@@ -14,23 +14,16 @@ import Testing
     private func makeEndpoint(_ harness: ComponentHarness, stats: [any DiagnosticCheck] = [])
         -> DiagnosticsEndpoint
     {
-        let (environment, core, services) = (harness.environment, harness.core, harness.services)
+        let core = harness.core
         let sources = DiagnosticsCollector.Sources(
             process: { stats }, replica: { [] }, watchers: { (0, 0) }, rejectedConnections: { 0 },
             peerVersion: { _ in nil })
-        let collector = DiagnosticsCollector(
-            environment: environment, core: core, doctor: services.doctor, trail: services.trail,
-            datagrams: harness.datagrams,
-            faultControl: nil, lagTracker: services.lagTracker, sources: sources)
+        let collector = DiagnosticsCollector(services: harness.services, sources: sources)
         let breakdown = MemoryBreakdown(
             counted: core.node.replica.memoryUsage, used: 0,
-            caches: core.node.replica.keyspace.coordination.budget, entryCache: 0, inboxes: 0, responses: 0)
+            caches: core.keyspace.coordination.budget, entryCache: 0, inboxes: 0, responses: 0)
         let endpoint = DiagnosticsEndpoint(
-            environment: environment, core: core, transport: harness.transport, gate: harness.gate,
-            peerChannel: harness.peers,
-            faultControl: nil,
-            responder: services.responder, permissions: services.permissions,
-            validator: PeerValidator(environment: environment, core: core, responder: services.responder),
+            services: harness.services, validator: PeerValidator(services: harness.services),
             collector: collector, memoryBreakdown: { breakdown })
         endpoint.register(with: harness.scheduler)
         return endpoint

@@ -19,14 +19,8 @@ import Wire
         harness = try ComponentHarness(members: 2)
         peer = harness.environment.memberList.peers[0].id
         let control = FaultControl()
-        injector = FaultInjector(
-            environment: harness.environment, core: harness.core, peerChannel: harness.peers, control: control
-        )
-        endpoint = FaultEndpoint(
-            environment: harness.environment, core: harness.core, transport: harness.transport,
-            peerChannel: harness.peers,
-            faultControl: control, tracer: harness.services.tracer, responder: harness.services.responder,
-            injector: injector)
+        injector = FaultInjector(services: harness.services, control: control)
+        endpoint = FaultEndpoint(services: harness.services, faultControl: control, injector: injector)
         injector.register(with: harness.scheduler)
     }
 

@@ -20,7 +20,7 @@ import Workers
         let (request, handle) = try node.request(.get, "/kv?prefix=a")
         guard case .read(let plan) = request.plan else { throw UnexpectedPlan() }
         return LongRead(
-            handle: handle, plan: plan, keyspace: node.core.node.replica.keyspace,
+            handle: handle, plan: plan, keyspace: node.core.keyspace,
             context: node.core.responseContext(), deadline: .zero, isFinal: false)
     }
 

@@ -16,33 +16,16 @@ import Wire
 
     init() throws {
         harness = try ComponentHarness()
-        let (environment, core, services, datagrams) = (
-            harness.environment, harness.core, harness.services, harness.datagrams
-        )
-        let directory = ParticipantDirectory(environment: environment, core: core)
-        let recorder = GlobalSnapshotRecorder(
-            environment: environment, core: core, waiters: services.waiters, inboxes: services.inboxes,
-            datagrams: datagrams, clocks: services.clocks, directory: directory)
+        let directory = ParticipantDirectory(environment: harness.environment, core: harness.core)
+        let recorder = GlobalSnapshotRecorder(services: harness.services, directory: directory)
         receiver = MessageReceiver(
-            environment: environment, core: core, waiters: services.waiters, inboxes: services.inboxes,
-            outbox: services.outbox, datagrams: datagrams,
-            tracer: services.tracer, clocks: services.clocks, directory: directory, snapshotRecorder: recorder
-        )
+            services: harness.services, directory: directory, snapshotRecorder: recorder)
         reader = InboxReader(
-            environment: environment, core: core, inboxes: services.inboxes, datagrams: datagrams,
-            clocks: services.clocks, submitter: services.submitter,
-            directory: directory, snapshotRecorder: recorder, receiver: receiver)
-        let peerSender = PeerSender(
-            environment: environment, core: core, transport: harness.transport, metrics: services.metrics,
-            peerChannel: harness.peers,
-            lagTracker: services.lagTracker, clocks: services.clocks, explainer: services.explainer,
-            injector: nil)
+            services: harness.services, directory: directory, snapshotRecorder: recorder, receiver: receiver)
+        let peerSender = PeerSender(services: harness.services, injector: nil)
         sender = MessageSender(
-            environment: environment, core: core, waiters: services.waiters, inboxes: services.inboxes,
-            outbox: services.outbox, datagrams: datagrams,
-            tracer: services.tracer, clocks: services.clocks, responder: services.responder,
-            permissions: services.permissions, peerSender: peerSender,
-            longPolls: harness.makeLongPolls(), directory: directory)
+            services: harness.services, peerSender: peerSender,
+            longPolls: LongPollManager(services: harness.services), directory: directory)
     }
 
     @discardableResult

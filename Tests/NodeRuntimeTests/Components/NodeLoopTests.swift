@@ -17,7 +17,7 @@ private final class RunningNode {
     let loop: NodeLoop
     let address: String
     private let diskQueue: WorkQueue<LogCommand>
-    private let mailbox: Mailbox<NodeInput>
+    private let mailbox: Mailbox<ReplicaInput>
     private let logWorker: WorkerHandle
 
     init(in directory: TemporaryDirectory) throws {
@@ -32,12 +32,17 @@ private final class RunningNode {
         try server.register(with: poller)
         let queues = try ReplicaQueues()
         mailbox = queues.mailbox
-        try poller.add(mailbox.wakeup.descriptor, token: PollerToken.mailbox, for: .read)
         diskQueue = queues.disk
 
         let memberList = try MemberList(configuration)
         var restored = try createReplica(configuration, memberList)
-        let environment = NodeEnvironment(configuration: configuration, memberList: memberList) { _ in }
+        let http = HTTPTransport(clock: LoopClock(), server: server, inbound: [])
+        let shared = try SharedServices(
+            configuration, memberList: memberList, clock: http.clock, transport: http, gate: gate,
+            socket: try UDPSocket(on: "127.0.0.1:0"), auditFile: nil)
+        let environment = NodeEnvironment(
+            configuration: configuration, memberList: memberList, policy: .root, ledger: shared.ledger
+        ) { _ in }
         let eligibility = VoteEligibility(
             localID: memberList.localID, peers: [], voterState: restored.voterState,
             newDisk: restored.newDisk,
@@ -45,21 +50,16 @@ private final class RunningNode {
         let core = ReplicaCore(
             environment: environment, replica: restored.takeReplica(), eligibility: eligibility, seed: 1)
         let process = ProcessResources(
-            gate: gate, http: HTTPTransport(environment: environment, server: server, inbound: []),
-            datagrams: DatagramTransport(
-                socket: try UDPSocket(on: "127.0.0.1:0"), environment: environment, processID: 1),
-            peerChannel: FakePeerChannel(),
+            shared: shared, http: http, mailbox: try Mailbox(capacity: 4),
             inlineTransport: try InlinePeerTransport(limits: .init(), headers: [], files: ClientFiles()),
-            makeTransport: { try PeerTransport(headers: $0, report: $1) },
-            makeRelayTransport: { try RelayTransport(files: ClientFiles(), idleConnections: $0) },
             resolver: try DNSResolver(for: [], onResolved: { _, _, _ in true }),
-            faultControl: FaultControl(), workers: try NodeWorkers(configuration),
-            queues: queues, passwordQueue: try Mailbox(capacity: 4), auditFile: nil,
-            serverSecrets: nil,
-            secretFiles: nil, machineToken: nil, persistedLevel: restored.directory.level, backupWriter: 0,
-            processID: 1)
-        loop = NodeLoop(core: core, process: process, poller: poller, signals: try SignalSource([]))
-        logWorker = process.workers.rootLog.start(
+            passwordQueue: try Mailbox(capacity: 4))
+        var resources = ReplicaResources(
+            queues: queues, peerChannel: FakePeerChannel(), directory: restored.directory)
+        resources.faultControl = shared.faultControl
+        loop = NodeLoop(
+            core: core, resources: resources, process: process, poller: poller, signals: try SignalSource([]))
+        logWorker = shared.workers.rootLog.start(
             LogWorker(log: restored.log, inbox: diskQueue, reports: mailbox), reading: diskQueue)
         try loop.prepare()
     }
@@ -119,7 +119,7 @@ private final class RunningNode {
                 #expect(head.hasPrefix("HTTP/1.1 200"), "\(target)")
                 clients.append(client.release())
             }
-            #expect(node.loop.components.services.streams.count == 4)
+            #expect(node.loop.components.replica.services.streams.count == 4)
         }
         // Every component retains the environment, so it outlives any leaked one.
         #expect(environment == nil)

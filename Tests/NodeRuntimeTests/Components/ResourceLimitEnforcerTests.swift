@@ -22,15 +22,9 @@ import Workers
 
     init() throws {
         harness = try ComponentHarness()
-        let (environment, services) = (harness.environment, harness.services)
         resources = ResourceLimitEnforcer(
-            environment: environment, core: harness.core, transport: harness.transport,
-            doctor: services.doctor, inboxes: services.inboxes,
-            checkpointQueue: WorkQueue(capacity: 4), buffers: services.buffers,
-            submitter: services.submitter,
-            diskSpace: DiskSpaceMonitor(
-                environment: environment, core: harness.core, metrics: services.metrics,
-                queues: try ReplicaQueues()),
+            services: harness.services, checkpointQueue: WorkQueue(capacity: 4),
+            diskSpace: DiskSpaceMonitor(services: harness.services, queues: try ReplicaQueues()),
             publish: { [probe] shortage, _ in probe.published = shortage },
             measureMemory: { [probe] in probe.usedMemory + probe.freedMemory },
             trimMemory: { [probe] in probe.freedMemory = 0 })
@@ -44,9 +38,9 @@ import Workers
 
     /// Whether a put is accepted.
     private func put() -> Bool {
-        let revision = harness.core.node.replica.keyspace.revision
+        let revision = harness.core.keyspace.revision
         harness.commit(.put(key: [1], value: [2], guard: nil, returnPrevious: false))
-        return harness.core.node.replica.keyspace.revision > revision
+        return harness.core.keyspace.revision > revision
     }
 
     @Test func `writes stop while memory is full, and the peers are informed`() {

@@ -12,14 +12,11 @@ final class AuditEndpoint: EnvironmentAccess {
     private let responder: Responder
     private let streamer: StreamManager
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, auditTrail: AuditTrail, responder: Responder,
-        streamer: StreamManager
-    ) {
-        self.environment = environment
-        self.core = core
-        self.auditTrail = auditTrail
-        self.responder = responder
+    init(services: RequestServices, streamer: StreamManager) {
+        environment = services.environment
+        core = services.core
+        auditTrail = services.auditTrail
+        responder = services.responder
         self.streamer = streamer
     }
 

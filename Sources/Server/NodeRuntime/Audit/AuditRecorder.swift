@@ -9,29 +9,21 @@ import Store
 final class AuditRecorder: LoopComponent {
     let environment: NodeEnvironment
     private let inFlight: InFlightRequests
-    private let streams: Streams
     private let auditTrail: AuditTrail
     private let gate: ConnectionAdmission
-    private let auditFile: AuditFile?
 
     init(
-        environment: NodeEnvironment, inFlight: InFlightRequests, streams: Streams, auditTrail: AuditTrail,
-        gate: ConnectionAdmission, auditFile: AuditFile?
+        environment: NodeEnvironment, inFlight: InFlightRequests, auditTrail: AuditTrail,
+        gate: ConnectionAdmission
     ) {
         self.environment = environment
         self.inFlight = inFlight
-        self.streams = streams
         self.auditTrail = auditTrail
         self.gate = gate
-        self.auditFile = auditFile
     }
 
     func register(with scheduler: TurnScheduler) {
         scheduler.onRequestClosed { [self] in recordDisconnect(of: $0) }
-        // The root replica writes the audit trail, which all replicas share.
-        guard environment.isRoot else { return }
-        scheduler.on(.admission) { [self] in if gate.hasRejections { recordEarlyRejections() } }
-        scheduler.on(.idle) { [self] in flush() }
     }
 
     func recordResponse(to request: InFlightRequest, _ response: borrowing Response) {
@@ -44,13 +36,13 @@ final class AuditRecorder: LoopComponent {
         if record.requestID == nil, request.audited.isMutating {
             record.requestID = response.fieldText("Parley-Request-Id").flatMap { RequestID($0) }
         }
-        append(record)
+        auditTrail.record(record)
     }
 
     /// Records that the client disconnected during a write. The write may still be applied.
     private func recordDisconnect(of handle: RequestHandle) {
         guard let request = inFlight[handle] else { return }
-        request.conclude(isDenied: false, count: {}, audit: { append(makeRecord(of: request)) })
+        request.conclude(isDenied: false, count: {}, audit: { auditTrail.record(makeRecord(of: request)) })
     }
 
     /// Records that a streaming response was terminated because its client lost a permission.
@@ -58,7 +50,7 @@ final class AuditRecorder: LoopComponent {
         guard let request = inFlight.last(on: handle), request.isConcluded else { return }
         var record = makeRecord(of: request)
         (record.status, record.problem) = (problem.status, problem)
-        append(record)
+        auditTrail.record(record)
     }
 
     /// Records a request of another API.
@@ -70,7 +62,7 @@ final class AuditRecorder: LoopComponent {
         record.principal = ticket.principal
         record.status = status
         record.problem = problem
-        append(record)
+        auditTrail.record(record)
     }
 
     private func makeRecord(of request: InFlightRequest) -> AuditRecord {
@@ -84,31 +76,17 @@ final class AuditRecorder: LoopComponent {
         record.time = wall
         record.address = client.address
         record.certificate = client.certificateName
-        if !environment.isRoot { record.namespace = configuration.namespace }
+        record.namespace = configuration.namespace
         return record
     }
 
-    private func append(_ record: consuming AuditRecord) {
-        auditTrail.record(record)
-        streams.wake(.audit)
-    }
-
     /// Records the requests that were rejected before their bodies were read.
-    private func recordEarlyRejections() {
+    func recordEarlyRejections() {
         for rejection in gate.takeRejections() {
             var record = makeRecord(of: rejection.request, from: ClientInfo(rejection.connectionInfo))
             (record.status, record.problem) = (rejection.problem.status, rejection.problem)
-            append(record)
+            auditTrail.record(record)
         }
     }
 
-    /// Queues the records of this event loop iteration for the audit file.
-    private func flush() {
-        let count = auditTrail.lastPosition
-        auditTrail.flushBursts(at: wall)
-        if auditTrail.lastPosition > count { streams.wake(.audit) }
-        guard let records = auditTrail.unwritten, !records.isEmpty else { return }
-        auditFile?.post(records)
-        auditTrail.markWritten()
-    }
 }

@@ -7,9 +7,9 @@ import Primitives
 import Replication
 import Store
 
-/// The source of a namespace's copy of users and permissions.
+/// The source of a replica's users and permissions.
 protocol AccessAuthority: AnyObject {
-    /// Calls `completion` once the copy has every change that was committed before the call, or after a
+    /// Calls `completion` once the replica has every change that was committed before the call, or after a
     /// timeout.
     func catchUp(then completion: @escaping () -> Void)
     func isVerified(_ password: Redacted, of user: String) -> Bool
@@ -20,29 +20,27 @@ protocol AccessAuthority: AnyObject {
 
 /// Shows a replica to its `AdmissionControl`.
 final class AdmissionAdapter: AdmissionHost {
-    let passwords: PasswordVerifier
-    /// Nil in the root replica, whose users and permissions are no copy.
-    weak var authority: (any AccessAuthority)?
+    /// Set by the replica's owner before the first request.
+    unowned var authority: (any AccessAuthority)!
     /// Called when the replica gets input, possibly after its part of the turn.
     var onInput: () -> Void = {}
     private let environment: NodeEnvironment
     private let core: ReplicaCore
     private let recoveryToken: RecoveryToken?
 
-    init(core: ReplicaCore, passwordQueue: Mailbox<PasswordJob?>, recoveryToken: RecoveryToken?) {
+    init(core: ReplicaCore, recoveryToken: RecoveryToken?) {
         environment = core.environment
         self.core = core
         self.recoveryToken = recoveryToken
-        passwords = PasswordVerifier(core: core, queue: passwordQueue)
     }
 
     var now: Instant { environment.now }
     var wall: WallTime { environment.wall }
-    var authTime: WallTime { max(core.node.replica.keyspace.lastTime, environment.wall) }
-    var access: AccessSummary { AccessSummary(core.node.replica.keyspace.access) }
-    var accessState: Access { core.node.replica.keyspace.access }
-    var keyspace: Keyspace { core.node.replica.keyspace }
-    var hasBeenCurrent: Bool { core.node.replica.currentAsOf != nil }
+    var authTime: WallTime { max(core.keyspace.lastTime, environment.wall) }
+    var access: AccessSummary { AccessSummary(core.keyspace.access) }
+    var accessState: Access { core.keyspace.access }
+    var keyspace: Keyspace { core.keyspace }
+    var hasBeenCurrent: Bool { core.currentAsOf != nil }
     var hasFailed: Bool { environment.failure != nil }
 
     var outage: Refusal? {
@@ -53,9 +51,9 @@ final class AdmissionAdapter: AdmissionHost {
 
     var startupState: AuthReadiness.NodeState {
         .init(
-            appliedIndex: core.node.replica.keyspace.appliedIndex,
-            hasLeader: core.node.replica.raft.leader != nil,
-            hasLostData: core.missingVote != nil, now: now, isRemoved: core.node.isRemoved)
+            appliedIndex: core.keyspace.appliedIndex,
+            hasLeader: core.raft.leader != nil,
+            hasLostData: core.missingVote != nil, now: now, isRemoved: core.isRemoved)
     }
 
     func readIndex(within timeout: Instant.TimeAmount, then completion: @escaping ((any Error)?) -> Void) {
@@ -66,7 +64,6 @@ final class AdmissionAdapter: AdmissionHost {
     {
         // Registered first, so that a shutdown finds the call while it waits for the root group.
         let token: UInt64 = register(completion)
-        guard let authority else { return read(token, within: timeout) }
         authority.catchUp { [weak self] in self?.read(token, within: timeout) }
     }
 
@@ -82,14 +79,13 @@ final class AdmissionAdapter: AdmissionHost {
     func isRecoveryToken(_ secret: Redacted) -> Bool { recoveryToken?.matches(secret) == true }
 
     func isVerified(_ password: Redacted, of user: String) -> Bool {
-        authority?.isVerified(password, of: user) ?? passwords.isVerified(password, of: user)
+        authority.isVerified(password, of: user)
     }
 
     func verify(
         _ password: Redacted, of user: String, from address: String,
         then completion: @escaping (PasswordVerdict) -> Void
     ) {
-        if let authority { return authority.verify(password, of: user, from: address, then: completion) }
-        passwords.verify(password, of: user, from: address, then: completion)
+        authority.verify(password, of: user, from: address, then: completion)
     }
 }

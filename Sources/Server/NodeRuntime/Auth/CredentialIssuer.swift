@@ -20,12 +20,15 @@ final class CredentialIssuer: EnvironmentAccess {
     private let responder: Responder
     private let writes: WriteHandler
 
-    init(services: RequestServices, passwordQueue: Mailbox<PasswordJob?>, writes: WriteHandler) {
+    init(
+        services: RequestServices, passwords: PasswordVerifier, passwordQueue: Mailbox<PasswordJob?>,
+        writes: WriteHandler
+    ) {
         environment = services.environment
         core = services.core
         transport = services.transport
         inFlight = services.inFlight
-        passwords = services.admissionHost.passwords
+        self.passwords = passwords
         responder = services.responder
         self.passwordQueue = passwordQueue
         self.writes = writes
@@ -33,12 +36,12 @@ final class CredentialIssuer: EnvironmentAccess {
 
     /// Hashes the password or generates the token that a write needs.
     func issue(_ plan: SecretPlan, on handle: RequestHandle) {
-        guard core.node.replica.keyspace.agreedLevel >= .users else {
+        guard core.keyspace.agreedLevel >= .users else {
             return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }
         // An anonymous request here can only be an attempt to create the first user. If a user already
         // exists, reject the request without hashing its password.
-        if core.node.replica.keyspace.access.isBootstrapped, inFlight.caller(on: handle) == nil {
+        if core.keyspace.access.isBootstrapped, inFlight.caller(on: handle) == nil {
             return responder.send(
                 handle,
                 responder.api.problem(

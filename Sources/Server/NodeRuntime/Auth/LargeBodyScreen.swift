@@ -18,16 +18,13 @@ final class LargeBodyScreen: LoopComponent {
     private let responder: Responder
     private let permissions: PermissionChecker
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, doctor: Doctor, http: HTTPTransport,
-        responder: Responder, permissions: PermissionChecker
-    ) {
-        self.environment = environment
-        self.core = core
-        self.doctor = doctor
+    init(services: RequestServices, http: HTTPTransport) {
+        environment = services.environment
+        core = services.core
+        doctor = services.doctor
         self.http = http
-        self.responder = responder
-        self.permissions = permissions
+        responder = services.responder
+        permissions = services.permissions
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -59,7 +56,7 @@ final class LargeBodyScreen: LoopComponent {
     }
 
     private func unauthenticatedHead(on connection: ConnectionID) -> Request? {
-        guard core.node.replica.keyspace.access.isEnabled, core.outOfService == nil,
+        guard core.keyspace.access.isEnabled, core.outOfService == nil,
             let head = http.arrivingHead(on: connection), !head.hasPathPrefix("/peer/")
         else { return nil }
         // Password credentials are not checked here. They are verified once the whole request has arrived.

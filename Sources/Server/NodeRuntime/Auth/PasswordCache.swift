@@ -5,7 +5,7 @@ import Primitives
 import Store
 
 /// Caches password checks and limits failed attempts.
-struct PasswordCache {
+final class PasswordCache {
     /// How to handle a login attempt.
     enum AttemptStatus {
         /// The password was recently verified.
@@ -54,7 +54,7 @@ struct PasswordCache {
     }
 
     /// Records a login attempt and returns how to handle it.
-    mutating func beginAttempt(
+    func beginAttempt(
         _ user: String, _ password: Redacted, _ storedHash: Redacted?, from address: String, ticket: UInt64,
         at now: Instant
     ) -> AttemptStatus {
@@ -80,7 +80,7 @@ struct PasswordCache {
 
     /// Ends a password check that has finished or could not start. Returns the tickets that identify the
     /// requests waiting for it.
-    mutating func finishCheck(_ ticket: UInt64, isCorrect: Bool, at now: Instant) -> [UInt64] {
+    func finishCheck(_ ticket: UInt64, isCorrect: Bool, at now: Instant) -> [UInt64] {
         guard let check = checks.removeValue(forKey: ticket) else { return [] }
         firstTickets[check.fingerprint] = nil
         if isCorrect {
@@ -94,7 +94,7 @@ struct PasswordCache {
         return check.tickets
     }
 
-    private mutating func pruneFailures(at now: Instant) {
+    private func pruneFailures(at now: Instant) {
         failures = failures.filter { now - $0.value.since < .seconds(60) }
         guard failures.count > Self.maxEntries,
             let oldest = failures.min(by: { $0.value.since < $1.value.since })

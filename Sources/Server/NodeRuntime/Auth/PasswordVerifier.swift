@@ -7,20 +7,24 @@ import Replication
 import Store
 
 /// Checks passwords on the password thread, and remembers the results.
-final class PasswordVerifier: EnvironmentAccess {
+final class PasswordVerifier: EnvironmentAccess, AccessAuthority {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let queue: Mailbox<PasswordJob?>
-    private var cache: PasswordCache = PasswordCache()
+    private let cache: PasswordCache
 
-    init(core: ReplicaCore, queue: Mailbox<PasswordJob?>) {
+    init(core: ReplicaCore, cache: PasswordCache, queue: Mailbox<PasswordJob?>) {
         environment = core.environment
         self.core = core
         self.queue = queue
+        self.cache = cache
     }
 
+    /// The root replica has the original users, so its own read index is enough.
+    func catchUp(then completion: @escaping () -> Void) { completion() }
+
     private func storedHash(of user: String) -> Redacted? {
-        core.node.replica.keyspace.access.users[user]?.password
+        core.keyspace.access.users[user]?.password
     }
 
     /// Whether a user's password was recently verified.

@@ -39,7 +39,7 @@ final class PermissionChecker: LoopComponent {
         guard let caller = leaseCaller(on: handle) else { return nil }
         let authorizer = authorizer(caller.principal)
         return authorizer.rejection(
-            of: core.node.replica.keyspace.requiredPermissions(to: .acquire, lease: lease, by: authorizer))
+            of: core.keyspace.requiredPermissions(to: .acquire, lease: lease, by: authorizer))
     }
 
     /// Returns the user that credentials prove, if that needs no password hash.
@@ -48,7 +48,7 @@ final class PermissionChecker: LoopComponent {
     }
 
     func isCurrent(_ known: ResolvedPrincipal) -> Bool {
-        known.isCurrent(in: core.node.replica.keyspace.access.version, at: authTime)
+        known.isCurrent(in: core.keyspace.access.version, at: authTime)
     }
 
     /// Returns the reason why the caller's request is no longer allowed, or nil if it still is.
@@ -62,11 +62,11 @@ final class PermissionChecker: LoopComponent {
 
     /// The time against which token expiry is checked: the later of the last applied entry's timestamp and
     /// this node's clock.
-    var authTime: WallTime { max(core.node.replica.keyspace.lastTime, wall) }
+    var authTime: WallTime { max(core.keyspace.lastTime, wall) }
 
     /// Returns an authorizer with the principal's current permissions.
     func authorizer(_ principal: Principal) -> Authorizer {
-        core.node.replica.keyspace.access.authorizer(principal, at: authTime)
+        core.keyspace.access.authorizer(principal, at: authTime)
     }
 
     /// Sets a write's principal: the connection's caller if it is authenticated, or this node if there is no
@@ -75,17 +75,17 @@ final class PermissionChecker: LoopComponent {
         if let handle, let known = inFlight.caller(on: handle) {
             write.principal = known.text
             write.operation = write.operation.scoped(by: known.principal)
-        } else if handle == nil, core.node.replica.keyspace.agreedLevel >= .users {
+        } else if handle == nil, core.keyspace.agreedLevel >= .users {
             write.principal = Principal.node.text
         }
     }
 
     /// Returns the part of the state that the connection's caller may see.
     func visibleKeyspace(on handle: RequestHandle) -> Keyspace {
-        guard let caller = inFlight.caller(on: handle) else { return core.node.replica.keyspace }
+        guard let caller = inFlight.caller(on: handle) else { return core.keyspace }
         let permission: Permission =
             inFlight.last(on: handle)?.heldPermissions.first?.permission == .watch ? .watch : .read
-        return core.node.replica.keyspace.restricted(to: caller.principal, with: permission)
+        return core.keyspace.restricted(to: caller.principal, with: permission)
     }
 
     /// Restricts a watch to the keys that its caller may see.
@@ -95,7 +95,7 @@ final class PermissionChecker: LoopComponent {
             inFlight.last(on: handle)?.unfilteredPermissions = required
             return
         }
-        let visibleRanges = core.node.replica.keyspace.readableRanges(of: caller.principal, with: .watch)
+        let visibleRanges = core.keyspace.readableRanges(of: caller.principal, with: .watch)
         inFlight.last(on: handle)?.visibleRanges = (visibleRanges, .watch)
         guard visibleRanges != .everything else { return }
         for index in request.filter.parts.indices {
@@ -113,7 +113,7 @@ final class PermissionChecker: LoopComponent {
             return
         }
         inFlight.last(on: handle)?.visibleRanges = (
-            core.node.replica.keyspace.readableRanges(of: caller.principal, with: .read), .read
+            core.keyspace.readableRanges(of: caller.principal, with: .read), .read
         )
     }
 
@@ -123,7 +123,7 @@ final class PermissionChecker: LoopComponent {
     /// Returns an authorizer with the caller's current permissions; nil while authentication is off. An
     /// anonymous request that began before authentication was enabled gets no permissions.
     func reader(on handle: RequestHandle) -> Authorizer? {
-        guard core.node.replica.keyspace.access.isEnabled else { return nil }
+        guard core.keyspace.access.isEnabled else { return nil }
         return authorizer(inFlight.caller(on: handle)?.principal ?? Principal(user: ""))
     }
 
@@ -147,7 +147,7 @@ final class PermissionChecker: LoopComponent {
     func denial(ofEnd command: CoordinationCommand, on handle: RequestHandle) -> AccessRejection? {
         guard case .act(let action) = command, let authorizer = leaseCaller(on: handle)?.authorizer
         else { return nil }
-        return action.value.requiredPermissions(in: core.node.replica.keyspace, by: authorizer).flatMap(
+        return action.value.requiredPermissions(in: core.keyspace, by: authorizer).flatMap(
             authorizer.rejection)
     }
 
@@ -156,7 +156,7 @@ final class PermissionChecker: LoopComponent {
     func assessAuthState() {
         guard !core.node.replica.mayHaveUsers else { return }
         admission.readiness = AuthReadiness(
-            publicIndex: core.node.replica.keyspace.appliedIndex,
+            publicIndex: core.keyspace.appliedIndex,
             graceEnd: now + core.node.replica.limits.leaderWait)
     }
 

@@ -55,7 +55,7 @@ final class Reauthorizer: LoopComponent {
 
     /// Whether the auth state has changed, or a token has expired, since the last ``finishPass()``.
     private var isDue: Bool {
-        authenticator.isReviewDue(version: core.node.replica.keyspace.access.version, at: now)
+        authenticator.isReviewDue(version: core.keyspace.access.version, at: now)
     }
 
     /// Reauthorizes the open requests a second time, at the end of the event loop iteration. Since the first
@@ -68,7 +68,7 @@ final class Reauthorizer: LoopComponent {
     /// Ends the open requests that are no longer allowed.
     private func reauthorize() {
         if isPlanted(.skipsReauthorization) { return }
-        let access: AccessSummary = AccessSummary(core.node.replica.keyspace.access)
+        let access: AccessSummary = AccessSummary(core.keyspace.access)
         guard access.hasUsers else { return }
         var denied: [(handle: RequestHandle, problem: Problem)] = []
         for (handle, request) in inFlight.all where !request.isSuspended && transport.isWaiting(handle) {

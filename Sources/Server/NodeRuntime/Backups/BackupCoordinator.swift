@@ -15,7 +15,7 @@ import Workers
 final class BackupCoordinator: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let mailbox: Mailbox<NodeInput>
+    private let mailbox: Mailbox<ReplicaInput>
     private let diskQueue: WorkQueue<LogCommand>
     private let backupQueue: WorkQueue<BackupCommand>
     private let uploads: WorkerPool
@@ -31,12 +31,12 @@ final class BackupCoordinator: LoopComponent {
     private var wasRemoved: Bool = false
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, mailbox: Mailbox<NodeInput>,
-        diskQueue: WorkQueue<LogCommand>, backupQueue: WorkQueue<BackupCommand>, writer: UInt64,
-        uploads: WorkerPool, reasonNotCurrent: @escaping () -> String?
+        services: RequestServices, mailbox: Mailbox<ReplicaInput>, diskQueue: WorkQueue<LogCommand>,
+        backupQueue: WorkQueue<BackupCommand>, writer: UInt64, uploads: WorkerPool,
+        reasonNotCurrent: @escaping () -> String?
     ) {
-        self.environment = environment
-        self.core = core
+        environment = services.environment
+        core = services.core
         self.mailbox = mailbox
         self.diskQueue = diskQueue
         self.backupQueue = backupQueue
@@ -44,7 +44,7 @@ final class BackupCoordinator: LoopComponent {
         self.reasonNotCurrent = reasonNotCurrent
         // After a restart, back up immediately, before compaction drops log entries that are not backed up
         // yet. A new cluster waits briefly, so that it can first commit its history ID (its random identity).
-        let delay: Instant.TimeAmount = core.node.replica.keyspace.historyID == nil ? .seconds(10) : .zero
+        let delay: Instant.TimeAmount = core.keyspace.historyID == nil ? .seconds(10) : .zero
         schedule = environment.configuration.scheduledBackups.map {
             BackupScheduler(plan: $0, next: environment.startedAt + min($0.interval, delay))
         }
@@ -55,11 +55,11 @@ final class BackupCoordinator: LoopComponent {
         guard schedule != nil else { return }
         scheduler.addDeadline { [self] in min(schedule?.next ?? .never, incremental?.next ?? .never) }
         scheduler.on(.timers) { [self] in
-            if core.node.isRemoved, !wasRemoved {
+            if core.isRemoved, !wasRemoved {
                 wasRemoved = true
                 flush()
             }
-            if startsWhenCurrent, core.node.replica.currentAsOf != nil {
+            if startsWhenCurrent, core.currentAsOf != nil {
                 startsWhenCurrent = false
                 schedule?.skipInitialDelay(at: now)
             }
@@ -85,21 +85,21 @@ final class BackupCoordinator: LoopComponent {
     var source: BackupSource {
         let isIntact: Bool = schedule.map { $0.written != nil && !$0.isCopying && $0.failure == nil } ?? false
         return BackupSource(
-            namespace: configuration.namespace, history: core.node.replica.keyspace.historyID,
-            committed: core.node.replica.keyspace.appliedIndex,
+            namespace: configuration.namespace, history: core.keyspace.historyID,
+            committed: core.keyspace.appliedIndex,
             completeUntil: currentAsOf ?? WallTime(milliseconds: 0),
             copied: isIntact ? incremental?.last : nil)
     }
 
     /// The last time at which the replica is known to have applied everything that was committed.
     private var currentAsOf: WallTime? {
-        let lag: Int64? = core.node.replica.raft.isReady ? 0 : core.lagMilliseconds
+        let lag: Int64? = core.isReady ? 0 : core.lagMilliseconds
         return lag.map { WallTime(milliseconds: wall.milliseconds - $0) }
     }
 
     private func owner(_ clock: BackupScheduler) -> BackupOwner {
         BackupOwner(
-            node: configuration.name, writer: clock.writer, history: core.node.replica.keyspace.historyID)
+            node: configuration.name, writer: clock.writer, history: core.keyspace.historyID)
     }
 
     /// Starts a backup when one is due. It includes everything applied by then.
@@ -129,7 +129,7 @@ final class BackupCoordinator: LoopComponent {
             return
         }
         if clock.requiredIndex == nil {
-            (clock.requiredIndex, clock.dueSince) = (core.node.replica.keyspace.appliedIndex, (now, wall))
+            (clock.requiredIndex, clock.dueSince) = (core.keyspace.appliedIndex, (now, wall))
         }
         let newest = core.node.replica.checkpoint.position
         guard let wanted = clock.requiredIndex, newest.index >= wanted else {
@@ -214,10 +214,10 @@ final class BackupCoordinator: LoopComponent {
     private func beginIncremental(after base: BackupBase, continuing coverage: BackupCoverage?) {
         guard incremental == nil else { return }
         var clock = IncrementalScheduler(after: base.id, at: now)
-        let logBase: LogIndex = LogIndex(core.node.replica.raft.firstIndex.rawValue - 1)
+        let logBase: LogIndex = LogIndex(core.raft.firstIndex.rawValue - 1)
         if let last = coverage?.gap(before: logBase) { reportGap(after: last, "the log was compacted") }
         if let start = coverage?.resumeIndex(logBase: logBase), start < clock.last,
-            let term = core.node.replica.raft.term(at: start)
+            let term = core.raft.term(at: start)
         {
             clock.last = start
             clock.link = start > logBase ? nil : IncrementalFile.PreviousEntry(term: term, fingerprint: nil)
@@ -232,7 +232,7 @@ final class BackupCoordinator: LoopComponent {
         // Incremental files can only be restored on top of a full backup, so stop if there is none.
         guard full.base != nil else { return stopIncremental() }
         defer { incremental = clock }
-        let target = clock.target ?? (core.node.replica.keyspace.appliedIndex, currentAsOf)
+        let target = clock.target ?? (core.keyspace.appliedIndex, currentAsOf)
         guard clock.last < target.index else {
             clock.next = now + full.plan.incrementalInterval
             return

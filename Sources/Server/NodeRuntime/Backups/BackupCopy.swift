@@ -42,7 +42,7 @@ struct BackupCopy: ~Copyable, PoolWorker {
 
     let source: WAL.CheckpointReader<PosixDisk>
     let job: BackupJob
-    let reports: Mailbox<NodeInput>
+    let reports: Mailbox<ReplicaInput>
     var transfer: Transfer?
 
     mutating func step() -> Instant? {

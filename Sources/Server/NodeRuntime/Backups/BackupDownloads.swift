@@ -37,15 +37,12 @@ final class BackupDownloads: LoopComponent {
     /// Backup downloads in progress.
     private var active: [RequestHandle: BackupDownload] = [:]
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        backupQueue: WorkQueue<BackupCommand>, responder: Responder, longPolls: LongPollManager
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
+    init(services: RequestServices, backupQueue: WorkQueue<BackupCommand>, longPolls: LongPollManager) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
         self.backupQueue = backupQueue
-        self.responder = responder
+        responder = services.responder
         self.longPolls = longPolls
     }
 
@@ -65,7 +62,7 @@ final class BackupDownloads: LoopComponent {
         case .fetch(let id?, _):
             open(LogPosition(index: id.index, term: id.term), query, plan.traits, on: handle)
         case .create, .fetch(nil, _):
-            let wanted = core.node.replica.keyspace.appliedIndex
+            let wanted = core.keyspace.appliedIndex
             resume(
                 query, plan, holding: wanted,
                 Waiter(

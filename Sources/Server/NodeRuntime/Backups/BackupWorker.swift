@@ -59,7 +59,7 @@ struct BackupWorker: PoolWorker {
 
     private let store: CheckpointStore<PosixDisk>
     private let inbox: WorkQueue<BackupCommand>
-    private let reports: Mailbox<NodeInput>
+    private let reports: Mailbox<ReplicaInput>
     private let uploads: WorkerPool
     private var commands: [BackupCommand] = []
     private var verification: Verification?
@@ -69,7 +69,7 @@ struct BackupWorker: PoolWorker {
     private var lastVerified: (note: BackupInfo, until: Instant)?
 
     init(
-        store: CheckpointStore<PosixDisk>, inbox: WorkQueue<BackupCommand>, reports: Mailbox<NodeInput>,
+        store: CheckpointStore<PosixDisk>, inbox: WorkQueue<BackupCommand>, reports: Mailbox<ReplicaInput>,
         uploads: WorkerPool
     ) {
         self.store = store

@@ -24,7 +24,6 @@ final class FinalBackupQueue: EnvironmentAccess {
         let result: Mailbox<String?>
     }
 
-    static let maxThreads: Int = 4
     private static let pollInterval: Instant.TimeAmount = .milliseconds(20)
     /// A backup that takes longer is reported as failed.
     private static let overdueAfter: Instant.TimeAmount = .seconds(60)
@@ -134,7 +133,8 @@ final class FinalBackupQueue: EnvironmentAccess {
         let due: [Job] = candidates.filter { $0.retry.nextAttempt <= now }.sorted {
             ($0.retry.nextAttempt, $0.backup.directory) < ($1.retry.nextAttempt, $1.backup.directory)
         }
-        for job in due where attempts.count < Self.maxThreads && !attempts.contains(where: { $0.job === job })
+        for job in due
+        where attempts.count < NodeWorkers.finalBackupThreads && !attempts.contains(where: { $0.job === job })
         {
             do throws(SystemError) {
                 let result: Mailbox<String?> = try Mailbox(capacity: 1)

@@ -17,7 +17,7 @@ struct IncrementalCopy: Sendable {
     /// The bytes to leave free for the next full backup. Retention deletes old files only after a full backup
     /// has succeeded.
     let reserve: Int
-    let reports: Mailbox<NodeInput>
+    let reports: Mailbox<ReplicaInput>
 
     func run() {
         do {

@@ -24,8 +24,13 @@ protocol ClientTransport: AnyObject {
     func isWaiting(_ handle: RequestHandle) -> Bool
     func isStreaming(_ handle: RequestHandle) -> Bool
     func connectionInfo(of handle: RequestHandle) -> ConnectionInfo
+    func connection(of handle: RequestHandle) -> ConnectionID?
     /// Nil unless another node has relayed the request.
     func origin(of handle: RequestHandle) -> RelayOrigin?
+
+    var counters: HTTPServer.Counters { get }
+    var openConnections: Int { get }
+    var maxConnections: Int { get }
 
     /// Unsent bytes of all responses.
     var bufferedOutput: Int { get }

@@ -6,14 +6,14 @@ import Platform
 import Primitives
 
 /// Owns the HTTP server, and translates between its connections and request handles.
-final class HTTPTransport: EnvironmentAccess {
+final class HTTPTransport {
     enum Event {
         case request(RequestHandle, Request)
         case closed(RequestHandle)
         case drained(RequestHandle)
     }
 
-    let environment: NodeEnvironment
+    let clock: LoopClock
     private var server: HTTPServer
     private var inbound: [Inbound]
     private var handles = RequestHandleTable()
@@ -24,11 +24,13 @@ final class HTTPTransport: EnvironmentAccess {
     private var holders: [Ticket?] = []
 
     /// `inbound` holds the requests that arrived before the event loop started.
-    init(environment: NodeEnvironment, server: consuming HTTPServer, inbound: [Inbound]) {
-        self.environment = environment
+    init(clock: LoopClock, server: consuming HTTPServer, inbound: [Inbound]) {
+        self.clock = clock
         self.server = server
         self.inbound = inbound
     }
+
+    private var now: Instant { clock.now }
 
     // MARK: Event loop
 

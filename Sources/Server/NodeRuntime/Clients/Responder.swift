@@ -1,3 +1,5 @@
+import Gossip
+import Links
 import API
 import Admission
 import Clocks
@@ -33,24 +35,30 @@ final class Responder: LoopComponent {
     /// Runs the close hooks of all components.
     private var onClosed: (RequestHandle) -> Void = { _ in }
 
+    /// The components that record each response.
+    struct Observers {
+        let metrics: NodeMetrics
+        let doctor: Doctor
+        let tracer: RequestTracer
+        let auditor: AuditRecorder
+    }
+
     init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: InFlightRequests, metrics: NodeMetrics, doctor: Doctor, quorum: QuorumMonitor,
-        tracer: RequestTracer, clocks: ClockService, buffers: ResponseBuffers, auditor: AuditRecorder,
-        api: HTTPAPI
+        core: ReplicaCore, transport: any ClientTransport, inFlight: InFlightRequests, quorum: QuorumMonitor,
+        clocks: ClockService, buffers: ResponseBuffers, observers: Observers
     ) {
-        self.environment = environment
+        environment = core.environment
         self.core = core
         self.transport = transport
         self.inFlight = inFlight
-        self.metrics = metrics
-        self.doctor = doctor
+        metrics = observers.metrics
+        doctor = observers.doctor
         self.quorum = quorum
-        self.tracer = tracer
+        tracer = observers.tracer
         self.clocks = clocks
         self.buffers = buffers
-        self.auditor = auditor
-        self.api = api
+        auditor = observers.auditor
+        api = HTTPAPI(environment.configuration, environment.memberList)
         pathPrefix = api.settings.pathPrefix
         shard = environment.configuration.namespace.flatMap { Namespace.split($0).shard == nil ? nil : $0 }
     }
@@ -118,13 +126,13 @@ final class Responder: LoopComponent {
     func mayServeLocally(
         _ routing: Routing, _ target: [UInt8], _ traits: RequestTraits, on handle: RequestHandle
     ) -> Bool {
-        if core.node.isRemoved {
+        if core.isRemoved {
             reject(
                 handle, .noLeader, traits,
-                detail: environment.removalDetail)
+                detail: policy.removalDetail)
             return false
         }
-        guard routing != .forward, core.node.replica.raft.role != .leader else { return true }
+        guard routing != .forward, core.raft.role != .leader else { return true }
         if core.leaderHint == nil {
             reject(handle, .noLeader, traits)
         } else if routing == .never {
@@ -164,5 +172,24 @@ final class Responder: LoopComponent {
     func rejectUnprovenPeer(on handle: RequestHandle) {
         let response = api.problem(.unprovenPeer, context: ResponseContext(revision: .zero))
         transport.respond(to: handle, response)
+    }
+}
+
+extension HTTPAPI {
+    init(_ configuration: NodeConfiguration, _ memberList: MemberList) {
+        var settings = HTTPAPI.Settings(
+            nodeName: configuration.name, advertisedURL: memberList.localMember.clientURL,
+            clusterName: configuration.clusterName, version: parleyVersion)
+        settings.pathPrefix = configuration.namespace.map { "/ns/\($0)" }
+        settings.corsOrigins = configuration.corsOrigins
+        settings.allowedHosts = configuration.allowHosts
+        settings.limits.pageBytes = configuration.memory.share(of: .max)
+        settings.limits.passwordHashBytes = PasswordHash.maxMemory(within: configuration.memory.limit)
+        settings.memberNames = memberList.members.map(\.name)
+        settings.timeZoneFile = TimeZoneDatabase.file(named:)
+        settings.algorithms =
+            [.raft, .membership, .link, .clock, .event, .broadcast, .snapshot, .lease]
+            + LockKind.allCases.map { .lock($0) } + [.task, .job, .group]
+        self.init(settings: settings)
     }
 }

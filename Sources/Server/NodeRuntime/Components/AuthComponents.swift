@@ -1,19 +1,17 @@
-/// Wires credentials, reauthorization and the audit endpoint.
+/// Wires credentials, the screening of large bodies, and the audit endpoint.
 struct AuthComponents {
     let issuer: CredentialIssuer
     let largeBodies: LargeBodyScreen
-    let reauthorizer: Reauthorizer
+    let passwords: PasswordVerifier
     let auditEndpoint: AuditEndpoint
 
     init(services: RequestServices, replica: HostedReplica, process: ProcessResources) {
+        passwords = PasswordVerifier(
+            core: services.core, cache: process.shared.passwords, queue: process.passwordQueue)
         issuer = CredentialIssuer(
-            services: services, passwordQueue: process.passwordQueue, writes: replica.writes)
-        largeBodies = LargeBodyScreen(
-            environment: services.environment, core: services.core, doctor: services.doctor,
-            http: process.http, responder: services.responder, permissions: services.permissions)
-        reauthorizer = Reauthorizer(services: services, replica: replica)
-        auditEndpoint = AuditEndpoint(
-            environment: services.environment, core: services.core, auditTrail: services.auditTrail,
-            responder: services.responder, streamer: replica.streamer)
+            services: services, passwords: passwords, passwordQueue: process.passwordQueue,
+            writes: replica.writes)
+        largeBodies = LargeBodyScreen(services: services, http: process.http)
+        auditEndpoint = AuditEndpoint(services: services, streamer: replica.streamer)
     }
 }

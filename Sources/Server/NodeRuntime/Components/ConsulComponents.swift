@@ -10,21 +10,24 @@ final class ConsulComponents: EventSource {
 
     /// Returns nil if the node has no such port.
     init?(
-        _ sockets: [APISocket], components: NodeComponents, namespaces: NamespaceComponents,
+        _ sockets: [APISocket], namespaces: NamespaceComponents,
         on poller: borrowing Poller
     ) throws(SystemError) {
         guard !sockets.isEmpty else { return nil }
         for socket in sockets { try socket.server.register(with: poller) }
         let worker = try ReadWorker(named: "consul reads")
         try poller.add(worker.results.wakeup.descriptor, token: PollerToken.consulReads, for: .read)
-        (self.worker, metrics) = (worker, components.services.metrics)
+        let environment: NodeEnvironment = namespaces.root.environment
+        self.worker = worker
+        metrics = namespaces.root.services.metrics
         listeners = sockets.map {
-            ConsulListener($0, components: components, namespaces: namespaces, worker: worker)
+            ConsulListener($0, namespaces: namespaces, worker: worker)
         }
         metrics.enableConsul()
         for socket in sockets {
             let scope = socket.settings.namespace.map { " for the namespace '\($0)'" } ?? ""
-            let url = socket.url(in: components.services.environment)
+            let url = socket.url(
+                on: environment.memberList.localMember, usesTLS: environment.configuration.tls != nil)
             namespaces.root.report(.notice("serving the Consul API\(scope) at \(url)"))
         }
     }

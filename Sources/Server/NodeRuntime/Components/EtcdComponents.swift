@@ -9,10 +9,11 @@ final class EtcdComponents: EventSource {
     private var urlCleaner: EtcdURLCleaner?
 
     func start(
-        _ sockets: [APISocket], components: NodeComponents, namespaces: NamespaceComponents,
+        _ sockets: [APISocket], namespaces: NamespaceComponents,
         on poller: borrowing Poller
     ) throws(SystemError) {
-        urlCleaner = EtcdURLCleaner(root: components, host: namespaces.host, ports: sockets.map(\.settings))
+        urlCleaner = EtcdURLCleaner(
+            root: namespaces.root.handle, host: namespaces.host, ports: sockets.map(\.settings))
         guard !sockets.isEmpty else { return }
         let worker = try ReadWorker(named: "etcd reads")
         self.worker = worker
@@ -20,7 +21,7 @@ final class EtcdComponents: EventSource {
         for socket in sockets {
             try socket.server.register(with: poller)
             let listener = EtcdListener(
-                socket, components: components, namespaces: namespaces, worker: worker)
+                socket, namespaces: namespaces, worker: worker)
             listeners.append(listener)
             let scope = socket.settings.namespace.map { " for the namespace '\($0)'" } ?? ""
             listener.report(.notice("serving the etcd API\(scope) at \(listener.url)"))

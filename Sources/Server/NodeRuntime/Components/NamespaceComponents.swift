@@ -3,7 +3,7 @@ import Platform
 import Primitives
 
 /// Wires the components that host, place and relay namespaces to those of the root replica.
-struct NamespaceComponents {
+final class NamespaceComponents {
     let root: RootReplica
     let host: NamespaceHost
     let router: NamespaceRouter
@@ -17,24 +17,25 @@ struct NamespaceComponents {
     private let sizeLimits: SizeLimitController
     private let monitor: NamespaceMonitor
 
-    init(components: NodeComponents, process: ProcessResources) {
-        root = RootReplica(components: components, process: process)
-        host = NamespaceHost(root: root, peerConnections: components.cluster.peerConnections)
+    init(_ components: RootComponents) {
+        let replica: ReplicaComponents = components.replica
+        root = RootReplica(components)
+        host = NamespaceHost(root: root, peerSlots: components.peerSlots)
         relay = RelayService(root: root, host: host)
-        router = NamespaceRouter(root: root, rootRouter: components.requestRouter, host: host, relay: relay)
+        router = NamespaceRouter(root: root, rootRouter: components, host: host, relay: relay)
         controller = PlacementController(root: root, host: host)
         reporter = NodeReporter(root: root, host: host)
         ports = PortMonitor(root: root, host: host)
         sizeLimits = SizeLimitController(root: root, host: host)
         monitor = NamespaceMonitor(root: root, host: host, relay: relay, ports: ports, sizeLimits: sizeLimits)
-        let survey: ReplicaSurvey = ReplicaSurvey(root: root, host: host, network: components.network)
-        startup = StartupMonitor(root: root, survey: survey, connections: components.cluster.peerConnections)
+        let survey: ReplicaSurvey = ReplicaSurvey(root: root, host: host, network: replica.network)
+        startup = StartupMonitor(root: root, survey: survey, connections: replica.cluster.peerConnections)
         stopChecks = StopCheckHandler(root: root, survey: survey)
         balancer = LeaderBalancer(root: root, host: host, survey: survey)
 
-        components.cluster.peerRouter.survey = survey
-        components.queries.stopChecks = stopChecks
-        components.operations.statusReporter.startupChecks = { [unowned startup] in startup.checks }
+        components.peerRouter.next = survey
+        components.queries.checkStop = { [unowned stopChecks] in stopChecks.serve($0, $1, on: $2) }
+        replica.operations.statusReporter.startupChecks = { [unowned startup] in startup.checks }
         startup.onReady = balancer.begin
         host.onCatalogueChanged = { [unowned router, unowned controller, unowned sizeLimits] in
             router.retrySoon()
@@ -42,17 +43,18 @@ struct NamespaceComponents {
             sizeLimits.catalogueChanged()
         }
         host.onHoldDetached = { [unowned relay] in relay.continueHold($0, of: $1, in: $2, on: $3) }
-        components.effectRouter.onCatalogueChanged = { [unowned host] in host.catalogueChanged() }
-        components.inputRouter.onAddresses = { [unowned host, inline = process.inlineTransport] found, peer in
+        components.stateObserver.onCatalogueChanged = { [unowned host] in host.catalogueChanged() }
+        components.inputRouter.onAddresses = {
+            [unowned host, inline = components.process.inlineTransport] found, peer in
             inline.perform(.setAddresses(peer: peer, authority: found.authority, addresses: found.all))
             host.setAddresses(found, of: peer)
         }
-        components.shutdown.areNamespacesDrained = { [unowned host, unowned relay] in
+        replica.drain.areDependentsDrained = { [unowned host, unowned relay] in
             host.isDrained && relay.isIdle
         }
-        components.operations.collector.namespaceChecks = { [unowned monitor] in monitor.checks() }
-        components.operations.exporter.namespaceCounts = { [unowned monitor] in monitor.counts }
-        components.operations.resources.namespaceBytes = { [unowned monitor] in monitor.memoryBytes }
+        components.collector.namespaceChecks = { [unowned monitor] in monitor.checks() }
+        replica.operations.exporter.namespaceCounts = { [unowned monitor] in monitor.counts }
+        replica.operations.resources.namespaceBytes = { [unowned monitor] in monitor.memoryBytes }
     }
 
     var deadline: Instant {
@@ -65,6 +67,7 @@ struct NamespaceComponents {
     func finishTurn(on poller: borrowing Poller) {
         host.followRoot(on: poller)
         startup.advance()
+        host.synchronizeWithRoot()
         stopChecks.advance()
         balancer.advance()
         controller.advance()

@@ -1,13 +1,16 @@
 import API
 import Admission
 
-/// The lowest layer of components: the shared tables, and the components that send responses.
+/// The lowest layer of a replica's components: its tables, and the components that send responses.
 ///
-/// Only the wiring code sees this struct. Each component receives just the members that it uses.
+/// A component keeps only the members that it uses.
 struct RequestServices {
     let environment: NodeEnvironment
     let core: ReplicaCore
-    let transport: any ClientTransport
+    let shared: SharedServices
+    let peerChannel: any PeerChannel
+    let queues: ReplicaQueues
+    let delegates: ReplicaDelegates = ReplicaDelegates()
 
     /// The client requests in flight.
     let inFlight = InFlightRequests()
@@ -15,16 +18,11 @@ struct RequestServices {
     let waiters = Waiters()
     /// The open streams other than key watches: events, transitions, audit records, inboxes and locks.
     let streams = Streams()
-    let inboxes: Inboxes
-    /// The delivery records of the messages that this node sent.
-    let outbox = Outbox()
     let metrics = NodeMetrics()
     /// Observations for `parley doctor`.
     let doctor = Doctor()
     /// The recent state transitions of the node's algorithms.
     let trail: TransitionLog
-    /// The audit records in memory, and the audit file if there is one.
-    let auditTrail: AuditTrail
 
     let lagTracker: ReplicaLagTracker
     let quorum: QuorumMonitor
@@ -41,37 +39,35 @@ struct RequestServices {
     let refusals: RefusalResponder
     let rateLimits: RequestAccounts
 
-    /// A namespace's replica shares the audit log and the rate limit counters of `root`.
-    init(
-        core: ReplicaCore, transport: any ClientTransport, accounting: any ConnectionAccounting,
-        gate: ConnectionAdmission,
-        datagrams: DatagramTransport, auditFile: AuditFile?, processID: UInt64,
-        admissionHost: AdmissionAdapter, root: RequestServices? = nil
-    ) {
-        (environment, self.core, self.transport) = (core.environment, core, transport)
-        let configuration = environment.configuration
-        inboxes = Inboxes(
-            localName: configuration.name, capacity: configuration.memory.share(of: Inboxes.byteLimit))
-        trail = TransitionLog(process: processID)
-        auditTrail = root?.auditTrail ?? AuditTrail(process: processID, hasFile: auditFile != nil)
+    var transport: any ClientTransport { shared.transport }
+    var gate: ConnectionAdmission { shared.gate }
+    var datagrams: DatagramTransport { shared.datagrams }
+    var inboxes: Inboxes { shared.inboxes }
+    var outbox: Outbox { shared.outbox }
+    var auditTrail: AuditTrail { shared.auditTrail }
+
+    init(core: ReplicaCore, shared: SharedServices, resources: ReplicaResources) {
+        environment = core.environment
+        self.core = core
+        self.shared = shared
+        peerChannel = resources.peerChannel
+        queues = resources.queues
+        trail = TransitionLog(process: shared.processID)
         lagTracker = ReplicaLagTracker(environment: environment, core: core)
         quorum = QuorumMonitor(
-            environment: environment, core: core, datagrams: datagrams, lagTracker: lagTracker)
+            environment: environment, core: core, datagrams: shared.datagrams, lagTracker: lagTracker)
         tracer = RequestTracer(environment: environment)
-        clocks = ClockService(environment: environment, core: core, datagrams: datagrams)
-        buffers = ResponseBuffers(environment: environment, transport: transport)
+        clocks = ClockService(environment: environment, core: core, datagrams: shared.datagrams)
+        buffers = ResponseBuffers(environment: environment, transport: shared.transport)
         auditor = AuditRecorder(
-            environment: environment, inFlight: inFlight, streams: root?.streams ?? streams,
-            auditTrail: auditTrail,
-            gate: gate, auditFile: auditFile)
+            environment: environment, inFlight: inFlight, auditTrail: shared.auditTrail, gate: shared.gate)
         responder = Responder(
-            environment: environment, core: core, transport: transport, inFlight: inFlight, metrics: metrics,
-            doctor: doctor, quorum: quorum, tracer: tracer, clocks: clocks, buffers: buffers,
-            auditor: auditor, api: HTTPAPI(configuration, environment.memberList))
-        self.admissionHost = admissionHost
-        admission = AdmissionControl(
-            host: admissionHost, policy: gate.policy, limiter: root?.admission.limiter ?? RateLimiter())
-        if root == nil { admission.limiter.add(accounting) }
+            core: core, transport: shared.transport, inFlight: inFlight, quorum: quorum, clocks: clocks,
+            buffers: buffers,
+            observers: Responder.Observers(metrics: metrics, doctor: doctor, tracer: tracer, auditor: auditor)
+        )
+        admissionHost = AdmissionAdapter(core: core, recoveryToken: shared.recoveryToken)
+        admission = AdmissionControl(host: admissionHost, policy: shared.gate.policy, limiter: shared.limiter)
         permissions = PermissionChecker(
             environment: environment, core: core, inFlight: inFlight, admission: admission)
         submitter = CommandSubmitter(
@@ -80,6 +76,6 @@ struct RequestServices {
         refusals = RefusalResponder(
             core: core, responder: responder, permissions: permissions, quorum: quorum, doctor: doctor)
         rateLimits = RequestAccounts(
-            admission: admission, accounting: accounting, inFlight: inFlight, refusals: refusals)
+            admission: admission, accounting: shared.accounting, inFlight: inFlight, refusals: refusals)
     }
 }

@@ -16,7 +16,7 @@ final class ConsistencyChecker: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let mailbox: Mailbox<NodeInput>
+    private let mailbox: Mailbox<ReplicaInput>
     private let responder: Responder
     private let formatLevels: FormatLevelManager
     private let serviceState: OutOfServiceHandler
@@ -41,19 +41,15 @@ final class ConsistencyChecker: LoopComponent {
     /// Whether the current mismatch has already been logged.
     private var hasLoggedMismatch = false
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        mailbox: Mailbox<NodeInput>, responder: Responder, formatLevels: FormatLevelManager,
-        serviceState: OutOfServiceHandler, pool: WorkerPool
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.mailbox = mailbox
-        self.responder = responder
+    init(services: RequestServices, formatLevels: FormatLevelManager, serviceState: OutOfServiceHandler) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        mailbox = services.queues.mailbox
+        responder = services.responder
         self.formatLevels = formatLevels
         self.serviceState = serviceState
-        self.pool = pool
+        pool = services.shared.workers.maintenance
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -91,14 +87,14 @@ final class ConsistencyChecker: LoopComponent {
 
     /// Handles `GET /verify`.
     func verify(_ plan: LocalPlan, on handle: RequestHandle) {
-        guard !core.node.isRemoved else {
+        guard !core.isRemoved else {
             return responder.reject(
                 handle, .noLeader, plan.traits,
-                detail: environment.removalDetail)
+                detail: policy.removalDetail)
         }
         // Reject the request if the cluster's format level is too low for state comparison. A node that has
         // not caught up may not know that level yet, so it waits instead.
-        guard core.node.canCompareStates || core.node.replica.currentAsOf == nil else {
+        guard core.node.canCompareStates || core.currentAsOf == nil else {
             return rejectForLevel(handle, plan.traits)
         }
         guard waiting.count < Self.maxRequests else {
@@ -117,7 +113,7 @@ final class ConsistencyChecker: LoopComponent {
         let waitsFor = formatLevels.blockingMembers.joined(separator: ", ")
         let detail =
             "comparing the replicas' states requires format level \(FormatLevel.stateDigests), and the "
-            + "cluster is at level \(core.node.replica.keyspace.agreedLevel)"
+            + "cluster is at level \(core.keyspace.agreedLevel)"
             + (waitsFor.isEmpty ? "; try again" : ": upgrade \(waitsFor), or start without --max-level")
         responder.reject(handle, .upgradeUnfinished, traits, detail: detail)
     }
@@ -132,7 +128,7 @@ final class ConsistencyChecker: LoopComponent {
             if isCurrent { request.leaderDeadline = now + Self.leaderTimeout }
             if environment.isDraining {
                 responder.reject(request.handle, .shuttingDown, request.traits)
-            } else if !core.node.canCompareStates, core.node.replica.currentAsOf != nil {
+            } else if !core.node.canCompareStates, core.currentAsOf != nil {
                 rejectForLevel(request.handle, request.traits)
             } else if now >= request.leaderDeadline {
                 let detail = core.leaderHint == nil ? nil : "this node has not caught up with a leader"
@@ -157,7 +153,7 @@ final class ConsistencyChecker: LoopComponent {
                 report.countedDigest.map { (name(of: report.node), $0) }
             }
         }
-        if core.node.canCompareStates, !memberList.peers.isEmpty, !core.node.isRemoved,
+        if core.node.canCompareStates, !memberList.peers.isEmpty, !core.isRemoved,
             core.outOfService == nil
         {
             stats.age = now - (state.comparedAt ?? environment.startedAt)

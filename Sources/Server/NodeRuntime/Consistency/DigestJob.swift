@@ -9,9 +9,10 @@ import Workers
 final class DigestJob: Sendable {
     fileprivate let isCancelled: Atomic<Bool> = Atomic(false)
 
-    /// Starts the job. It reports ``NodeInput/hashed(_:_:)`` unless it is cancelled.
+    /// Starts the job. It reports ``ReplicaInput/hashed(_:_:)`` unless it is cancelled.
     init(
-        _ keyspace: consuming Keyspace, round: DigestRound, budget: MemoryBudget, reports: Mailbox<NodeInput>,
+        _ keyspace: consuming Keyspace, round: DigestRound, budget: MemoryBudget,
+        reports: Mailbox<ReplicaInput>,
         on pool: WorkerPool
     ) {
         // Limit memory growth while hashing. The keyspace copy is copy-on-write, so it retains every value
@@ -35,7 +36,7 @@ private struct DigestWorker: PoolWorker {
     var hasher: KeyspaceHasher
     let round: DigestRound
     let maxMemory: Int
-    let reports: Mailbox<NodeInput>
+    let reports: Mailbox<ReplicaInput>
 
     private var isCancelled: Bool { job.isCancelled.load(ordering: .relaxed) }
 

@@ -49,18 +49,14 @@ final class OutOfServiceHandler: LoopComponent {
     private var hasLoggedMarkerFailure = false
     private var markerRetry = Instant.never
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: InFlightRequests, doctor: Doctor, streams: Streams, responder: Responder,
-        validator: PeerValidator, reaper: StaleClientReaper
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.inFlight = inFlight
-        self.doctor = doctor
-        self.streams = streams
-        self.responder = responder
+    init(services: RequestServices, validator: PeerValidator, reaper: StaleClientReaper) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        doctor = services.doctor
+        streams = services.streams
+        responder = services.responder
         self.validator = validator
         self.reaper = reaper
     }

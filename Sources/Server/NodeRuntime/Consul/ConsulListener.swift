@@ -46,20 +46,19 @@ final class ConsulListener: EnvironmentAccess {
     private var nextCheck = Instant.zero
     private var deliveredIndex = LogIndex.zero
 
-    init(_ socket: APISocket, components: NodeComponents, namespaces: NamespaceComponents, worker: ReadWorker)
-    {
+    init(_ socket: APISocket, namespaces: NamespaceComponents, worker: ReadWorker) {
         (root, host, environment) = (namespaces.root, namespaces.host, namespaces.root.environment)
         port = PortBinding(socket, apiName: "Consul", minLevel: .consulAPI, namespaces: namespaces)
         datacenter = environment.configuration.consulDatacenter
-        (self.socket, self.worker, api) = (socket, worker, components.services.responder.api)
-        if socket.settings.namespace == nil { bind(components, namespace: nil) }
+        (self.socket, self.worker, api) = (socket, worker, root.responder.api)
+        if socket.settings.namespace == nil { bind(root.handle, namespace: nil) }
     }
 
     var blockedCount: Int { binding?.server.blockedCount ?? 0 }
 
-    private func bind(_ components: NodeComponents, namespace: NamespaceReplica?) {
+    private func bind(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
         let replica = ConsulReplicaAdapter(
-            components, namespace: namespace, root: root, socket: socket, worker: worker)
+            handle, namespace: namespace, root: root, socket: socket, worker: worker)
         port.bind(to: replica)
         binding = (replica, ConsulServer(backend: replica, admission: port.admission, datacenter: datacenter))
     }
@@ -68,7 +67,7 @@ final class ConsulListener: EnvironmentAccess {
         let replica = host.servingReplica(ofNamespace: name)
         guard replica !== binding?.replica.namespace else { return }
         close()
-        if let replica { bind(replica.components, namespace: replica) }
+        if let replica { bind(replica.handle, namespace: replica) }
     }
 
     func close() {
@@ -115,10 +114,10 @@ final class ConsulListener: EnvironmentAccess {
         if let (replica, server) = binding, server.blockedCount > 0 {
             if environment.isDraining { server.failBlocked(ConsulError(.shuttingDown)) }
             if nextCheck <= now || port.takeReview() { checkBlocked(replica, server) }
-            if deliveredIndex != replica.core.node.replica.keyspace.appliedIndex || server.deadline <= now {
+            if deliveredIndex != replica.core.keyspace.appliedIndex || server.deadline <= now {
                 server.deliver()
-                if replica.core.node.replica.keyspace.isHistoryComplete {
-                    deliveredIndex = replica.core.node.replica.keyspace.appliedIndex
+                if replica.core.keyspace.isHistoryComplete {
+                    deliveredIndex = replica.core.keyspace.appliedIndex
                 }
             }
         }
@@ -128,7 +127,7 @@ final class ConsulListener: EnvironmentAccess {
     private func checkBlocked(_ replica: ConsulReplicaAdapter, _ server: ConsulServer) {
         nextCheck = now + .seconds(1)
         if replica.namespace != nil { replica.wake() }
-        if let outage = replica.components.hostedReplica.staleness.outage(maxLag: nil),
+        if let outage = replica.handle.staleness.outage(maxLag: nil),
             replica.namespace?.isQuiescent != true
         {
             server.failBlocked(.unavailable("\(ConsulError.noLeader.message): \(outage.detail)"))

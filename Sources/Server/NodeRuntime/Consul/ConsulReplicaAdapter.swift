@@ -15,18 +15,18 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
     private let socket: APISocket
 
     init(
-        _ components: NodeComponents, namespace: NamespaceReplica?, root: RootReplica, socket: APISocket,
+        _ handle: ReplicaHandle, namespace: NamespaceReplica?, root: RootReplica, socket: APISocket,
         worker: ReadWorker
     ) {
         (self.root, self.socket) = (root, socket)
-        super.init(components, namespace: namespace, worker: worker)
+        super.init(handle, namespace: namespace, worker: worker)
     }
 
     var now: Instant { root.now }
-    var responseBudget: Int { components.services.buffers.limit - socket.server.bufferedOutput }
+    var responseBudget: Int { handle.buffers.limit - socket.server.bufferedOutput }
 
     var members: [ConsulMember] {
-        let (raft, list) = (core.node.replica.raft, core.node.replica.keyspace.memberList)
+        let (raft, list) = (core.raft, core.keyspace.memberList)
         return memberList.members.filter { !list.hasRemoved($0.id) }.map { known in
             let authority = String(known.url.split(separator: "/").dropFirst().first ?? "")
             let (host, port) = SocketAddress.split(authority) ?? (authority, 0)
@@ -41,7 +41,7 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
     var leaderContact: (isKnown: Bool, age: Int64) {
         (
             core.leaderHint != nil,
-            wall.milliseconds - components.hostedReplica.staleness.bookmarkTime.milliseconds
+            wall.milliseconds - handle.staleness.bookmarkTime.milliseconds
         )
     }
 
@@ -57,7 +57,7 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
     ) {
         func submit() {
             wake()
-            components.services.submitter.submit(.act(action), by: caller, deadline: now + Self.timeout) {
+            handle.submitter.submit(.act(action), by: caller, deadline: now + Self.timeout) {
                 result in
                 then(result.mapError { ConsulError($0.code) })
             }
@@ -69,7 +69,7 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
         }
         guard let heartbeat = action as? UpdateCheck else { return submit() }
         wake()
-        components.hostedReplica.heartbeats.confirm(heartbeat, by: caller, deadline: now + Self.timeout) {
+        handle.heartbeats.confirm(heartbeat, by: caller, deadline: now + Self.timeout) {
             result in
             switch result {
             case .confirmed(let outcome): then(.success(outcome))

@@ -5,7 +5,6 @@ import Primitives
 /// The TCP side of the DNS port (RFC 7766). A connection is not read while its response is outstanding, so it
 /// buffers at most one message.
 final class DNSConnections {
-    static let maxCount = 64
     /// The time in which a client must send a whole query and read its response.
     private static let timeout = Instant.TimeAmount.seconds(10)
     private static let prefixBytes = 2
@@ -76,7 +75,7 @@ final class DNSConnections {
             lastToken += 1
             do { try poller.add(connection.socket, token: lastToken, for: .read) } catch { return }
             // Idle clients must not lock out new ones.
-            if connections.count == Self.maxCount,
+            if connections.count == DNSPort.maxConnections,
                 let oldest = connections.min(by: { $0.value.deadline < $1.value.deadline })
             {
                 connections[oldest.key] = nil

@@ -1,3 +1,4 @@
+import Admission
 import DNS
 import NodeCore
 import Platform
@@ -15,7 +16,7 @@ final class DNSDirectory: EnvironmentAccess {
 
     let environment: NodeEnvironment
     private let port: DNSPort
-    private let root: NodeComponents
+    private let root: ReplicaHandle
     private let host: NamespaceHost
     private let monitor: PortMonitor
     /// Saves decoding all instances of a service for each query.
@@ -24,8 +25,10 @@ final class DNSDirectory: EnvironmentAccess {
     private var cacheBytes = 0
     private var hasWarned = false
 
-    init(_ port: DNSPort, root: NodeComponents, namespaces: NamespaceComponents) {
-        (environment, self.port, self.root) = (root.services.environment, port, root)
+    init(_ port: DNSPort, namespaces: NamespaceComponents) {
+        root = namespaces.root.handle
+        environment = root.environment
+        self.port = port
         (host, monitor) = (namespaces.host, namespaces.ports)
     }
 
@@ -33,7 +36,7 @@ final class DNSDirectory: EnvironmentAccess {
     func lookUp(_ service: String, in namespace: String?, isWaking: inout Bool) -> ServiceZone.Lookup {
         let namespace = namespace ?? Namespace.defaultName
         let stale = ServiceZone.Lookup.failure(.serverFailure, reason: "no leader confirms this node's state")
-        guard !root.services.core.node.isRemoved else {
+        guard !root.core.isRemoved else {
             return .failure(.serverFailure, reason: "this node was removed from the cluster")
         }
         // The root replica knows which namespaces exist, and whether authentication is on.
@@ -42,7 +45,7 @@ final class DNSDirectory: EnvironmentAccess {
             return .failure(.refused, reason: "the service is not in --dns-publish")
         }
         if namespace == Namespace.defaultName {
-            return .instances(instances(CacheKey(group: nil, service: service), root.services.core))
+            return .instances(instances(CacheKey(group: nil, service: service), root.core))
         }
         guard let group = host.catalogue[namespace]?.group else { return .instances([]) }
         guard let replica = host.replica(of: group), replica.servesRequests else {
@@ -50,22 +53,22 @@ final class DNSDirectory: EnvironmentAccess {
             return .failure(.serverFailure, reason: "this node has no replica of the namespace")
         }
         replica.recordActivity()
-        guard isCurrent(replica.components) else {
+        guard isCurrent(replica.handle) else {
             isWaking = replica.isWaking
             return stale
         }
         return .instances(instances(CacheKey(group: group, service: service), replica.core))
     }
 
-    private func isCurrent(_ replica: NodeComponents) -> Bool {
-        let staleness = replica.hostedReplica.staleness
-        return replica.services.permissions.knowsAuthState && staleness.permanentOutage == nil
+    private func isCurrent(_ replica: ReplicaHandle) -> Bool {
+        let staleness = replica.staleness
+        return replica.admission.knowsAuthState && staleness.permanentOutage == nil
             && now - staleness.currentAsOf <= port.maxLag
     }
 
     private func isPublic(_ service: String, in namespace: String) -> Bool {
         if port.namesPublicServices { return port.publishes(service, in: namespace) }
-        guard root.services.core.requiresCredentials else { return true }
+        guard root.core.requiresCredentials else { return true }
         if !hasWarned {
             report(.warning("clients must authenticate, so DNS shows no service: set --dns-publish"))
         }
@@ -75,9 +78,9 @@ final class DNSDirectory: EnvironmentAccess {
 
     private func instances(_ key: CacheKey, _ core: ReplicaCore) -> [ServiceZone.Instance] {
         guard ServiceName.isValid(key.service) else { return [] }
-        let index = core.node.replica.keyspace.serviceIndex(key.service)
+        let index = core.keyspace.serviceIndex(key.service)
         if let cached = cache[key], cached.index == index { return cached.instances }
-        let registered = core.node.replica.keyspace.instances(of: key.service)
+        let registered = core.keyspace.instances(of: key.service)
         let instances = registered.compactMap(ServiceZone.Instance.init)
         let bytes = registered.reduce(0) { sum, each in
             each.tags.reduce(sum + 256) { $0 + 64 + $1.utf8.count }

@@ -33,15 +33,16 @@ final class DNSListener: EnvironmentAccess, EventSource {
     private var nextRetry = Instant.never
 
     init(
-        _ port: DNSPort, components: NodeComponents, namespaces: NamespaceComponents,
+        _ port: DNSPort, namespaces: NamespaceComponents,
         on poller: borrowing Poller
     ) throws {
         let udp = try UDPResponder(on: port.listen)
         try poller.add(udp.socket.descriptor, token: Self.tokens.lowerBound, for: .read)
         connections = try DNSConnections(on: port.listen, token: Self.tokens.lowerBound + 1, poller: poller)
         self.udp = udp
-        (environment, metrics) = (components.services.environment, components.services.metrics)
-        directory = DNSDirectory(port, root: components, namespaces: namespaces)
+        environment = namespaces.root.environment
+        metrics = namespaces.root.services.metrics
+        directory = DNSDirectory(port, namespaces: namespaces)
         zone = ServiceZone(domains: port.domains, seed: Entropy.seed())
         report(.notice("serving DNS at \(port.listen)"))
     }

@@ -5,6 +5,8 @@ import Store
 
 /// The settings of the port that serves DNS.
 public struct DNSPort: Sendable {
+    static let maxConnections: Int = 64
+
     /// A service's name, or a prefix that ends in `*`.
     private struct Pattern {
         let namespace: String, service: String

@@ -31,18 +31,14 @@ final class ClockService: LoopComponent {
 
     func register(with scheduler: TurnScheduler) {
         scheduler.onRequestClosed { [self] in timestamped.remove($0) }
-        guard environment.isRoot else { return }
-        scheduler.on(.afterEffects) { [self] in
-            for (origin, stamp) in datagrams.events.takeArrived() { observe(stamp, from: origin) }
-        }
     }
 
     /// Sets the environment's wall-clock times at the start of an event loop iteration.
     func updateWallTime() {
         environment.wall = wallClock.wallTime(at: now, datagrams.probes)
         environment.logTime = wallClock.logTime(
-            wall, after: core.node.replica.keyspace.lastTime, at: now, datagrams.probes)
-        if core.node.replica.keyspace.history.isPendingRestore { core.node.setRestoreClock(wall) }
+            wall, after: core.keyspace.lastTime, at: now, datagrams.probes)
+        if core.keyspace.history.isPendingRestore { core.node.setRestoreClock(wall) }
     }
 
     var stamp: Stamp { logical.stamp }

@@ -257,3 +257,15 @@ final class DatagramTransport {
         counters.sent += 1
     }
 }
+
+extension DatagramTransport {
+    convenience init(
+        socket: consuming UDPSocket, memberList: MemberList, keys: [SharedKey], processID: UInt64
+    ) {
+        let seal = DatagramCodec(
+            cluster: memberList.cluster.rawValue, localID: memberList.localID,
+            peers: memberList.peers.map(\.id),
+            keys: keys)
+        self.init(socket: socket, seal: seal, memberList: memberList, process: processID, at: Clock.now())
+    }
+}

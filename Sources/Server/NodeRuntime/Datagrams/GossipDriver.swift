@@ -17,16 +17,23 @@ final class GossipDriver: LoopComponent {
     private var mayHaveProbes: Bool = false
 
     init(
-        environment: NodeEnvironment, datagrams: DatagramTransport, faultControl: FaultControl?,
-        clocks: ClockService,
-        peerSender: PeerSender, transitions: TransitionRecorder
+        services: RequestServices, faultControl: FaultControl?, peerSender: PeerSender,
+        transitions: TransitionRecorder
     ) {
-        self.environment = environment
-        self.datagrams = datagrams
+        environment = services.environment
+        datagrams = services.datagrams
         self.faultControl = faultControl
-        self.clocks = clocks
+        clocks = services.clocks
         self.peerSender = peerSender
         self.transitions = transitions
+    }
+
+    /// Empty unless gossip reaches the leader, because a firewall may block all datagrams.
+    func departedMembers(leader: NodeID?) -> Set<NodeID> {
+        guard let leader, datagrams.membership.state(of: leader) == .alive
+        else { return [] }
+        return Set(
+            memberList.peers.map(\.id).filter { datagrams.membership.state(of: $0) ?? .alive > .suspect })
     }
 
     func register(with scheduler: TurnScheduler) {

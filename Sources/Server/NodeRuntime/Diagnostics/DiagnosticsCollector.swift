@@ -38,18 +38,14 @@ final class DiagnosticsCollector: LoopComponent {
         var peerVersion: (Int) -> String?
     }
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, doctor: Doctor, trail: TransitionLog,
-        datagrams: DatagramTransport, faultControl: FaultControl?, lagTracker: ReplicaLagTracker,
-        sources: Sources
-    ) {
-        self.environment = environment
-        self.core = core
-        self.doctor = doctor
-        self.trail = trail
-        self.datagrams = datagrams
-        self.faultControl = faultControl
-        self.lagTracker = lagTracker
+    init(services: RequestServices, sources: Sources) {
+        environment = services.environment
+        core = services.core
+        doctor = services.doctor
+        trail = services.trail
+        datagrams = services.datagrams
+        faultControl = services.shared.faultControl
+        lagTracker = services.lagTracker
         self.sources = sources
     }
 
@@ -81,7 +77,7 @@ final class DiagnosticsCollector: LoopComponent {
         let stats =
             sources.process() + clusterStats() + linkStats() + sources.replica() + namespaceChecks()
             + dnsChecks
-        let shared = ReplicatedStateChecks(keyspace: core.node.replica.keyspace, time: wall)
+        let shared = ReplicatedStateChecks(keyspace: core.keyspace, time: wall)
         let found = Diagnosis(
             local: stats.flatMap { $0.findings(by: reportingNode) },
             shared: shared.all(trail.newest(TransitionLog.capacity, of: .task)) { [doctor, now] in
@@ -117,7 +113,7 @@ final class DiagnosticsCollector: LoopComponent {
     /// Returns checks for the lagging replicas. Only the leader reports them, and not right after its
     /// election.
     private func lagStats() -> [any DiagnosticCheck] {
-        let raft = core.node.replica.raft
+        let raft = core.raft
         guard raft.role == .leader, let leaderSince = core.leaderSince,
             wall.milliseconds - leaderSince.milliseconds > 3_000
         else { return [] }
@@ -159,7 +155,7 @@ final class DiagnosticsCollector: LoopComponent {
     func memberStats(
         _ responses: [NodeID: (answer: MembershipStats.QueryResult, report: Report?)], hasVote: Bool
     ) -> MembershipStats {
-        let voters = core.node.replica.raft.configuration.voters
+        let voters = core.raft.configuration.voters
         let view = datagrams.membership.view(at: now)
         var stats = MembershipStats()
         stats.voters = voters.count
@@ -197,7 +193,7 @@ final class DiagnosticsCollector: LoopComponent {
         doctor.sample(
             at: now, hasLeader: core.leaderHint != nil, watchersBehind: sources.watchers().behind,
             refusedConnections: sources.rejectedConnections(),
-            queues: core.node.replica.keyspace.queues(limit: Doctor.queues))
+            queues: core.keyspace.queues(limit: Doctor.queues))
     }
 }
 

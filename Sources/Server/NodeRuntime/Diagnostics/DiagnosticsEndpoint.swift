@@ -38,20 +38,17 @@ final class DiagnosticsEndpoint: LoopComponent {
     private var queryCount: UInt64 = 0
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        gate: ConnectionAdmission,
-        peerChannel: any PeerChannel, faultControl: FaultControl?, responder: Responder,
-        permissions: PermissionChecker, validator: PeerValidator, collector: DiagnosticsCollector,
+        services: RequestServices, validator: PeerValidator, collector: DiagnosticsCollector,
         memoryBreakdown: @escaping () -> MemoryBreakdown
     ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.gate = gate
-        self.peerChannel = peerChannel
-        self.faultControl = faultControl
-        self.responder = responder
-        self.permissions = permissions
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        gate = services.gate
+        peerChannel = services.peerChannel
+        faultControl = services.shared.faultControl
+        responder = services.responder
+        permissions = services.permissions
         self.validator = validator
         self.collector = collector
         self.memoryBreakdown = memoryBreakdown
@@ -95,8 +92,8 @@ final class DiagnosticsEndpoint: LoopComponent {
 
     private var position: NodePosition {
         NodePosition(
-            name: configuration.name, term: core.node.replica.raft.term.rawValue,
-            revision: core.node.replica.keyspace.revision.rawValue)
+            name: configuration.name, term: core.raft.term.rawValue,
+            revision: core.keyspace.revision.rawValue)
     }
 
     /// Responds to a peer's request for this node's findings.

@@ -29,17 +29,13 @@ final class DiscoveryHandler: LoopComponent {
     /// The search for a running cluster. Set only while this node waits to bootstrap and has no data.
     private var search: DiscoveryWatch?
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        gate: ConnectionAdmission,
-        responder: Responder, permissions: PermissionChecker
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.gate = gate
-        self.responder = responder
-        self.permissions = permissions
+    init(services: RequestServices) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        gate = services.gate
+        responder = services.responder
+        permissions = services.permissions
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -54,7 +50,7 @@ final class DiscoveryHandler: LoopComponent {
 
     /// Whether the node has neither a log entry nor a vote, so that it loses nothing by restarting.
     var isBlank: Bool {
-        core.eligibility.voterState?.hasVote == false && core.node.replica.raft.lastIndex == .zero
+        core.eligibility.voterState?.hasVote == false && core.raft.lastIndex == .zero
     }
 
     /// Responds to `GET /peer/cluster`.
@@ -74,7 +70,7 @@ final class DiscoveryHandler: LoopComponent {
         let current = state.raft.isReady ? now : state.currentAsOf
         view.isCurrent =
             current.map { now - $0 <= configuration.electionTimeout } == true && core.outOfService == nil
-            && !core.node.isRemoved && !environment.isStopping
+            && !core.isRemoved && !environment.isStopping
         view.leaderURL = memberList.peers.first { $0.id == state.raft.leader }?.url
         view.appliedIndex = state.keyspace.appliedIndex
         let checkpoint = state.checkpoint.position

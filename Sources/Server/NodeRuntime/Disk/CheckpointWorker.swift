@@ -10,13 +10,13 @@ import Workers
 struct CheckpointWorker<D: Disk & Sendable>: ~Copyable, PoolWorker {
     private var manager: CheckpointManager<D>
     private let inbox: WorkQueue<CheckpointCommand>
-    private let reports: Mailbox<NodeInput>
+    private let reports: Mailbox<ReplicaInput>
     private var batch: [CheckpointCommand] = []
     private var pendingReports: [CheckpointReport] = []
 
     init(
         store: CheckpointStore<D>, cluster: ClusterID, inbox: WorkQueue<CheckpointCommand>,
-        reports: Mailbox<NodeInput>, memory: MemoryBudget = MemoryBudget(limit: .max)
+        reports: Mailbox<ReplicaInput>, memory: MemoryBudget = MemoryBudget(limit: .max)
     ) {
         manager = CheckpointManager(store: store, cluster: cluster) { Memory.used() < memory.full }
         self.inbox = inbox

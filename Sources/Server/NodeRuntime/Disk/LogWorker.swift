@@ -10,7 +10,7 @@ import Workers
 struct LogWorker<D: Disk & Sendable>: ~Copyable, PoolWorker {
     private var manager: LogManager<D>
     private let inbox: WorkQueue<LogCommand>
-    private let reports: Mailbox<NodeInput>
+    private let reports: Mailbox<ReplicaInput>
     private let injectedDelay: InjectedDiskDelay?
     private var batch: [LogCommand] = []
     private var pendingReports: [LogReport] = []
@@ -18,7 +18,7 @@ struct LogWorker<D: Disk & Sendable>: ~Copyable, PoolWorker {
     private var delayed: (start: Instant, end: Instant)?
 
     init(
-        log: consuming WriteAheadLog<D>, inbox: WorkQueue<LogCommand>, reports: Mailbox<NodeInput>,
+        log: consuming WriteAheadLog<D>, inbox: WorkQueue<LogCommand>, reports: Mailbox<ReplicaInput>,
         injectedDelay: InjectedDiskDelay? = nil
     ) {
         manager = LogManager(log: log)

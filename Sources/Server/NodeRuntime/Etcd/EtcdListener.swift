@@ -32,21 +32,23 @@ final class EtcdListener: EnvironmentAccess {
     private var nextTick = Instant.zero
     private var hasBegunShutdown = false
 
-    init(_ socket: APISocket, components: NodeComponents, namespaces: NamespaceComponents, worker: ReadWorker)
-    {
+    init(_ socket: APISocket, namespaces: NamespaceComponents, worker: ReadWorker) {
         root = namespaces.root
         host = namespaces.host
         port = PortBinding(socket, apiName: "etcd", minLevel: .etcdAPI, namespaces: namespaces)
         (environment, self.worker, settings) = (root.environment, worker, socket.settings)
         transport = EtcdTransport(
-            environment: environment, socket: socket, api: root.services.responder.api)
-        if settings.namespace == nil { bind(components, namespace: nil) }
+            environment: environment, socket: socket, api: root.responder.api)
+        if settings.namespace == nil { bind(root.handle, namespace: nil) }
     }
 
-    var url: String { transport.socket.url(in: environment) }
+    var url: String {
+        transport.socket.url(
+            on: environment.memberList.localMember, usesTLS: environment.configuration.tls != nil)
+    }
 
-    private func bind(_ components: NodeComponents, namespace: NamespaceReplica?) {
-        let replica = EtcdReplicaAdapter(components, namespace: namespace, worker: worker) {
+    private func bind(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
+        let replica = EtcdReplicaAdapter(handle, namespace: namespace, worker: worker) {
             [weak transport] in
             transport?.unsentBytes ?? 0
         }
@@ -64,7 +66,7 @@ final class EtcdListener: EnvironmentAccess {
         guard replica !== binding?.replica.namespace else { return }
         binding?.server.endLongCalls { _ in .stopped }
         close()
-        if let replica { bind(replica.components, namespace: replica) }
+        if let replica { bind(replica.handle, namespace: replica) }
     }
 
     func close() {
@@ -81,8 +83,8 @@ final class EtcdListener: EnvironmentAccess {
         guard let binding else { return min(transport.deadline, nextTick) }
         let core = binding.replica.core
         let hasWork =
-            core.node.replica.keyspace.isHistoryComplete
-            && binding.server.hasWork(at: core.node.replica.keyspace.revision)
+            core.keyspace.isHistoryComplete
+            && binding.server.hasWork(at: core.keyspace.revision)
         return binding.replica.needsTurn || hasWork
             ? .zero : min(transport.deadline, nextTick, port.admission.deadline)
     }
@@ -106,8 +108,8 @@ final class EtcdListener: EnvironmentAccess {
             port.retryDelayed()
             if environment.isDraining { server.endLongCalls { _ in .stopped } }
             if server.hasLongCalls, port.takeReview() { server.reauthorize() }
-            if server.hasLongCalls || server.hasWork(at: replica.core.node.replica.keyspace.revision),
-                replica.core.node.replica.keyspace.isHistoryComplete
+            if server.hasLongCalls || server.hasWork(at: replica.core.keyspace.revision),
+                replica.core.keyspace.isHistoryComplete
             {
                 server.deliver()
             }
@@ -123,7 +125,7 @@ final class EtcdListener: EnvironmentAccess {
         let (replica, server) = (binding.replica, binding.server)
         if server.hasLongCalls {
             replica.wake()
-            if replica.components.hostedReplica.staleness.outage(maxLag: nil) != nil,
+            if replica.handle.staleness.outage(maxLag: nil) != nil,
                 replica.namespace?.isQuiescent != true
             {
                 // After "no leader", etcd's Go client gives up a watch. After other errors it reconnects.
@@ -138,12 +140,12 @@ final class EtcdListener: EnvironmentAccess {
     /// Records the port's URL, and leaves compaction to the clients unless the operator has set limits.
     private func publishSettings(through replica: EtcdReplicaAdapter) {
         let (keyspace, member) = (replica.keyspace, replica.memberList.localID)
-        guard keyspace.agreedLevel >= .etcdAPI, replica.core.leaderHint != nil, !replica.core.node.isRemoved,
+        guard keyspace.agreedLevel >= .etcdAPI, replica.core.leaderHint != nil, !replica.core.isRemoved,
             keyspace.etcdURL(of: member) != url || !keyspace.hasCustomHistoryBounds
         else { return }
         replica.wake()
         guard replica.core.lagMilliseconds.map({ $0 < 1_000 }) == true else { return }
-        let submitter = replica.components.services.submitter
+        let submitter = replica.handle.submitter
         submitter.submitInternal(.act(AnyAction(PublishEtcdURL { ($0.member, $0.url) = (member, url) })))
         if !keyspace.hasCustomHistoryBounds { submitter.submitInternal(.history(.keepingAll)) }
     }
@@ -184,7 +186,7 @@ extension EtcdListener: Frontend {
         if case .permanent? = obstacle { return obstacle }
         // A dead leader's clients reconnect during the election, and would give up their watches.
         guard call.requiresLeader, let replica = binding?.replica, replica.core.leaderHint == nil,
-            replica.components.hostedReplica.staleness.outage(maxLag: .zero) != nil
+            replica.handle.staleness.outage(maxLag: .zero) != nil
         else { return obstacle }
         return .permanent(.notCaughtUp(nil))
     }
@@ -234,11 +236,11 @@ extension EtcdListener: EtcdTransportDelegate {
 
     private func exposition() -> [UInt8] {
         guard let binding else { return metrics.exposition(after: []) }
-        let (keyspace, operations) = (binding.replica.keyspace, binding.replica.components.operations)
+        let keyspace: Keyspace = binding.replica.keyspace
         metrics.set(
             watchers: binding.server.watcherCount, compactRevision: keyspace.compactRevision.rawValue,
             bytes: keyspace.memoryUsage.total, limit: environment.memoryBudget.limit)
         return metrics.exposition(
-            after: operations.exporter.exposition(of: operations.statusReporter.status(), openMetrics: false))
+            after: binding.replica.handle.exposition())
     }
 }

@@ -29,7 +29,7 @@ final class EtcdLogins: EtcdAuthority, EnvironmentAccess {
     ) {
         root.catchUp { [self] failure in
             if let failure { return then(.failure(EtcdError(failure))) }
-            let access = root.core.node.replica.keyspace.access
+            let access = root.core.keyspace.access
             guard access.isEnabled else { return then(.failure(.authNotEnabled)) }
             let version = access.users[user]?.passwordVersion
             if version != nil { call.principal = Principal(user: user) }
@@ -40,7 +40,7 @@ final class EtcdLogins: EtcdAuthority, EnvironmentAccess {
                 case .unchecked(let error):
                     return then(.failure(EtcdError((error as? Problem)?.code ?? .overloaded)))
                 }
-                let access = root.core.node.replica.keyspace.access
+                let access = root.core.keyspace.access
                 guard access.users[user]?.passwordVersion == version else {
                     return then(.failure(.wrongPassword))
                 }
@@ -54,7 +54,7 @@ final class EtcdLogins: EtcdAuthority, EnvironmentAccess {
     private func issueToken(
         for caller: ResolvedPrincipal, _ call: EtcdCall, then: @escaping (Result<String, EtcdError>) -> Void
     ) {
-        let (user, tokens) = (caller.principal.user, root.core.node.replica.keyspace.access.tokens)
+        let (user, tokens) = (caller.principal.user, root.core.keyspace.access.tokens)
         if let last = issued[user], let expiry = tokens[last.id]?.expiresAt,
             expiry.milliseconds - wall.milliseconds > Self.tokenMilliseconds / 2
         {

@@ -40,7 +40,7 @@ enum EtcdProbes {
         guard let replica else { return report("NO REPLICA ON THIS NODE") }
         guard !replica.environment.isStopping else { return report("SHUTTING DOWN") }
         guard replica.core.outOfService == nil else { return report("ALARM CORRUPT") }
-        guard !replica.core.node.isRemoved else { return report("MEMBER REMOVED") }
+        guard !replica.core.isRemoved else { return report("MEMBER REMOVED") }
         let status = replica.status
         if status.isOutOfSpace, !ignoresSpace { return report("ALARM NOSPACE") }
         if isSerializable { return report(nil) }

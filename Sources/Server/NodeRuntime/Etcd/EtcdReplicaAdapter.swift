@@ -12,33 +12,33 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
     private var transfers: [(target: NodeID, deadline: Instant, completion: (EtcdError?) -> Void)] = []
 
     init(
-        _ components: NodeComponents, namespace: NamespaceReplica?, worker: ReadWorker,
+        _ handle: ReplicaHandle, namespace: NamespaceReplica?, worker: ReadWorker,
         unsentBytes: @escaping () -> Int
     ) {
         self.unsentBytes = unsentBytes
-        super.init(components, namespace: namespace, worker: worker)
+        super.init(handle, namespace: namespace, worker: worker)
     }
 
     var isNamespace: Bool { namespace != nil }
-    var responseBudget: Int { components.services.buffers.limit - unsentBytes() }
+    var responseBudget: Int { handle.buffers.limit - unsentBytes() }
 
     var header: ResponseHeader {
-        var header = ResponseHeader(revision: core.node.replica.keyspace.revision)
+        var header = ResponseHeader(revision: core.keyspace.revision)
         (header.cluster, header.member) = (
             environment.memberList.cluster.rawValue, environment.memberList.localID.rawValue
         )
-        header.term = core.node.replica.raft.term.rawValue
+        header.term = core.raft.term.rawValue
         return header
     }
 
     var status: ReplicaStatus {
-        let (raft, list) = (core.node.replica.raft, core.node.replica.keyspace.memberList)
+        let (raft, list) = (core.raft, core.keyspace.memberList)
         var status = ReplicaStatus()
         status.members = memberList.members.filter { !list.hasRemoved($0.id) }.map {
             .init(id: $0.id, name: $0.name, peerURL: $0.url, isLearner: !raft.configuration.isVoter($0.id))
         }
         (status.leader, status.commitIndex) = (raft.leader, raft.commit)
-        status.isOutOfSpace = components.operations.resources.shortage != nil
+        status.isOutOfSpace = handle.isOutOfSpace
         return status
     }
 
@@ -48,13 +48,13 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
     ) {
         var operation = operation
         if !isNamespace, operation.action is ChangeMembers {
-            components.services.quorum.addUnreachableMembers(to: &operation)
-            guard components.services.quorum.quorumRisk(in: operation) == nil else {
+            handle.quorum.addUnreachableMembers(to: &operation)
+            guard handle.quorum.quorumRisk(in: operation) == nil else {
                 return then(.failure(.unhealthy))
             }
         }
         wake()
-        components.services.submitter.submit(operation, by: caller, deadline: now + Self.timeout) { result in
+        handle.submitter.submit(operation, by: caller, deadline: now + Self.timeout) { result in
             then(result.mapError { EtcdError($0.code) })
         }
     }
@@ -78,7 +78,7 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
     /// Completes the leader transfers that have succeeded or timed out.
     func finishTransfers(at now: Instant) {
         guard !transfers.isEmpty else { return }
-        let leader = core.node.replica.raft.leader
+        let leader = core.raft.leader
         let finished = transfers.filter { $0.target == leader || $0.deadline <= now }
         transfers.removeAll { $0.target == leader || $0.deadline <= now }
         for transfer in finished { transfer.completion(transfer.target == leader ? nil : .timedOut) }

@@ -8,14 +8,14 @@ final class EtcdURLCleaner: EnvironmentAccess {
     private static let interval = Instant.TimeAmount.seconds(5)
 
     let environment: NodeEnvironment
-    private let root: NodeComponents
+    private let root: ReplicaHandle
     private let host: NamespaceHost
     /// The namespaces that have a port; nil stands for the default one.
     private let served: Set<String?>
     private var nextRun = Instant.zero
 
-    init(root: NodeComponents, host: NamespaceHost, ports: [APIPort]) {
-        (environment, self.root, self.host) = (root.services.environment, root, host)
+    init(root: ReplicaHandle, host: NamespaceHost, ports: [APIPort]) {
+        (environment, self.root, self.host) = (root.environment, root, host)
         served = Set(ports.map(\.namespace))
     }
 
@@ -25,16 +25,16 @@ final class EtcdURLCleaner: EnvironmentAccess {
         if !served.contains(nil) { removeURL(from: root) {} }
         for replica in host.replicas
         where replica.servesRequests
-            && !served.contains(replica.components.services.environment.configuration.namespace)
+            && !served.contains(replica.configuration.namespace)
         {
-            removeURL(from: replica.components) { replica.recordActivity() }
+            removeURL(from: replica.handle) { replica.recordActivity() }
         }
     }
 
-    private func removeURL(from replica: NodeComponents, wake: () -> Void) {
-        let (core, member) = (replica.services.core, replica.services.environment.memberList.localID)
-        guard core.node.replica.keyspace.etcdURL(of: member) != nil, !core.node.isRemoved else { return }
+    private func removeURL(from replica: ReplicaHandle, wake: () -> Void) {
+        let (core, member) = (replica.core, replica.environment.memberList.localID)
+        guard core.keyspace.etcdURL(of: member) != nil, !core.isRemoved else { return }
         wake()
-        replica.services.submitter.submitInternal(.act(AnyAction(PublishEtcdURL { $0.member = member })))
+        replica.submitter.submitInternal(.act(AnyAction(PublishEtcdURL { $0.member = member })))
     }
 }

@@ -105,7 +105,7 @@ func peerLimits(_ configuration: NodeConfiguration) -> PeerTransport.Limits {
 }
 
 extension NodeConfiguration {
-    var dnsConnections: Int { dnsPort == nil ? 0 : DNSConnections.maxCount }
+    var dnsConnections: Int { dnsPort == nil ? 0 : DNSPort.maxConnections }
 
     /// How many further peer connections the process's descriptor limit allows, in each direction.
     var sparePeerConnections: Int {

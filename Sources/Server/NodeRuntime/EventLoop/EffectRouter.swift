@@ -8,57 +8,38 @@ import Replication
 import Store
 import Workers
 
-/// Performs the I/O that the replica requests (its effects): disk writes, peer traffic and inbox messaging.
+/// Performs the I/O that the replica requests (its effects): disk writes and peer traffic.
 final class EffectRouter: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let metrics: NodeMetrics
-    private let inboxes: Inboxes
-    private let outbox: Outbox
     private let peerChannel: any PeerChannel
     private let diskQueue: WorkQueue<LogCommand>
     private let checkpointQueue: WorkQueue<CheckpointCommand>
     private let tracer: RequestTracer
     private let explainer: WriteExplainer
     private let peerSender: PeerSender
-    private let directory: ParticipantDirectory
-    private let snapshotRecorder: GlobalSnapshotRecorder
-    private let receiver: MessageReceiver
-    private let participants: ParticipantHandler
     private let resources: ResourceLimitEnforcer
     private let consistency: ConsistencyChecker
     private let snapshots: SnapshotTransfer
     private let hostedReplica: HostedReplica
     private let resumer: RequestResumer
-    /// Called when the catalogue of namespaces may have changed.
-    var onCatalogueChanged: () -> Void = {}
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, inboxes: Inboxes,
-        outbox: Outbox, peerChannel: any PeerChannel, diskQueue: WorkQueue<LogCommand>,
-        checkpointQueue: WorkQueue<CheckpointCommand>, tracer: RequestTracer, explainer: WriteExplainer,
-        peerSender: PeerSender, directory: ParticipantDirectory, snapshotRecorder: GlobalSnapshotRecorder,
-        receiver: MessageReceiver, participants: ParticipantHandler, resources: ResourceLimitEnforcer,
-        consistency: ConsistencyChecker, snapshots: SnapshotTransfer, hostedReplica: HostedReplica,
-        resumer: RequestResumer
+        services: RequestServices, operations: OperationsComponents, peerSender: PeerSender,
+        snapshots: SnapshotTransfer, hostedReplica: HostedReplica, resumer: RequestResumer
     ) {
-        self.environment = environment
-        self.core = core
-        self.metrics = metrics
-        self.inboxes = inboxes
-        self.outbox = outbox
-        self.peerChannel = peerChannel
-        self.diskQueue = diskQueue
-        self.checkpointQueue = checkpointQueue
-        self.tracer = tracer
-        self.explainer = explainer
+        environment = services.environment
+        core = services.core
+        metrics = services.metrics
+        peerChannel = services.peerChannel
+        diskQueue = services.queues.disk
+        checkpointQueue = services.queues.checkpoints
+        tracer = services.tracer
+        explainer = services.explainer
         self.peerSender = peerSender
-        self.directory = directory
-        self.snapshotRecorder = snapshotRecorder
-        self.receiver = receiver
-        self.participants = participants
-        self.resources = resources
-        self.consistency = consistency
+        resources = operations.resources
+        consistency = operations.consistency
         self.snapshots = snapshots
         self.hostedReplica = hostedReplica
         self.resumer = resumer
@@ -90,14 +71,6 @@ final class EffectRouter: LoopComponent {
         case .fetch(let id, let reference, let source): snapshots.fetch(id, reference, from: source)
         case .cancelFetch(let id): _ = peerChannel.post(.cancelFetch(id: id))
         case .consistency(let effect): consistency.perform(effect)
-        case .client(.deliver(let message)): receiver.deliver(message)
-        case .client(.messageEnded(let number, let wasTaken)):
-            outbox.end(logged: number, wasTaken: wasTaken, at: wall)
-        case .client(.announced(let id, let message)):
-            receiver.deliver(
-                InboxMessage(
-                    sender: message.sender, recipient: "", channel: message.channel, id: id,
-                    body: message.body))
         case .client(.traced(let id, let trace, let peer, let reason)):
             tracer.logForwardedWrite(id, trace, from: peer, reason)
         case .client: break  // `HostedReplica` handles effects for clients.
@@ -105,25 +78,6 @@ final class EffectRouter: LoopComponent {
     }
 
     var spaceRejection: (code: ProblemCode, detail: String?) { resources.rejectionReason }
-
-    func rowChanged(_ row: RowKey) {
-        if row.isNamespace { onCatalogueChanged() }
-        if let name = row.participant { receiver.participantChanged(name) }
-        if let name = row.loggedInbox, directory.home(of: name) == memberList.localID {
-            inboxes.markChanged(name)
-            snapshotRecorder.recordLogged(in: name)
-        }
-    }
-
-    func stateReplaced() {
-        for name in inboxes.names { receiver.participantChanged(name) }
-        if environment.isRoot { receiver.stateReplaced() }
-        onCatalogueChanged()
-    }
-
-    func finishRemoval(_ removal: PendingRequest.MessageRemoval, count: Int, failure: ProblemCode?) {
-        participants.finishRemoval(removal, count: count, failure)
-    }
 
     func resume(_ request: PendingRequest, failure: ProblemCode?) {
         resumer.resume(request, failure: failure)

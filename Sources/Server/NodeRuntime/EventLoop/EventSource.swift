@@ -27,6 +27,7 @@ enum PollerToken {
     static let datagrams: UInt64 = 3
     static let relay: UInt64 = 4
     static let etcdReads: UInt64 = 5
+    static let nodeMailbox: UInt64 = 6
     static let peers: UInt64 = 9
     static let consulReads: UInt64 = 15
     /// The mailboxes of the namespaces' replicas, offset by group ID.

@@ -7,97 +7,65 @@ import Primitives
 import Replication
 import TLS
 
-/// Passes what the other threads report to the components that it concerns.
+/// Passes what a replica's workers report to the components that it concerns.
 final class InputRouter: EnvironmentAccess {
     let environment: NodeEnvironment
+    private let mailbox: Mailbox<ReplicaInput>
     private let core: ReplicaCore
     private let metrics: NodeMetrics
     private let doctor: Doctor
     private let waiters: Waiters
-    private let gate: ConnectionAdmission
-    private let datagrams: DatagramTransport
-    private let serverSecrets: TLSCredentials?
     private let explainer: WriteExplainer
     private let reads: ReadHandler
-    private let issuer: CredentialIssuer
     private let resources: ResourceLimitEnforcer
     private let backups: BackupCoordinator
     private let downloads: BackupDownloads
     private let snapshots: SnapshotTransfer
-    private let discovery: DiscoveryHandler
     private let peerRouter: PeerRouter
-    private let queries: NodeQueryHandler
+    private let queries: ReplicaQueryHandler
     private let health: HealthMonitor
-    var onAddresses: (RootReplica.Addresses, NodeID) -> Void = { _, _ in }
+    private var inputs: [ReplicaInput] = []
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, doctor: Doctor,
-        waiters: Waiters, gate: ConnectionAdmission, datagrams: DatagramTransport,
-        serverSecrets: TLSCredentials?,
-        explainer: WriteExplainer, reads: ReadHandler, issuer: CredentialIssuer,
-        resources: ResourceLimitEnforcer, backups: BackupCoordinator, downloads: BackupDownloads,
-        snapshots: SnapshotTransfer, discovery: DiscoveryHandler, peerRouter: PeerRouter,
-        queries: NodeQueryHandler, health: HealthMonitor
+        services: RequestServices, replica: HostedReplica, operations: OperationsComponents,
+        snapshots: SnapshotTransfer, peerRouter: PeerRouter, queries: ReplicaQueryHandler
     ) {
-        self.environment = environment
-        self.core = core
-        self.metrics = metrics
-        self.doctor = doctor
-        self.waiters = waiters
-        self.gate = gate
-        self.datagrams = datagrams
-        self.serverSecrets = serverSecrets
-        self.explainer = explainer
-        self.reads = reads
-        self.issuer = issuer
-        self.resources = resources
-        self.backups = backups
-        self.downloads = downloads
+        environment = services.environment
+        mailbox = services.queues.mailbox
+        core = services.core
+        metrics = services.metrics
+        doctor = services.doctor
+        waiters = services.waiters
+        explainer = services.explainer
+        reads = replica.reads
+        resources = operations.resources
+        backups = operations.backups
+        downloads = operations.downloads
         self.snapshots = snapshots
-        self.discovery = discovery
         self.peerRouter = peerRouter
         self.queries = queries
-        self.health = health
+        health = replica.health
     }
 
-    func route(_ input: NodeInput) {
+    func drainMailbox() {
+        mailbox.drain(into: &inputs)
+        for index in inputs.indices { route(inputs[index]) }
+        inputs.removeAll(keepingCapacity: true)
+    }
+
+    func route(_ input: ReplicaInput) {
         switch input {
         case .log(let report, let took): handleLog(report, took)
         case .checkpoint(let report): handleCheckpoint(report)
         case .chunksProcessed(let count): snapshots.adjustQueuedParts(-count)
         case .fatal(let reason): environment.failure = reason
-        case .clusterFound: discovery.recordClusterFound()
         case .peer(let report): peerRouter.route(report)
-        case .addresses(let peer, let authority, let addresses):
-            if let first = addresses.first { datagrams.setAddress(first, of: peer) }
-            onAddresses(RootReplica.Addresses(authority: authority, all: addresses), peer)
-        case .lookup(let peer, let host, let took, let isFound):
-            let name = DNSStats(of: name(of: peer), authority: host, elapsed: took, isResolved: isFound)
-            doctor.record(name, of: peer)
-        case .password(let result): issuer.finishHashing(result)
         case .read(let result): reads.finishBackgroundRead(result)
         case .backup(let report): downloads.handleReport(report, onDamage: handleCheckpoint)
         case .scheduledBackup(let position, let failure): backups.recordFullBackup(position, failure)
-        case .secrets(let event): handleSecrets(event)
         case .incrementalBackup(let last, let failure): backups.recordIncremental(upTo: last, failure)
         case .probes(let reports, let epoch): health.finishProbes(reports, epoch: epoch)
-        case .audit(let event): report(event)
         case .hashed(let round, let digest): core.step(.hashed(round, digest))
-        }
-    }
-
-    private func handleSecrets(_ event: SecretReloader.Event) {
-        switch event {
-        case .certificates:
-            report(.notice("the TLS files have changed: new connections use them"))
-            for warning in serverSecrets?.warnings(hasPeers: !memberList.peers.isEmpty) ?? [] {
-                report(.warning(warning))
-            }
-        case .failure(let reason): report(.warning("keys and certificates stay as they were: \(reason)"))
-        case .reloaded(let line, let hasFailed): report(hasFailed ? .warning(line) : .notice(line))
-        case .keys(let keys):
-            gate.keyring.update(keys)
-            report(.notice("the cluster keys have changed: \(keys.count) keys are accepted"))
         }
     }
 

@@ -1,3 +1,4 @@
+import Platform
 import Primitives
 import Store
 import WAL
@@ -153,5 +154,17 @@ struct MemberList: Sendable {
     /// Whether a URL is safe to include in headers and responses.
     static func isValidClientURL(_ url: some Collection<UInt8>) -> Bool {
         url.count <= 512 && url.starts(with: "http".utf8) && url.allSatisfy { $0 > 32 && $0 < 127 }
+    }
+}
+
+/// The resolved addresses of the `host:port` in a member's URL.
+struct ResolvedAddresses: Equatable, Sendable {
+    let authority: String
+    private(set) var all: [SocketAddress]
+
+    mutating func rotate() { if all.count > 1 { all.append(all.removeFirst()) } }
+
+    static func == (a: ResolvedAddresses, b: ResolvedAddresses) -> Bool {
+        a.authority == b.authority && a.all.map(\.description) == b.all.map(\.description)
     }
 }

@@ -1,9 +1,10 @@
 import Platform
 import Primitives
+import Store
 
-/// The settings, time, member list and run state that every component of the event loop reads.
+/// The settings, time, member list and run state that every component of a replica reads.
 final class NodeEnvironment {
-    enum RunState {
+    enum RunState: Comparable {
         case running
         /// A shutdown signal arrived. If this node is the leader, it is transferring leadership. Clients are
         /// still served.
@@ -28,11 +29,12 @@ final class NodeEnvironment {
     /// The wall-clock time to use for log entries.
     @exclusivity(unchecked) var logTime: WallTime
     var memberList: MemberList
-    /// Whether this is the environment of the root replica, whose components also run the process.
-    let isRoot: Bool
+    let policy: ReplicaPolicy
     /// The number of replicas in the process, which share its memory.
     var replicaCount = 1
-    var runState = RunState.running
+    var runState: RunState = .running {
+        didSet { assert(runState > oldValue, "a shutdown only advances") }
+    }
     /// A fatal error. In the root replica it ends the event loop after the current iteration. A namespace's
     /// replica is closed and opened again.
     var failure: String?
@@ -40,29 +42,22 @@ final class NodeEnvironment {
     var hasLostState: Bool = false
 
     init(
-        configuration: NodeConfiguration, memberList: MemberList, account: ResourceAccount? = nil,
+        configuration: NodeConfiguration, memberList: MemberList, policy: ReplicaPolicy,
+        ledger: ResourceLedger,
         report: @escaping @Sendable (NodeLogEvent) -> Void
     ) {
         self.configuration = configuration
         memoryBudget = configuration.memory
-        self.account =
-            account
-            ?? ResourceAccount(
-                namespace: "default", in: ResourceLedger(directory: configuration.dataDirectory))
-        isRoot = configuration.namespace == nil
+        account = ResourceAccount(
+            namespace: configuration.namespace.map { Namespace.split($0).namespace } ?? Namespace.defaultName,
+            in: ledger)
+        self.policy = policy
         self.memberList = memberList
         self.report = report
         startedAt = Clock.now()
         now = startedAt
         wall = Clock.wallTime()
         logTime = wall
-    }
-
-    /// The error detail for a client of a replica that its group has removed.
-    var removalDetail: String {
-        isRoot
-            ? "this node \(PeerValidator.removalMessage): ask another one"
-            : "the namespace has moved off this node: try again"
     }
 
     var isStopping: Bool { runState != .running }
@@ -81,6 +76,7 @@ extension EnvironmentAccess {
     var configuration: NodeConfiguration { environment.configuration }
     var memberList: MemberList { environment.memberList }
     var account: ResourceAccount { environment.account }
+    var policy: ReplicaPolicy { environment.policy }
 
     func report(_ event: NodeLogEvent) { environment.report(event) }
     func name(of node: NodeID) -> String { environment.memberList.name(of: node) }

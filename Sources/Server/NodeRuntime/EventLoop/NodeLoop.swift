@@ -12,29 +12,28 @@ import Store
 /// destination.
 final class NodeLoop: EnvironmentAccess {
     let environment: NodeEnvironment
-    let components: NodeComponents
+    let components: RootComponents
+    private let root: RootDriver
     private let features: NodeFeatures
     private var sources: [any EventSource] = []
-    private let process: ProcessResources
+    private let http: HTTPTransport
     private let scheduler = TurnScheduler()
     private var poller: Poller
     private let signals: SignalSource
     private var runsSince = Instant.zero
     private var ready: [Poller.Ready] = []
-    private var peerReports: [PeerReport] = []
-    private var inputs: [NodeInput] = []
 
     init(
-        core: ReplicaCore, process: ProcessResources, poller: consuming Poller,
+        core: ReplicaCore, resources: ReplicaResources, process: ProcessResources, poller: consuming Poller,
         signals: consuming SignalSource
     ) {
         environment = core.environment
-        self.process = process
+        http = process.http
         self.poller = poller
         self.signals = signals
-        components = NodeComponents(core: core, process: process, scheduler: scheduler)
-        features = NodeFeatures(components: components, process: process, scheduler: scheduler)
-        process.gate.setAuthentication(enabled: core.node.replica.keyspace.access.isEnabled)
+        components = RootComponents(core: core, resources: resources, process: process, scheduler: scheduler)
+        root = RootDriver(components)
+        features = NodeFeatures(components: components, scheduler: scheduler)
     }
 
     /// Runs until the node has stopped, or failed.
@@ -44,14 +43,14 @@ final class NodeLoop: EnvironmentAccess {
         while true {
             turn()
             if let failure = environment.failure { throw .failure(failure) }
-            if components.shutdown.hasStopped || components.cluster.discovery.hasFoundCluster { return }
+            if root.hasEnded { return }
         }
     }
 
     /// Does the work that remains after the replicas' workers have ended, unless a signal interrupts it.
     func finishShutdown() {
         // As during the drain, a repeated signal counts only after a while.
-        let interruptibleAt: Instant = now + Drain.transferTimeout
+        let interruptibleAt: Instant = now + DrainCoordinator.transferTimeout
         features.finishShutdown {
             signals.next().map { $0 != .hangUp && now >= interruptibleAt } ?? false
         }
@@ -59,10 +58,7 @@ final class NodeLoop: EnvironmentAccess {
 
     /// Initializes the components from the restored state, before the first event loop iteration.
     func prepare() throws(StartError) {
-        components.services.permissions.assessAuthState()
-        try components.operations.serviceState.restore()
-        components.cluster.peerAuth.updatePeers()
-        components.cluster.peerAuth.update()
+        try root.prepare(on: poller)
         try features.start(into: &sources, on: poller)
         // Timers that expired while the data was loading do not count as event loop delay.
         runsSince = Clock.now()
@@ -73,7 +69,7 @@ final class NodeLoop: EnvironmentAccess {
         readEvents()
         scheduler.run(.wake)
         scheduler.run(.observe)
-        process.http.expire(on: poller)
+        http.expire(on: poller)
         scheduler.run(.admission)
         for source in sources { source.dispatch(on: poller) }
         scheduler.run(.timers)
@@ -84,12 +80,12 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.deliver)
         for source in sources { source.finishTurn(on: poller) }
         scheduler.run(.flush)
-        process.http.flush(on: poller)
+        http.flush(on: poller)
         scheduler.run(.idle)
     }
 
     private func waitForEvents() {
-        var due = min(process.http.deadline, process.inlineTransport.deadline)
+        var due = min(http.deadline, root.deadline)
         if due > .zero {
             due = min(due, scheduler.nextDeadline)
             for source in sources { due = min(due, source.deadline) }
@@ -98,50 +94,26 @@ final class NodeLoop: EnvironmentAccess {
         // Measure the event loop delay from the latest of these times, because a deadline may already have
         // been in the past when it was set.
         let since = max(due, runsSince, now)
-        environment.now = Clock.now()
-        let delay = now - since
-        if due > .zero, delay > NodeMetrics.delayThreshold {
-            components.services.metrics.recordDelay(by: delay)
-            components.services.doctor.recordDelay(by: delay, at: now)
-        }
-        components.services.clocks.updateWallTime()
+        http.clock.beginTurn()
+        root.beginTurn(at: http.clock.now, delay: due > .zero ? http.clock.now - since : .zero)
     }
 
     private func readEvents() {
         for event in ready {
-            if process.http.handle(event, on: poller) { continue }
-            switch event.token {
-            case PollerToken.peers: pollPeers()
-            case PollerToken.mailbox: drainMailbox()
-            case PollerToken.signals: handleSignals()
-            case PollerToken.datagrams: components.cluster.gossip.receive()
-            default: for source in sources where source.handle(event, on: poller) { break }
+            if http.handle(event, on: poller) || root.handle(event) { continue }
+            if event.token == PollerToken.signals {
+                handleSignals()
+            } else {
+                for source in sources where source.handle(event, on: poller) { break }
             }
         }
-        if process.inlineTransport.deadline <= now { pollPeers() }
-        process.http.decrypt()
-    }
-
-    private func pollPeers() {
-        process.inlineTransport.poll(into: &peerReports)
-        for report in peerReports { components.inputRouter.route(.peer(report)) }
-        peerReports.removeAll(keepingCapacity: true)
-    }
-
-    private func drainMailbox() {
-        process.queues.mailbox.drain(into: &inputs)
-        for index in inputs.indices { components.inputRouter.route(inputs[index]) }
-        inputs.removeAll(keepingCapacity: true)
+        root.handleTimeouts()
+        http.decrypt()
     }
 
     private func handleSignals() {
         while let signal = signals.next() {
-            if signal == .hangUp {
-                process.secretFiles?.reload()
-                process.auditFile?.reopen()
-            } else {
-                components.shutdown.requestStop()
-            }
+            if signal == .hangUp { root.reloadFiles() } else { root.requestStop() }
         }
     }
 }

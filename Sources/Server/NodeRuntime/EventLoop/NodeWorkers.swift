@@ -15,6 +15,8 @@ final class NodeWorkers {
         static let uploads: Int = 4
     }
 
+    static let finalBackupThreads: Int = 4
+
     /// Every namespace depends on the root group, so its log never waits for theirs.
     let rootLog: WorkerPool
     let namespaceLogs: WorkerPool
@@ -31,7 +33,7 @@ final class NodeWorkers {
     init(_ configuration: NodeConfiguration) throws(SystemError) {
         let hasBackups: Bool = configuration.scheduledBackups != nil
         let uploadThreads: Int = hasBackups ? Threads.uploads : 1
-        let backupThreads: Int = uploadThreads + (hasBackups ? FinalBackupQueue.maxThreads : 0)
+        let backupThreads: Int = uploadThreads + (hasBackups ? Self.finalBackupThreads : 0)
         let otherThreads: Int = Threads.checkpoints + Threads.reads + Threads.maintenance + Threads.peers
         // Clients wait for the logs' syncs, so those get all remaining threads.
         let logThreads: Int = Threads.total - Threads.dedicated - backupThreads - otherThreads

@@ -8,14 +8,16 @@ import Workers
 
 /// The queues between the event loop and one replica's workers.
 struct ReplicaQueues {
+    static let capacity: Int = 65_536
+
     /// The workers' reports to the event loop.
-    let mailbox: Mailbox<NodeInput>
-    let disk: WorkQueue<LogCommand> = WorkQueue(capacity: 65_536)
+    let mailbox: Mailbox<ReplicaInput>
+    let disk: WorkQueue<LogCommand> = WorkQueue(capacity: ReplicaQueues.capacity)
     let checkpoints: WorkQueue<CheckpointCommand> = WorkQueue(capacity: 4_096)
     let longReads: WorkQueue<LongRead?> = WorkQueue(capacity: 2)  // One read, and the signal to stop.
     let backups: WorkQueue<BackupCommand> = WorkQueue(capacity: 256)
 
-    init() throws(SystemError) { mailbox = try Mailbox(capacity: 65_536) }
+    init() throws(SystemError) { mailbox = try Mailbox(capacity: ReplicaQueues.capacity) }
 }
 
 /// The workers that do one replica's disk I/O and render its large responses.
@@ -27,11 +29,14 @@ final class ReplicaWorkers {
     /// Starts the workers on the node's pools.
     init(
         log: consuming WriteAheadLog<PosixDisk>, on logPool: WorkerPool, store: CheckpointStore<PosixDisk>,
-        api: HTTPAPI, environment: NodeEnvironment, process: ProcessResources, diskDelay: InjectedDiskDelay?
+        services: RequestServices
     ) {
-        let queues: ReplicaQueues = process.queues
-        let pools: NodeWorkers = process.workers
-        let reports: Mailbox<NodeInput> = queues.mailbox
+        let environment: NodeEnvironment = services.environment
+        let api: HTTPAPI = services.responder.api
+        let diskDelay: InjectedDiskDelay? = services.shared.faultControl?.diskDelay
+        let queues: ReplicaQueues = services.queues
+        let pools: NodeWorkers = services.shared.workers
+        let reports: Mailbox<ReplicaInput> = queues.mailbox
         self.queues = queues
         handles = [
             logPool.start(
@@ -54,7 +59,7 @@ final class ReplicaWorkers {
     /// Discards the reports since ``requestStop()``, and returns whether ``stop()`` would return at once.
     func haveEnded() -> Bool {
         assert(isStopping, "the reports of a running replica would be lost")
-        var reports: [NodeInput] = []
+        var reports: [ReplicaInput] = []
         queues.mailbox.drain(into: &reports)
         return handles.allSatisfy(\.isFinished)
     }

@@ -218,22 +218,6 @@ private func startResolver(
     }
 }
 
-/// The headers of every request to a peer.
-func peerHeaders(_ configuration: NodeConfiguration, _ memberList: MemberList, _ keyring: PeerKeyring)
-    -> [String]
-{
-    var headers = [
-        "\(PeerHeader.level): \(configuration.maxFormatLevel)",
-        "\(PeerHeader.version): \(parleyVersion)",
-        "\(CacheBudgetPlanner.header): \(configuration.memory.limit)",
-        "\(PeerHeader.peerURL): \(memberList.localMember.url)",
-    ]
-    if let url = memberList.localMember.advertisedURL {
-        headers.append("\(PeerHeader.advertisedURL): \(url)")
-    }
-    return headers + keyring.headers.map { "\($0.name): \($0.value)" }
-}
-
 /// Starts the threads, runs the node loop on the current one, and stops the threads.
 private func run(
     _ configuration: NodeConfiguration, _ memberList: MemberList, _ admission: ConnectionAdmission,
@@ -241,16 +225,15 @@ private func run(
     _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery, seed: UInt64,
     _ report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws -> NodeExit? {
-    let pools: NodeWorkers = try NodeWorkers(configuration)
-    let queues = try ReplicaQueues()
-    let mailbox = queues.mailbox
-    try resources.poller.add(mailbox.wakeup.descriptor, token: PollerToken.mailbox, for: .read)
+    let queues: ReplicaQueues = try ReplicaQueues()
+    let mailbox: Mailbox<NodeInput> = try Mailbox(capacity: ReplicaQueues.capacity)
     let passwords = try Mailbox<PasswordJob?>(capacity: 64)
     let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
     let exchange = try SecretExchange(admission.keyring, configuration, files, report)
     let headers = peerHeaders(configuration, memberList, admission.keyring)
     let peers = try PeerTransport(limits: peerLimits(configuration), headers: headers, files: files) {
-        mailbox.deliver(.peer($0))
+        [reports = queues.mailbox] in
+        reports.deliver(.peer($0))
     }
     secrets?.updateMembers(memberList)
     let secretFiles = try SecretReloader(
@@ -267,38 +250,44 @@ private func run(
     let directory = restored.directory
     let addresses = try startResolver(of: memberList.peers, for: peers, mailbox)
     let auditFile = try openAuditFile(configuration, reports: mailbox)
-    let environment = NodeEnvironment(configuration: configuration, memberList: memberList, report: report)
-    let (processID, salt) = (UInt64(clamping: Clock.wallMicroseconds()), directory.identity?.salt ?? 0)
+    let http: HTTPTransport = HTTPTransport(
+        clock: LoopClock(), server: resources.server, inbound: resources.inbound)
+    var shared: SharedServices = try SharedServices(
+        configuration, memberList: memberList, clock: http.clock, transport: http, gate: admission,
+        socket: resources.socket, auditFile: auditFile)
+    shared.serverSecrets = secrets
+    shared.clientFiles = files
+    shared.recoveryToken = makeMachineToken(configuration, report)
+    let environment: NodeEnvironment = NodeEnvironment(
+        configuration: configuration, memberList: memberList, policy: .root, ledger: shared.ledger,
+        report: report)
     let inline = try InlinePeerTransport(limits: .inline, headers: headers, files: files)
     try inline.register(with: resources.poller, token: PollerToken.peers)
     let channel = PeerTransportSelector(
         environment: environment, inline: inline, threaded: peers,
         usesSystemAuthorities: files.authorities == nil)
-    let process = ProcessResources(
-        gate: admission,
-        http: HTTPTransport(environment: environment, server: resources.server, inbound: resources.inbound),
-        datagrams: DatagramTransport(
-            socket: resources.socket, environment: environment, processID: processID),
-        peerChannel: channel, inlineTransport: inline,
-        makeTransport: { try PeerTransport(headers: $0, files: files, on: pools.peers, report: $1) },
-        makeRelayTransport: { try RelayTransport(files: files, idleConnections: $0) }, resolver: addresses,
-        faultControl: configuration.enablesFaults ? FaultControl() : nil, workers: pools, queues: queues,
-        passwordQueue: passwords, auditFile: auditFile, serverSecrets: secrets, secretFiles: secretFiles,
-        machineToken: makeMachineToken(configuration, report), persistedLevel: directory.level,
-        backupWriter: BackupOwner.writer(of: directory.path, salt: salt), processID: processID,
-        etcdSockets: resources.etcd, consulSockets: resources.consul)
+    var process: ProcessResources = ProcessResources(
+        shared: shared, http: http, mailbox: mailbox, inlineTransport: inline, resolver: addresses,
+        passwordQueue: passwords)
+    process.secretFiles = secretFiles
+    process.etcdSockets = resources.etcd
+    process.consulSockets = resources.consul
+    var owned: ReplicaResources = ReplicaResources(queues: queues, peerChannel: channel, directory: directory)
+    owned.faultControl = shared.faultControl
     let core = ReplicaCore(
         environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
-    let loop = NodeLoop(core: core, process: process, poller: resources.poller, signals: resources.signals)
-    let (api, search) = (loop.components.services.responder.api, loop.components.cluster.discovery)
+    let loop = NodeLoop(
+        core: core, resources: owned, process: process, poller: resources.poller, signals: resources.signals)
+    let services: RequestServices = loop.components.replica.services
+    let search: DiscoveryHandler = loop.components.discovery
     let discoveryThread = try watchForCluster(discovery, search, mailbox)
     let workers: ReplicaWorkers = ReplicaWorkers(
-        log: restored.log, on: pools.rootLog, store: store, api: api, environment: environment,
-        process: process, diskDelay: process.faultControl?.diskDelay)
+        log: restored.log, on: shared.workers.rootLog, store: store, services: services)
     let passwordThread = try startThread(
         named: "passwords",
         owning: PasswordLoop(
-            inbox: passwords, reports: mailbox, maxMemory: api.settings.limits.passwordHashBytes)
+            inbox: passwords, reports: mailbox,
+            maxMemory: services.responder.api.settings.limits.passwordHashBytes)
     ) { $0.run() }
     report(.listening(url: memberList.localMember.clientURL))
     for warning in admission.securityWarnings { report(.warning(warning)) }

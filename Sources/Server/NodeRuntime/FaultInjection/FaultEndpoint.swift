@@ -21,18 +21,14 @@ final class FaultEndpoint: EnvironmentAccess {
     private let responder: Responder
     private let injector: FaultInjector?
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        peerChannel: any PeerChannel, faultControl: FaultControl?, tracer: RequestTracer,
-        responder: Responder, injector: FaultInjector?
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.peerChannel = peerChannel
+    init(services: RequestServices, faultControl: FaultControl?, injector: FaultInjector?) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        peerChannel = services.peerChannel
         self.faultControl = faultControl
-        self.tracer = tracer
-        self.responder = responder
+        tracer = services.tracer
+        responder = services.responder
         self.injector = injector
     }
 

@@ -18,11 +18,10 @@ final class FaultInjector: LoopComponent {
     /// Called to send or receive a delayed transfer once its injected delay is over.
     var onRelease: (FaultControl.DelayedTransfer) -> Void = { _ in }
 
-    init(environment: NodeEnvironment, core: ReplicaCore, peerChannel: any PeerChannel, control: FaultControl)
-    {
-        self.environment = environment
-        self.core = core
-        self.peerChannel = peerChannel
+    init(services: RequestServices, control: FaultControl) {
+        environment = services.environment
+        core = services.core
+        peerChannel = services.peerChannel
         self.control = control
     }
 

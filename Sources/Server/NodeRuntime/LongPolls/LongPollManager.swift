@@ -23,7 +23,6 @@ final class LongPollManager: LoopComponent {
     private let responder: Responder
     private let submitter: CommandSubmitter
     private let rateLimits: RequestAccounts
-    private let notifier: InboxNotifier
     /// Called to resume a request that was woken or has timed out. The request has already been removed from
     /// the table of waiters.
     var onDue: (Waiter, _ isOver: Bool) -> Void = { _, _ in }
@@ -31,22 +30,17 @@ final class LongPollManager: LoopComponent {
     /// identifies the resource in the replicated state.
     var onRetry: (RowKey) -> Void = { _ in }
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, waiters: Waiters,
-        outbox: Outbox, datagrams: DatagramTransport, tracer: RequestTracer, responder: Responder,
-        submitter: CommandSubmitter, rateLimits: RequestAccounts, notifier: InboxNotifier
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.waiters = waiters
-        self.outbox = outbox
-        self.datagrams = datagrams
-        self.tracer = tracer
-        self.responder = responder
-        self.submitter = submitter
-        self.rateLimits = rateLimits
-        self.notifier = notifier
+    init(services: RequestServices) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        waiters = services.waiters
+        outbox = services.outbox
+        datagrams = services.datagrams
+        tracer = services.tracer
+        responder = services.responder
+        submitter = services.submitter
+        rateLimits = services.rateLimits
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -81,8 +75,6 @@ final class LongPollManager: LoopComponent {
 
     /// Checks the waiting requests that were woken or have timed out.
     func resumeDue() {
-        notifier.wakeDeliveryWaiters()
-        notifier.wakeInboxReaders()
         // Passed `inout`, because reading the property would copy the state.
         func due(at node: inout Node) -> [(Waiter, isOver: Bool)] {
             waiters.due(in: node.replica.keyspace, at: now)

@@ -22,16 +22,15 @@ final class StaleClientReaper: LoopComponent {
     private let holds: HoldManager
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, streams: Streams,
-        waiters: Waiters, responder: Responder, staleness: StalenessPolicy, longPolls: LongPollManager,
+        services: RequestServices, staleness: StalenessPolicy, longPolls: LongPollManager,
         watches: WatchManager, holds: HoldManager
     ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.streams = streams
-        self.waiters = waiters
-        self.responder = responder
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        streams = services.streams
+        waiters = services.waiters
+        responder = services.responder
         self.staleness = staleness
         self.longPolls = longPolls
         self.watches = watches

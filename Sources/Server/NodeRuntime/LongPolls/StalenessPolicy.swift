@@ -34,8 +34,8 @@ final class StalenessPolicy: EnvironmentAccess {
         if let outOfService = core.outOfService {
             return (.outOfService, outOfService.message(node: configuration.name))
         }
-        return core.node.isRemoved
-            ? (.noLeader, environment.removalDetail) : nil
+        return core.isRemoved
+            ? (.noLeader, policy.removalDetail) : nil
     }
 
     /// When this node's state was last known to be up to date. For a ready leader that is now, because a

@@ -22,7 +22,7 @@ extension StateSource {
 
     func trailer(isStopping: Bool) -> [UInt8] {
         let (revision, time) = (
-            bookmarks.core.node.replica.keyspace.revision, bookmarks.staleness.bookmarkTime
+            bookmarks.core.keyspace.revision, bookmarks.staleness.bookmarkTime
         )
         return isStopping
             ? bookmarks.api.lockShutdownLine(revision, at: time, bookmarks.format)

@@ -10,26 +10,18 @@ final class StreamManager: LoopComponent {
     let environment: NodeEnvironment
     private let transport: any ClientTransport
     private let streams: Streams
-    private let datagrams: DatagramTransport
     private let buffers: ResponseBuffers
     private let responder: Responder
     private let rateLimits: RequestAccounts
-    private let notifier: InboxNotifier
     let lockStates = LockStateCache()
 
-    init(
-        environment: NodeEnvironment, transport: any ClientTransport, streams: Streams,
-        datagrams: DatagramTransport,
-        buffers: ResponseBuffers, responder: Responder, rateLimits: RequestAccounts, notifier: InboxNotifier
-    ) {
-        self.environment = environment
-        self.transport = transport
-        self.streams = streams
-        self.datagrams = datagrams
-        self.buffers = buffers
-        self.responder = responder
-        self.rateLimits = rateLimits
-        self.notifier = notifier
+    init(services: RequestServices) {
+        environment = services.environment
+        transport = services.transport
+        streams = services.streams
+        buffers = services.buffers
+        responder = services.responder
+        rateLimits = services.rateLimits
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -72,8 +64,6 @@ final class StreamManager: LoopComponent {
 
     /// Sends new data to the streams that are due.
     private func sendDue() {
-        if environment.isRoot, datagrams.events.takeHasNewEvents() { streams.wake(.events) }
-        notifier.wakeInboxReaders()
         guard streams.deadline <= now else { return }
         lockStates.beginTurn()
         for handle in streams.takeDue(at: now) {

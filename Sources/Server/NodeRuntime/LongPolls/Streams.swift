@@ -23,28 +23,6 @@ extension StreamSource {
     func trailer(isStopping: Bool) -> [UInt8] { [] }
 }
 
-/// A subject to which streams subscribe.
-enum StreamTopic: Hashable {
-    case events, transitions, audit
-    case inbox(String)
-    /// A lock or an election, identified by its row key in the replicated state.
-    case lock(RowKey)
-    case service(RowKey)
-
-    enum Kind { case events, transitions, audit, inbox, lock, service }
-
-    var kind: Kind {
-        switch self {
-        case .events: .events
-        case .transitions: .transitions
-        case .audit: .audit
-        case .inbox: .inbox
-        case .lock: .lock
-        case .service: .service
-        }
-    }
-}
-
 /// New data for a stream.
 struct StreamChunk {
     var lines: [UInt8] = []

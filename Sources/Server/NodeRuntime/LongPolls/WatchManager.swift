@@ -21,17 +21,13 @@ final class WatchManager: LoopComponent {
     private(set) var table: WatchTable
     private var effects: [WatchEffect] = []
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        buffers: ResponseBuffers, responder: Responder, permissions: PermissionChecker,
-        staleness: StalenessPolicy, streamer: StreamManager
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.buffers = buffers
-        self.responder = responder
-        self.permissions = permissions
+    init(services: RequestServices, staleness: StalenessPolicy, streamer: StreamManager) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        buffers = services.buffers
+        responder = services.responder
+        permissions = services.permissions
         self.staleness = staleness
         self.streamer = streamer
         table = WatchTable(at: environment.startedAt)
@@ -48,7 +44,7 @@ final class WatchManager: LoopComponent {
         func deadline(of table: inout WatchTable) -> Instant { table.deadline }
         // Watches are paused while the revision history is incomplete, so they need no deadline. The replica
         // schedules the work of completing that revision history.
-        return core.node.replica.keyspace.isHistoryComplete ? deadline(of: &table) : .never
+        return core.keyspace.isHistoryComplete ? deadline(of: &table) : .never
     }
 
     var isEmpty: Bool { table.isEmpty }
@@ -79,9 +75,9 @@ final class WatchManager: LoopComponent {
     /// Sends new events to the watches. The events come from the revision history, so nothing is sent while
     /// it is incomplete.
     private func sendDue() {
-        guard !table.isIdle, core.node.replica.keyspace.isHistoryComplete else { return }
+        guard !table.isIdle, core.keyspace.isHistoryComplete else { return }
         for token in table.takeReportRequests() { reportUnsent(on: RequestHandle(rawValue: token)) }
-        table.step(core.node.replica.keyspace, at: now, wall: staleness.bookmarkTime, into: &effects)
+        table.step(core.keyspace, at: now, wall: staleness.bookmarkTime, into: &effects)
         performEffects()
     }
 

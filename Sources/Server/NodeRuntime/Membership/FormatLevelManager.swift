@@ -78,17 +78,14 @@ final class FormatLevelManager: LoopComponent {
     /// In a namespace, returns the level of the root group.
     var rootLevel: (() -> FormatLevel)?
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, submitter: CommandSubmitter,
-        persistedLevel: FormatLevel
-    ) {
-        self.environment = environment
-        self.core = core
-        self.submitter = submitter
+    init(services: RequestServices, persistedLevel: FormatLevel) {
+        environment = services.environment
+        core = services.core
+        submitter = services.submitter
         self.persistedLevel = persistedLevel
         levels = MemberLevels(
             own: environment.configuration.maxFormatLevel, peers: environment.memberList.peers.count)
-        mayHaveUnprovenPeers = core.node.replica.raft.lastIndex > .zero
+        mayHaveUnprovenPeers = core.raft.lastIndex > .zero
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -108,7 +105,7 @@ final class FormatLevelManager: LoopComponent {
     /// The members that keep the cluster from adopting this release's newest format level, because they do
     /// not support it or have not reported a level.
     var blockingMembers: [String] {
-        guard core.node.replica.keyspace.agreedLevel < .newest else { return [] }
+        guard core.keyspace.agreedLevel < .newest else { return [] }
         let isOwn = configuration.maxFormatLevel < .newest
         let others = core.node.links.indices.filter { (levels[$0]?.level ?? .first) < .newest }
         return (isOwn ? [configuration.name] : []) + others.map { name(of: core.node.links[$0].id) }
@@ -116,14 +113,14 @@ final class FormatLevelManager: LoopComponent {
 
     /// The higher format level that this node, as leader, can propose now; nil if there is none.
     private var nextLevel: FormatLevel? {
-        let agreed = core.node.replica.keyspace.agreedLevel
-        guard agreed < .newest, core.node.replica.raft.role == .leader else { return nil }
+        let agreed = core.keyspace.agreedLevel
+        guard agreed < .newest, core.isLeader else { return nil }
         return levels.next(after: agreed, root: rootLevel?())
     }
 
     /// When to try next to write the cluster's format level to disk, or to raise it.
     private var deadline: Instant {
-        core.node.replica.keyspace.agreedLevel > persistedLevel || nextLevel != nil ? nextAttempt : .never
+        core.keyspace.agreedLevel > persistedLevel || nextLevel != nil ? nextAttempt : .never
     }
 
     /// Writes the cluster's format level to disk and, on the leader, proposes the highest level that all
@@ -131,8 +128,8 @@ final class FormatLevelManager: LoopComponent {
     private func advance() {
         // Retry in a second if this fails.
         nextAttempt = now + .seconds(1)
-        if core.node.replica.keyspace.agreedLevel > persistedLevel {
-            persist(core.node.replica.keyspace.agreedLevel)
+        if core.keyspace.agreedLevel > persistedLevel {
+            persist(core.keyspace.agreedLevel)
         }
         if let nextLevel = nextLevel { submitter.submitInternal(.agree(nextLevel)) }
     }
@@ -140,6 +137,7 @@ final class FormatLevelManager: LoopComponent {
     /// Records the format level in the data directory. Earlier releases, which could misread the directory,
     /// then refuse to open it.
     private func persist(_ level: FormatLevel) {
+        assert(level > persistedLevel, "the level of a data directory only rises")
         do throws(DataDirectoryError) {
             try DataDirectory.raiseLevel(to: level, in: configuration.dataDirectory, on: PosixDisk())
             persistedLevel = level

@@ -32,17 +32,14 @@ final class MembershipChangeWaits: LoopComponent {
     private var waiting: [Wait] = []
     private var nextCheck = Instant.never
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: InFlightRequests, quorum: QuorumMonitor, responder: Responder, explainer: WriteExplainer
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.inFlight = inFlight
-        self.quorum = quorum
-        self.responder = responder
-        self.explainer = explainer
+    init(services: RequestServices) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        quorum = services.quorum
+        responder = services.responder
+        explainer = services.explainer
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -70,9 +67,9 @@ final class MembershipChangeWaits: LoopComponent {
     /// Responds to the waiting requests that are complete, cannot advance, or have run out of time.
     private func check() {
         let progress = MembershipProgress(
-            list: core.node.replica.keyspace.memberList, committed: core.node.replica.configuration,
-            latest: core.node.replica.raft.configuration,
-            removedSelf: core.node.isRemoved ? memberList.localID : nil,
+            list: core.keyspace.memberList, committed: core.node.replica.configuration,
+            latest: core.raft.configuration,
+            removedSelf: core.isRemoved ? memberList.localID : nil,
             unreachable: quorum.unreachableMembers)
         let waits = waiting
         waiting = []
@@ -81,7 +78,7 @@ final class MembershipChangeWaits: LoopComponent {
             if case .pending(let members, let reason) = status {
                 let addsVoter = wait.request.targets.contains { $0.role == .voter }
                 let isBlocked = addsVoter && !wait.request.waitsForAbsentVoters && progress.awaitsAbsentVoter
-                guard isBlocked || now >= wait.deadline || core.node.isRemoved || environment.isDraining
+                guard isBlocked || now >= wait.deadline || core.isRemoved || environment.isDraining
                 else {
                     waiting.append(wait)
                     continue

@@ -6,42 +6,34 @@ import Replication
 import Store
 import Wire
 
-/// Updates all per-peer components when the committed membership changes, and proposes the initial member
-/// list.
+/// Updates all per-peer components when the committed membership changes.
 final class MembershipManager: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let peerChannel: any PeerChannel
     private let responder: Responder
-    private let submitter: CommandSubmitter
     private let formatLevels: FormatLevelManager
     private let peerConnections: PeerConnections
     private let locator: any PeerLocator
-    /// The earliest time to propose the initial member list again.
-    private var nextBootstrap = Instant.zero
     /// The number of membership changes that the per-peer state reflects.
     private var appliedChanges: UInt64 = 0
     /// Removed members that have not been notified yet.
     private var departed: [MemberList.Member] = []
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, peerChannel: any PeerChannel, responder: Responder,
-        submitter: CommandSubmitter, formatLevels: FormatLevelManager, peerConnections: PeerConnections,
+        services: RequestServices, formatLevels: FormatLevelManager, peerConnections: PeerConnections,
         locator: any PeerLocator
     ) {
-        self.environment = environment
-        self.core = core
-        self.peerChannel = peerChannel
-        self.responder = responder
-        self.submitter = submitter
+        environment = services.environment
+        core = services.core
+        peerChannel = services.peerChannel
+        responder = services.responder
         self.formatLevels = formatLevels
         self.peerConnections = peerConnections
         self.locator = locator
     }
 
     func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in bootstrapDeadline }
-        scheduler.on(.timers) { [self] in if bootstrapDeadline <= now { bootstrapMembers() } }
         scheduler.on(.beforeEffects) { [self] in
             if core.node.memberChanges != appliedChanges { update() }
             if !departed.isEmpty { notifyRemoved() }
@@ -73,23 +65,6 @@ final class MembershipManager: LoopComponent {
         formatLevels.reorderPeers(indices)
         peerConnections.reorder(indices)
         departed += before.filter { memberList.member($0.id) == nil }
-    }
-
-    /// When this node, as leader, should propose the initial member list. The proposal is due once all
-    /// members run a release that supports replicated member lists. A namespace takes its list from the
-    /// catalogue instead.
-    private var bootstrapDeadline: Instant {
-        let isDue =
-            core.node.replica.keyspace.memberList.version == 0 && core.node.replica.raft.role == .leader
-            && core.node.replica.keyspace.agreedLevel >= .members
-        return isDue && environment.isRoot ? nextBootstrap : .never
-    }
-
-    private func bootstrapMembers() {
-        // Retry in a second if this fails.
-        nextBootstrap = now + .seconds(1)
-        let members = memberList.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }
-        submitter.submitInternal(.act(AnyAction(BootstrapMembers { $0.members = members })))
     }
 
     /// Tells removed members of their removal, so that they can send their clients elsewhere without delay.

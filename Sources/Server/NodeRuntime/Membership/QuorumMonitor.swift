@@ -31,7 +31,7 @@ final class QuorumMonitor: EnvironmentAccess {
     func detail(for code: ProblemCode) -> String? {
         switch code {
         case .noLeader, .noQuorum:
-            if core.node.isRemoved { return environment.removalDetail }
+            if core.isRemoved { return policy.removalDetail }
             let vote = core.missingVote.map { "\(configuration.name) has no vote yet: \($0)" }
             let causes = [failureReason, vote].compactMap(\.self)
             return causes.isEmpty ? nil : causes.joined(separator: "; ")
@@ -43,13 +43,13 @@ final class QuorumMonitor: EnvironmentAccess {
 
     /// Why this node has no quorum; nil if it reaches one, or is in contact with a leader.
     var failureReason: String? {
-        let leader = core.node.replica.raft.leader
-        let contact = core.node.replica.raft.lastLeaderContact
-        if core.node.isRemoved || contact.map({ now - $0 <= configuration.electionTimeout * 2 }) == true {
+        let leader = core.raft.leader
+        let contact = core.raft.lastLeaderContact
+        if core.isRemoved || contact.map({ now - $0 <= configuration.electionTimeout * 2 }) == true {
             return nil
         }
         var check = QuorumCheck(
-            configuration: core.node.replica.raft.configuration, localID: memberList.localID,
+            configuration: core.raft.configuration, localID: memberList.localID,
             unreachable: unreachableMembers)
         // While there is no leader, a peer reports itself as lagging only if it abstains from voting, so
         // count those peers as abstaining.
@@ -63,9 +63,9 @@ final class QuorumMonitor: EnvironmentAccess {
         let gossip = datagrams.membership.view(at: now).members
         let alive = Set(gossip.filter { $0.state == .alive && $0.incarnation.process != 0 }.map(\.id))
         // A follower sends only to its leader, so the state of its other links is out of date.
-        let contactsAll = core.node.replica.raft.role != .follower
-        let leader = core.node.replica.raft.leader
-        let lastCurrent = core.node.replica.currentAsOf ?? environment.startedAt
+        let contactsAll = core.raft.role != .follower
+        let leader = core.raft.leader
+        let lastCurrent = core.currentAsOf ?? environment.startedAt
         var unreachable: Set<NodeID> = []
         for link in core.node.links {
             let silence = now - max(link.lastContact ?? .zero, lastCurrent)
@@ -97,7 +97,7 @@ final class QuorumMonitor: EnvironmentAccess {
         case var action as PutNamespace:
             action.unreachable = doubtfulMembers
             operation = .act(action)
-        case var action as ChangeMembers where !core.node.replica.keyspace.namespaces(limit: 1).isEmpty:
+        case var action as ChangeMembers where !core.keyspace.namespaces(limit: 1).isEmpty:
             action.unreachable = doubtfulMembers
             operation = .act(action)
         default: break
@@ -116,10 +116,10 @@ final class QuorumMonitor: EnvironmentAccess {
     func quorumRisk(in operation: Store.Operation) -> String? {
         guard case .coordinate(.act(let action)) = operation, let change = action.value as? ChangeMembers
         else { return nil }
-        var list = core.node.replica.keyspace.memberList
+        var list = core.keyspace.memberList
         // Report no risk for an invalid change, because it will be rejected anyway when it is applied.
         guard (try? change.change(&list)) != nil else { return nil }
-        let present = core.node.replica.raft.configuration.voters
+        let present = core.raft.configuration.voters
         let voters = list.active.filter { $0.role == .voter }
         // Count only current voters as missing. A new member becomes a voter only after it has caught up, so
         // it cannot cost the quorum.

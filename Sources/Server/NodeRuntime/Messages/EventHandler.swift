@@ -16,16 +16,13 @@ final class EventHandler: EnvironmentAccess {
     private let permissions: PermissionChecker
     private let streamer: StreamManager
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, datagrams: DatagramTransport, clocks: ClockService,
-        responder: Responder, permissions: PermissionChecker, streamer: StreamManager
-    ) {
-        self.environment = environment
-        self.core = core
-        self.datagrams = datagrams
-        self.clocks = clocks
-        self.responder = responder
-        self.permissions = permissions
+    init(services: RequestServices, streamer: StreamManager) {
+        environment = services.environment
+        core = services.core
+        datagrams = services.datagrams
+        clocks = services.clocks
+        responder = services.responder
+        permissions = services.permissions
         self.streamer = streamer
     }
 

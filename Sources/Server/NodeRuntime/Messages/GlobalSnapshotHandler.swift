@@ -20,14 +20,14 @@ final class GlobalSnapshotHandler: EnvironmentAccess {
     private let nodeStatus: () -> NodeStatus
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, datagrams: DatagramTransport,
-        responder: Responder, snapshotRecorder: GlobalSnapshotRecorder, nodeStatus: @escaping () -> NodeStatus
+        services: RequestServices, snapshotRecorder: GlobalSnapshotRecorder,
+        nodeStatus: @escaping () -> NodeStatus
     ) {
-        self.environment = environment
-        self.core = core
-        self.waiters = waiters
-        self.datagrams = datagrams
-        self.responder = responder
+        environment = services.environment
+        core = services.core
+        waiters = services.waiters
+        datagrams = services.datagrams
+        responder = services.responder
         self.snapshotRecorder = snapshotRecorder
         self.nodeStatus = nodeStatus
     }
@@ -56,7 +56,7 @@ final class GlobalSnapshotHandler: EnvironmentAccess {
         // Wake the waiting requests, because another client may be waiting to start its own snapshot.
         waiters.needsRecheck = true
         var status = nodeStatus()
-        let registered = record.missing.isEmpty ? [] : core.node.replica.keyspace.participants(limit: .max)
+        let registered = record.missing.isEmpty ? [] : core.keyspace.participants(limit: .max)
         status.snapshot = GlobalSnapshot(record, memberList, registered, at: wall)
         responder.send(
             waiter.handle,

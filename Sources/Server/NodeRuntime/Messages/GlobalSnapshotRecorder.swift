@@ -30,16 +30,13 @@ final class GlobalSnapshotRecorder: LoopComponent {
     /// snapshot is in progress.
     private var loggedProgress: LoggedProgress?
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, inboxes: Inboxes,
-        datagrams: DatagramTransport, clocks: ClockService, directory: ParticipantDirectory
-    ) {
-        self.environment = environment
-        self.core = core
-        self.waiters = waiters
-        self.inboxes = inboxes
-        self.datagrams = datagrams
-        self.clocks = clocks
+    init(services: RequestServices, directory: ParticipantDirectory) {
+        environment = services.environment
+        core = services.core
+        waiters = services.waiters
+        inboxes = services.inboxes
+        datagrams = services.datagrams
+        clocks = services.clocks
         self.directory = directory
     }
 
@@ -56,12 +53,12 @@ final class GlobalSnapshotRecorder: LoopComponent {
         }
         guard !datagrams.links.unrecorded.isEmpty else { return }
         if loggedProgress == nil {
-            loggedProgress = LoggedProgress(floor: core.node.replica.keyspace.lastLoggedNumber)
+            loggedProgress = LoggedProgress(floor: core.keyspace.lastLoggedNumber)
         }
         while let id = datagrams.links.unrecorded.popLast() {
             clocks.tick()
             let pieces = pieces(for: id)
-            datagrams.links.record(id, pieces, at: core.node.replica.keyspace.appliedIndex)
+            datagrams.links.record(id, pieces, at: core.keyspace.appliedIndex)
         }
         if datagrams.links.hasCompletedSnapshot { waiters.needsRecheck = true }
     }
@@ -71,8 +68,8 @@ final class GlobalSnapshotRecorder: LoopComponent {
     private func pieces(for id: GlobalSnapshotID) -> [[UInt8]]? {
         var pieces = GlobalSnapshotChunker(maxBytes: datagrams.links.snapshots.options.maxBytes)
         let own = configuration.name
-        let (role, term) = (core.node.replica.raft.role, core.node.replica.raft.term)
-        let part = #"{"role":"\#(role)","term":\#(term),"revision":\#(core.node.replica.keyspace.revision)}"#
+        let (role, term) = (core.raft.role, core.raft.term)
+        let part = #"{"role":"\#(role)","term":\#(term),"revision":\#(core.keyspace.revision)}"#
         let visible = inboxes.state(of: own)?.json ?? Array(part.utf8)
         // Include the current clocks, so that a client can verify that the snapshot is consistent.
         let state = ParticipantState(json: visible, time: wall, stamp: memberList.peerStamp(clocks.stamp))
@@ -81,7 +78,7 @@ final class GlobalSnapshotRecorder: LoopComponent {
         for name in names where name != own { pieces.add(.process(name, inboxes.state(of: name))) }
         for name in names {
             let removal = inboxes.pendingRemovals(from: name)
-            let logged = core.node.replica.keyspace.loggedMessages(in: name, limit: .max) { message in
+            let logged = core.keyspace.loggedMessages(in: name, limit: .max) { message in
                 !removal.contains(message.number)
                     && !LoggedContext(message.context).marker.snapshots.contains(id)
             }
@@ -102,7 +99,7 @@ final class GlobalSnapshotRecorder: LoopComponent {
     func recordLogged(in inbox: String) {
         guard var progress = loggedProgress else { return }
         let last = progress.last[inbox] ?? progress.floor
-        let messages = core.node.replica.keyspace.loggedMessages(in: inbox, after: last, limit: .max) { _ in
+        let messages = core.keyspace.loggedMessages(in: inbox, after: last, limit: .max) { _ in
             true
         }
         guard let newest = messages.last else { return }
@@ -115,7 +112,7 @@ final class GlobalSnapshotRecorder: LoopComponent {
     /// once all committed entries are applied.
     private func recordAppliedIndex() {
         guard loggedProgress != nil else { return }
-        datagrams.links.recordApplied(core.node.replica.keyspace.appliedIndex)
+        datagrams.links.recordApplied(core.keyspace.appliedIndex)
         if datagrams.links.hasCompletedSnapshot { waiters.needsRecheck = true }
         if datagrams.links.snapshots.isIdle { loggedProgress = nil }
     }

@@ -36,16 +36,15 @@ final class InboxReader: EnvironmentAccess {
     private let receiver: MessageReceiver
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, inboxes: Inboxes, datagrams: DatagramTransport,
-        clocks: ClockService, submitter: CommandSubmitter, directory: ParticipantDirectory,
-        snapshotRecorder: GlobalSnapshotRecorder, receiver: MessageReceiver
+        services: RequestServices, directory: ParticipantDirectory, snapshotRecorder: GlobalSnapshotRecorder,
+        receiver: MessageReceiver
     ) {
-        self.environment = environment
-        self.core = core
-        self.inboxes = inboxes
-        self.datagrams = datagrams
-        self.clocks = clocks
-        self.submitter = submitter
+        environment = services.environment
+        core = services.core
+        inboxes = services.inboxes
+        datagrams = services.datagrams
+        clocks = services.clocks
+        submitter = services.submitter
         self.directory = directory
         self.snapshotRecorder = snapshotRecorder
         self.receiver = receiver
@@ -103,7 +102,7 @@ final class InboxReader: EnvironmentAccess {
 
     /// Returns the number of messages in an inbox.
     func depth(of name: String) -> Int {
-        inboxes[name].messages.count + core.node.replica.keyspace.loggedCount(in: name)
+        inboxes[name].messages.count + core.keyspace.loggedCount(in: name)
             - inboxes.pendingRemovals(from: name).count
     }
 
@@ -123,8 +122,8 @@ final class InboxReader: EnvironmentAccess {
         in name: String, _ query: InboxQuery, after last: UInt64 = 0, limit: Int
     ) -> [LoggedMessage] {
         let removal = inboxes.pendingRemovals(from: name)
-        guard core.node.replica.keyspace.loggedCount(in: name) > removal.count else { return [] }
-        return core.node.replica.keyspace.loggedMessages(in: name, after: last, limit: limit) { message in
+        guard core.keyspace.loggedCount(in: name) > removal.count else { return [] }
+        return core.keyspace.loggedMessages(in: name, after: last, limit: limit) { message in
             !removal.contains(message.number) && (query.channel ?? message.channel) == message.channel
         }
     }
@@ -169,7 +168,7 @@ final class InboxReader: EnvironmentAccess {
         let name = directory.inboxName(participant)
         var numbers: [UInt64] = []
         var isFound = false
-        _ = core.node.replica.keyspace.loggedMessages(in: name, limit: 1) { message in
+        _ = core.keyspace.loggedMessages(in: name, limit: 1) { message in
             isFound = message.id.description == id
             if isFound || andAllBefore { numbers.append(message.number) }
             return isFound

@@ -21,20 +21,16 @@ final class MessageReceiver: LoopComponent {
     private let directory: ParticipantDirectory
     private let snapshotRecorder: GlobalSnapshotRecorder
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, inboxes: Inboxes, outbox: Outbox,
-        datagrams: DatagramTransport, tracer: RequestTracer, clocks: ClockService,
-        directory: ParticipantDirectory,
-        snapshotRecorder: GlobalSnapshotRecorder
-    ) {
-        self.environment = environment
-        self.core = core
-        self.waiters = waiters
-        self.inboxes = inboxes
-        self.outbox = outbox
-        self.datagrams = datagrams
-        self.tracer = tracer
-        self.clocks = clocks
+    init(services: RequestServices, directory: ParticipantDirectory, snapshotRecorder: GlobalSnapshotRecorder)
+    {
+        environment = services.environment
+        core = services.core
+        waiters = services.waiters
+        inboxes = services.inboxes
+        outbox = services.outbox
+        datagrams = services.datagrams
+        tracer = services.tracer
+        clocks = services.clocks
         self.directory = directory
         self.snapshotRecorder = snapshotRecorder
     }
@@ -140,7 +136,7 @@ final class MessageReceiver: LoopComponent {
     func stateReplaced() {
         snapshotRecorder.recordAllLogged()
         for (number, inbox, until) in outbox.expectedLogged
-        where !core.node.replica.keyspace.hasLoggedMessage(number, in: inbox) {
+        where !core.keyspace.hasLoggedMessage(number, in: inbox) {
             outbox.end(logged: number, wasTaken: wall < until, at: wall)
         }
     }

@@ -24,21 +24,19 @@ final class MessageSender: EnvironmentAccess {
     private let directory: ParticipantDirectory
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, inboxes: Inboxes, outbox: Outbox,
-        datagrams: DatagramTransport, tracer: RequestTracer, clocks: ClockService, responder: Responder,
-        permissions: PermissionChecker, peerSender: PeerSender, longPolls: LongPollManager,
+        services: RequestServices, peerSender: PeerSender, longPolls: LongPollManager,
         directory: ParticipantDirectory
     ) {
-        self.environment = environment
-        self.core = core
-        self.waiters = waiters
-        self.inboxes = inboxes
-        self.outbox = outbox
-        self.datagrams = datagrams
-        self.tracer = tracer
-        self.clocks = clocks
-        self.responder = responder
-        self.permissions = permissions
+        environment = services.environment
+        core = services.core
+        waiters = services.waiters
+        inboxes = services.inboxes
+        outbox = services.outbox
+        datagrams = services.datagrams
+        tracer = services.tracer
+        clocks = services.clocks
+        responder = services.responder
+        permissions = services.permissions
         self.peerSender = peerSender
         self.longPolls = longPolls
         self.directory = directory

@@ -24,7 +24,7 @@ final class ParticipantDirectory: EnvironmentAccess {
     func home(of name: String) -> NodeID? {
         let bare = inboxName(name)
         if let member = memberList.member(named: bare) { return member.id }
-        return core.node.replica.keyspace.participant(bare).flatMap { memberList.member(named: $0.home)?.id }
+        return core.keyspace.participant(bare).flatMap { memberList.member(named: $0.home)?.id }
     }
 
     func inboxName(_ name: String) -> String {
@@ -38,7 +38,7 @@ final class ParticipantDirectory: EnvironmentAccess {
 
     /// The names of this node and of the participants (named clients) that it hosts.
     var localNames: [String] {
-        let participants = core.node.replica.keyspace.participants(limit: .max)
+        let participants = core.keyspace.participants(limit: .max)
         return [configuration.name]
             + participants.filter { $0.home == configuration.name }.map(\.name)
     }

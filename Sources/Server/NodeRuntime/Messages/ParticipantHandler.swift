@@ -31,23 +31,21 @@ final class ParticipantHandler: EnvironmentAccess {
     private let nodeStatus: () -> NodeStatus
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, inboxes: Inboxes,
-        datagrams: DatagramTransport, tracer: RequestTracer, clocks: ClockService, responder: Responder,
-        permissions: PermissionChecker, longPolls: LongPollManager, streamer: StreamManager,
-        directory: ParticipantDirectory, receiver: MessageReceiver, inboxReader: InboxReader,
-        messageSender: MessageSender, nodeStatus: @escaping () -> NodeStatus
+        services: RequestServices, replica: HostedReplica, directory: ParticipantDirectory,
+        receiver: MessageReceiver, inboxReader: InboxReader, messageSender: MessageSender,
+        nodeStatus: @escaping () -> NodeStatus
     ) {
-        self.environment = environment
-        self.core = core
-        self.waiters = waiters
-        self.inboxes = inboxes
-        self.datagrams = datagrams
-        self.tracer = tracer
-        self.clocks = clocks
-        self.responder = responder
-        self.permissions = permissions
-        self.longPolls = longPolls
-        self.streamer = streamer
+        environment = services.environment
+        core = services.core
+        waiters = services.waiters
+        inboxes = services.inboxes
+        datagrams = services.datagrams
+        tracer = services.tracer
+        clocks = services.clocks
+        responder = services.responder
+        permissions = services.permissions
+        longPolls = replica.longPolls
+        streamer = replica.streamer
         self.directory = directory
         self.receiver = receiver
         self.inboxReader = inboxReader
@@ -108,7 +106,7 @@ final class ParticipantHandler: EnvironmentAccess {
         let name = directory.inboxName(step.participant)
         let (taken, missing) = inboxes[name].find(step.consumedIDs)
         if let missing {
-            let logged = core.node.replica.keyspace.loggedMessages(in: name, limit: 1) { $0.id == missing }
+            let logged = core.keyspace.loggedMessages(in: name, limit: 1) { $0.id == missing }
             throw logged.isEmpty ? .noMessage(missing) : .logged(missing)
         }
         clocks.tick()

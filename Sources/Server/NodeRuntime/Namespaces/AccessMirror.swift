@@ -17,18 +17,24 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let submitter: CommandSubmitter
-    private let root: RootReplica
+    private let root: RootLink
     private let namespace: String
+    private let passwords: PasswordCache
     /// When the next update may be proposed, and the versions of both states when that was decided.
     private var next: (time: Instant, root: UInt64, copy: UInt64)?
     /// The work that waits until the copy has reached a version of the root group's state, oldest first.
     private var waiting: [(version: UInt64, deadline: Instant, resume: () -> Void)] = []
-    /// Results from the root replica. They are handled in this replica's own turn.
-    private var completed: [() -> Void] = []
+    /// The requests that the root replica has not replied to, by ID.
+    private var catchUps: [UInt64: () -> Void] = [:]
+    private var passwordChecks: [UInt64: (PasswordVerdict) -> Void] = [:]
+    private var lastID: UInt64 = 0
+    /// They are handled in this replica's own turn.
+    private var replies: [RootReply] = []
 
-    init(services: RequestServices, root: RootReplica, namespace: String) {
+    init(services: RequestServices, root: RootLink, namespace: String) {
         (environment, core, submitter) = (services.environment, services.core, services.submitter)
         (self.root, self.namespace) = (root, namespace)
+        passwords = services.shared.passwords
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -37,91 +43,104 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     }
 
     /// Drops the waiting work, which refers to the replica's other components.
-    func cancel() { (waiting, completed) = ([], []) }
+    func cancel() {
+        waiting = []
+        catchUps = [:]
+        passwordChecks = [:]
+        replies = []
+    }
+
+    func receive(_ reply: RootReply) { replies.append(reply) }
 
     /// Whether the copy includes every change that this node knows of.
-    private var isCurrent: Bool { includes(root.accessVersion) }
+    private var isCurrent: Bool { includes(root.snapshot.access.version) }
     func includes(_ rootVersion: UInt64) -> Bool {
         if isPlanted(.mirrorKeepsTokens),
-            core.node.replica.keyspace.access.tokens.count
-                > root.core.node.replica.keyspace.access.tokens.count
+            core.keyspace.access.tokens.count
+                > root.snapshot.access.tokens.count
         {
             return true
         }
-        return core.node.replica.keyspace.access.mirrors(rootVersion)
+        return core.keyspace.access.mirrors(rootVersion)
     }
-    var hasResults: Bool { !completed.isEmpty }
+    var hasResults: Bool { !replies.isEmpty }
 
     /// A quiescent group has no client, so it updates its copy when the next request wakes it.
     private var canPropose: Bool {
-        core.leaderHint != nil && !core.node.replica.raft.isQuiescent
-            && core.node.replica.keyspace.agreedLevel >= .namespaces
+        core.leaderHint != nil && !core.raft.isQuiescent
+            && core.keyspace.agreedLevel >= .namespaces
     }
 
     private var deadline: Instant {
-        let access = core.node.replica.keyspace.access
+        let access = core.keyspace.access
         if hasResults || waiting.first.map({ access.mirrors($0.version) }) == true { return .zero }
         let timeout = waiting.first?.deadline ?? .never
         guard !isCurrent, canPropose else { return timeout }
-        guard let next, next.root == root.accessVersion, next.copy == access.version else { return .zero }
+        guard let next, next.root == root.snapshot.access.version, next.copy == access.version else {
+            return .zero
+        }
         return min(timeout, next.time)
     }
 
     private func advance() {
-        let results = completed
-        completed = []
-        for result in results { result() }
-        let access = core.node.replica.keyspace.access
+        for reply in exchange(&replies, with: []) { handle(reply) }
+        let access = core.keyspace.access
         let due = waiting.prefix { access.mirrors($0.version) || $0.deadline <= now }
         waiting.removeFirst(due.count)
         for entry in due { entry.resume() }
         if !isCurrent, canPropose { proposeUpdate(to: access) }
     }
 
+    private func handle(_ reply: RootReply) {
+        switch reply {
+        case .caughtUp(let id, let version):
+            guard let resume = catchUps.removeValue(forKey: id) else {
+                return assertionFailure("a second reply")
+            }
+            waiting.append((version, now + Self.updateTimeout, resume))
+        case .verdict(let id, let verdict):
+            guard let resume = passwordChecks.removeValue(forKey: id) else {
+                return assertionFailure("a second reply")
+            }
+            resume(verdict)
+        }
+    }
+
     private func proposeUpdate(to copy: Access) {
-        let isLeader = core.node.replica.raft.role == .leader
+        let isLeader = core.isLeader
         // A changed copy means that the last proposal is settled. A changed root state alone does not.
         var time = next.flatMap { $0.copy == copy.version ? $0.time : nil }
         time = time ?? (isLeader ? now : now + Self.followerDelay)
         if let due = time, due <= now {
-            let action = MirrorAccess(from: root.core.node.replica.keyspace.access, to: copy, in: namespace)
+            let action = MirrorAccess(from: root.snapshot.access, to: copy, in: namespace)
             submitter.submitInternal(.act(AnyAction(action)))
             time = now + Self.retryInterval
         }
-        next = time.map { ($0, root.accessVersion, copy.version) }
+        next = time.map { ($0, root.snapshot.access.version, copy.version) }
     }
 
     // MARK: AccessAuthority
 
     func catchUp(then completion: @escaping () -> Void) {
-        root.catchUp { [weak self] _ in
-            self?.completed.append { [weak self] in
-                guard let self else { return }
-                waiting.append((root.accessVersion, now + Self.updateTimeout, completion))
-            }
-        }
+        lastID += 1
+        catchUps[lastID] = completion
+        root.send(.catchUp(id: lastID))
     }
 
     func isVerified(_ password: Redacted, of user: String) -> Bool {
-        hasSamePassword(user) && root.passwords.isVerified(password, of: user)
+        // The copy has only the version of each hash.
+        let original: AccessUser? = root.snapshot.access.users[user]
+        return original?.passwordVersion == core.keyspace.access.users[user]?.passwordVersion
+            && passwords.isVerified(user, password, original?.password, at: now)
     }
 
     func verify(
         _ password: Redacted, of user: String, from address: String,
         then completion: @escaping (PasswordVerdict) -> Void
     ) {
-        guard hasSamePassword(user) else {
-            let detail: String = "this node has not caught up with a change of the password"
-            return completion(.unchecked(Problem(.namespaceUnavailable, detail)))
-        }
-        root.passwords.verify(password, of: user, from: address) { [weak self] verdict in
-            self?.completed.append { completion(verdict) }
-        }
-    }
-
-    /// Whether the root replica has the password that the copy refers to. After a restart it may be behind.
-    private func hasSamePassword(_ user: String) -> Bool {
-        core.node.replica.keyspace.access.users[user]?.passwordVersion
-            == root.core.node.replica.keyspace.access.users[user]?.passwordVersion
+        lastID += 1
+        passwordChecks[lastID] = completion
+        let version: UInt64? = core.keyspace.access.users[user]?.passwordVersion
+        root.send(.verifyPassword(id: lastID, password, user: user, version: version, address: address))
     }
 }

@@ -8,14 +8,11 @@ final class NamespaceDriver: EventSource {
     private let rootScheduler: TurnScheduler
     private let rootWatches: WatchManager
 
-    init(
-        _ namespaces: NamespaceComponents, http: HTTPTransport, rootScheduler: TurnScheduler,
-        rootWatches: WatchManager
-    ) {
+    init(_ namespaces: NamespaceComponents, rootScheduler: TurnScheduler) {
         self.namespaces = namespaces
-        self.http = http
+        http = namespaces.root.transport
         self.rootScheduler = rootScheduler
-        self.rootWatches = rootWatches
+        rootWatches = namespaces.root.watches
     }
 
     var deadline: Instant { namespaces.deadline }

@@ -22,7 +22,8 @@ final class NamespaceHost: EnvironmentAccess {
     let environment: NodeEnvironment
     let finalBackups: FinalBackupQueue
     private let root: RootReplica
-    private let peerConnections: PeerConnections
+    private let peerSlots: PeerSlots
+    private let gateway: RootGateway
     private let admission: ReplicaAdmission
     private var shares: BudgetShares = BudgetShares()
     /// The replicas that are being rebuilt, and whose damaged files are still kept.
@@ -35,6 +36,7 @@ final class NamespaceHost: EnvironmentAccess {
     private(set) var replicas: [NamespaceReplica] = [] {
         didSet {
             byGroup = Dictionary(replicas.map { ($0.directory.group, $0) }) { first, _ in first }
+            assert(byGroup.count == replicas.count, "a node runs at most one replica of a group")
             sleepsUntil = replicas.map { _ in .zero }
             for (index, replica) in replicas.enumerated() {
                 replica.onWake = { [unowned self] in sleepsUntil[index] = .zero }
@@ -54,20 +56,21 @@ final class NamespaceHost: EnvironmentAccess {
     private var isCatalogueStale = true
     private var needsTrim = false
     private var untrimmed: Set<GroupID> = []
-    private var accessVersion: UInt64 = 0
-    private var rootLevel: FormatLevel = .first
     /// Called when the catalogue has been read again.
     var onCatalogueChanged: () -> Void = {}
     /// Called for the hold of a directly connected client, when its replica moves to another node.
     var onHoldDetached: (HoldDescriptor, Request, Namespace, RequestHandle) -> Void = { _, _, _, _ in }
 
-    init(root: RootReplica, peerConnections: PeerConnections) {
-        (environment, self.root, self.peerConnections) = (root.environment, root, peerConnections)
+    init(root: RootReplica, peerSlots: PeerSlots) {
+        environment = root.environment
+        self.root = root
+        self.peerSlots = peerSlots
+        gateway = RootGateway(root: root)
         finalBackups = FinalBackupQueue(environment: root.environment)
         admission = ReplicaAdmission(environment: root.environment, process: root.process)
     }
 
-    private var maintenance: WorkerPool { root.process.workers.maintenance }
+    private var maintenance: WorkerPool { root.process.shared.workers.maintenance }
 
     func replica(of group: GroupID) -> NamespaceReplica? { byGroup[group] }
 
@@ -78,9 +81,14 @@ final class NamespaceHost: EnvironmentAccess {
         }
     }
 
+    /// Returns the replica that a port for this namespace serves; nil if this node has none.
+    func servingReplica(ofNamespace name: String) -> NamespaceReplica? {
+        catalogue[name].flatMap { replica(of: $0.group) }.flatMap { $0.servesRequests ? $0 : nil }
+    }
+
     func catalogueChanged() { isCatalogueStale = true }
 
-    func setAddresses(_ addresses: RootReplica.Addresses, of node: NodeID) {
+    func setAddresses(_ addresses: ResolvedAddresses, of node: NodeID) {
         root.addresses[node] = addresses
         if !replicas.isEmpty { nextReconcile = .zero }
     }
@@ -94,7 +102,7 @@ final class NamespaceHost: EnvironmentAccess {
     }
 
     var deadline: Instant {
-        var deadline = root.needsTurn ? .zero : nextReconcile
+        var deadline = root.needsTurn || gateway.hasRequests ? .zero : nextReconcile
         for (index, until) in sleepsUntil.enumerated() {
             deadline = min(deadline, until == .zero ? replicas[index].deadline : until)
         }
@@ -114,19 +122,17 @@ final class NamespaceHost: EnvironmentAccess {
         if isCatalogueStale || nextReconcile <= now { reconcile(on: poller) }
         guard !replicas.isEmpty else { return }
         if environment.isStopping { for replica in replicas { replica.drain() } }
-        if rootLevel != root.level {
-            rootLevel = root.level
-            for replica in replicas { replica.recordActivity() }
-        }
         if !account.ledger.conditions.isEmpty, now >= nextPressureTurn {
             // Quiescent replicas must free space too, and notice when a shortage ends.
             nextPressureTurn = now + ResourceMonitor.idleCheckInterval
             for replica in replicas { replica.wake() }
         }
-        if accessVersion != root.accessVersion {
-            accessVersion = root.accessVersion
-            for replica in replicas where !replica.isQuiescent { replica.wake() }
-        }
+    }
+
+    /// Exchanges the snapshot and the queued messages between the root replica and the others.
+    func synchronizeWithRoot() {
+        gateway.publish(to: replicas)
+        if gateway.hasRequests { gateway.handleRequests(of: byGroup) }
     }
 
     /// Runs the turns of the replicas that have input or are due.
@@ -181,7 +187,7 @@ final class NamespaceHost: EnvironmentAccess {
 
     private func join(_ replica: NamespaceReplica) {
         replica.join()
-        finalBackups.replicaClosed(in: replica.directory, replica.components.operations.backups.source)
+        finalBackups.replicaClosed(in: replica.directory, replica.backups.source)
         // A restore of the namespace needs the catalogue up to the same time.
         root.backups.flush()
     }
@@ -197,7 +203,7 @@ final class NamespaceHost: EnvironmentAccess {
     private func reconcile(on poller: borrowing Poller) {
         let hasChanged = isCatalogueStale
         if hasChanged {
-            let namespaces = root.core.node.replica.keyspace.namespaces()
+            let namespaces = root.core.keyspace.namespaces()
             let previous = catalogue
             catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
             if catalogue != previous { root.persistCommitIndex() }
@@ -214,11 +220,13 @@ final class NamespaceHost: EnvironmentAccess {
         nextReconcile = .never
         guard !environment.isStopping else { return }
         // The catalogue of a node that is out of service may be wrong, or belong to another cluster.
-        let isTrusted = root.core.outOfService == nil && !root.core.node.isRemoved
+        let isTrusted = root.core.outOfService == nil && !root.core.isRemoved
         let isIdle =
             replicas.count == assigned.count && !needsTrim && !hasChanged && !sleepsUntil.contains(.zero)
         if !assigned.isEmpty { nextReconcile = now + Self.reconcileInterval * (isIdle ? 10 : 1) }
         let assigned = isTrusted ? assigned : [:]
+        root.invalidateSnapshot()
+        gateway.publish(to: replicas)
         let hasClosed = updateReplicas(assigned, on: poller)
         failures = failures.filter { assigned[$0.key] != nil }
         retryTimes = retryTimes.filter { now < $0.value }
@@ -227,11 +235,12 @@ final class NamespaceHost: EnvironmentAccess {
         if isTrusted, hasChanged || hasClosed || hasBackedUp { deleteObsoleteDirectories() }
         nextReconcile = min(nextReconcile, finalBackups.deadline)
         // The closed replicas have been released by now.
-        if needsTrim { needsTrim = !root.memory.trim() }
+        if needsTrim { needsTrim = !root.process.shared.memory.trim() }
         openMissing(assigned, on: poller)
         environment.replicaCount = 1 + replicas.count
+        root.invalidateSnapshot()
         admission.limitClients(beside: replicas + closing)
-        peerConnections.setNamespaceLinks(replicas.reduce(0) { $0 + $1.memberList.peers.count })
+        peerSlots.setNamespaceLinks(replicas.reduce(0) { $0 + $1.memberList.peers.count })
     }
 
     /// Passes the catalogue to the open replicas, and closes those that are not needed. Returns whether any
@@ -244,7 +253,7 @@ final class NamespaceHost: EnvironmentAccess {
                 replica.update(namespace)
                 replica.account.divisor = divisor(of: namespace)
                 if rebuilding.contains(replica.directory), replica.acceptsClients,
-                    !replica.core.node.replica.raft.abstains
+                    !replica.core.raft.abstains
                 {
                     rebuilding.remove(replica.directory)
                     replica.directory.deleteDamagedCopy(on: maintenance)
@@ -258,6 +267,7 @@ final class NamespaceHost: EnvironmentAccess {
             // A worker that copies a backup may keep the mailbox open for much longer.
             poller.remove(number: replica.mailbox.wakeup.descriptor.number)
             replica.close()
+            gateway.closeLink(of: replica.directory.group)
             untrimmed.remove(replica.directory.group)
             rebuilding.remove(replica.directory)
             closing.append(replica)
@@ -287,7 +297,7 @@ final class NamespaceHost: EnvironmentAccess {
     }
 
     private func deleteObsoleteDirectories() {
-        let lastGroup = root.core.node.replica.keyspace.lastGroupID
+        let lastGroup = root.core.keyspace.lastGroupID
         for directory in ReplicaDirectory.all(in: configuration.dataDirectory)
         where assigned[directory] == nil {
             guard directory.isObsolete(in: catalogue.values, lastGroup: lastGroup),
@@ -316,7 +326,7 @@ final class NamespaceHost: EnvironmentAccess {
             // replica abstains until its own peers have ruled that out. It would also run its checks and
             // backups at once, although the namespace may have been deleted.
             let isInDoubt: Bool =
-                root.core.node.replica.raft.abstains || !root.freshness.isUsable
+                root.core.raft.abstains || !root.freshness.isUsable
                 || root.freshness.obsoleteGroups.contains(directory.group)
             if namespace.replicas.count == 1, isInDoubt {
                 nextReconcile = min(nextReconcile, now + Self.waitInterval)
@@ -324,7 +334,7 @@ final class NamespaceHost: EnvironmentAccess {
             }
             if !directory.exists {
                 // Wait for the current catalogue. An old one could say that the group has yet to bootstrap.
-                guard root.core.node.replica.currentAsOf != nil, !hasCreated else {
+                guard root.core.currentAsOf != nil, !hasCreated else {
                     nextReconcile = min(
                         nextReconcile, now + (hasCreated ? Self.openInterval : Self.waitInterval))
                     continue
@@ -342,13 +352,16 @@ final class NamespaceHost: EnvironmentAccess {
     }
 
     private func open(_ directory: ReplicaDirectory, _ namespace: Namespace, on poller: borrowing Poller) {
+        assert(!isInUse(directory), "two replicas would write to one directory")
         let obstacle: String? = admission.obstacle(
             toOpening: directory, beside: replicas + closing,
             isJoining: namespace.isJoining(directory.replica))
         if let obstacle { return fail(directory, namespace, obstacle) }
         do {
             let replica = try NamespaceReplica(
-                namespace, in: directory, root: root, divisor: divisor(of: namespace))
+                namespace, in: directory, node: configuration, shared: root.process.shared,
+                root: gateway.makeLink(for: directory.group), divisor: divisor(of: namespace),
+                report: environment.report)
             do {
                 let token = PollerToken.replicas.lowerBound + directory.group.rawValue
                 try poller.add(replica.mailbox.wakeup.descriptor, token: token, for: .read)
@@ -358,7 +371,7 @@ final class NamespaceHost: EnvironmentAccess {
                 throw error
             }
             replicas.append(replica)
-            finalBackups.replicaOpened(in: directory, replica.components.operations.backups.source)
+            finalBackups.replicaOpened(in: directory, replica.backups.source)
             untrimmed.insert(directory.group)
             failures[directory] = nil
             if directory.hasDamagedCopy { rebuilding.insert(directory) }

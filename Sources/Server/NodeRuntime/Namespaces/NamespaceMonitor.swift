@@ -38,9 +38,9 @@ final class NamespaceMonitor: EnvironmentAccess {
             unhealthy: host.failures.count
                 + host.replicas.count { isLeaderless($0) || failure(of: $0) != nil },
             failedBackups: host.replicas.count {
-                $0.components.operations.backups.schedule.map { $0.failure != nil || $0.isOverdue } ?? false
+                $0.backups.schedule.map { $0.failure != nil || $0.isOverdue } ?? false
             } + host.finalBackups.failures.count,
-            quiescent: host.replicas.count { $0.core.node.replica.raft.isQuiescent },
+            quiescent: host.replicas.count { $0.core.raft.isQuiescent },
             moving: host.catalogue.values.count(where: \.isMoving), relayed: relay.client.callCount,
             unavailablePorts: ports.checks.count, full: sizeLimits.checks.count(where: \.rejectsWrites))
     }
@@ -51,24 +51,24 @@ final class NamespaceMonitor: EnvironmentAccess {
         changes = changes.filter { groups.contains($0.key) }
         // Each node reports on the groups that it hosts, and the leader on all, because a group may have no
         // node left that could.
-        let isLeader = root.core.node.replica.raft.role == .leader
+        let isLeader = root.core.isLeader
         let entries = host.catalogue.values.filter { isLeader || $0.replica(on: memberList.localID) != nil }
         let checks: [any DiagnosticCheck] =
             entries.map { stats(of: $0, live: live) }
             + (isLeader && !entries.isEmpty ? [placementStats(live: live)] : [])
-            + host.replicas.flatMap(\.components.operations.backups.stats) + host.finalBackups.failures
+            + host.replicas.flatMap(\.backups.stats) + host.finalBackups.failures
             + entries.compactMap(healthCheckStats) + ports.checks
         return checks + sizeLimits.checks
     }
 
     private func healthCheckStats(of namespace: Namespace) -> (any DiagnosticCheck)? {
-        var stats = host.replica(of: namespace.group)?.components.services.doctor.healthChecks
+        var stats = host.replica(of: namespace.group)?.doctor.healthChecks
         stats?.namespace = namespace.name
         return stats
     }
 
     private func placementStats(live: Set<NodeID>) -> PlacementStats {
-        let keyspace = root.core.node.replica.keyspace
+        let keyspace = root.core.keyspace
         let members = keyspace.memberList.active
         var (stats, zones) = (PlacementStats(), [NodeID: Substring]())
         for member in members {
@@ -116,7 +116,7 @@ final class NamespaceMonitor: EnvironmentAccess {
                 stats.missingVote = replica.core.missingVote
             }
             // Gossip is slow to notice failures after a restart, but each election attempt tests the links.
-            let silent = stats.hasNoLeader ? replica.components.services.quorum.unreachableMembers : []
+            let silent = stats.hasNoLeader ? replica.handle.quorum.unreachableMembers : []
             stats.unreachable = namespace.voters.filter { !live.contains($0.node) || silent.contains($0.id) }
                 .map(\.nodeName)
         }
@@ -131,59 +131,8 @@ final class NamespaceMonitor: EnvironmentAccess {
     }
 
     private func isLeaderless(_ replica: NamespaceReplica) -> Bool {
-        guard !replica.core.node.replica.raft.isReady, !replica.isWaking else { return false }
-        return now - (replica.core.node.replica.currentAsOf ?? replica.environment.startedAt)
+        guard !replica.core.isReady, !replica.isWaking else { return false }
+        return now - (replica.core.currentAsOf ?? replica.environment.startedAt)
             > Self.leaderTimeout
-    }
-}
-
-/// The metrics of the namespaces. They name none, because `/metrics` is public.
-struct NamespaceMetrics {
-    struct Counts {
-        var namespaces = 0, replicas = 0, unhealthy = 0, failedBackups = 0, quiescent = 0, moving = 0,
-            relayed = 0, unavailablePorts = 0
-        var full: Int = 0
-    }
-
-    private let namespaces, replicas, unhealthy, failedBackups, quiescent, moving, relayed: Metrics.Gauge
-    private let unavailablePorts: Metrics.Gauge
-    private let full: Metrics.Gauge
-
-    init(_ metrics: inout Metrics) {
-        namespaces = metrics.gauge(
-            "parley_namespaces", help: "Namespaces in the cluster, besides the default.")
-        replicas = metrics.gauge("parley_namespace_replicas", help: "Namespace replicas on this node.")
-        unhealthy = metrics.gauge(
-            "parley_namespace_replicas_unhealthy",
-            help:
-                "Namespace replicas on this node that have no leader, are out of service or can't be opened.")
-        failedBackups = metrics.gauge(
-            "parley_namespace_backups_failed",
-            help: "Namespace replicas on this node whose scheduled backup has failed or is overdue.")
-        quiescent = metrics.gauge(
-            "parley_namespace_replicas_quiescent",
-            help: "Namespace replicas on this node whose group is idle.")
-        moving = metrics.gauge(
-            "parley_namespace_moves", help: "Namespaces and shards whose replicas are moving.")
-        relayed = metrics.gauge(
-            "parley_relayed_requests", help: "Requests that this node is relaying to replicas.")
-        unavailablePorts = metrics.gauge(
-            "parley_namespace_ports_unavailable",
-            help: "The etcd, Consul and DNS ports of this node that can't serve their namespace.")
-        full = metrics.gauge(
-            "parley_namespaces_full",
-            help: "Namespaces with a replica on this node that reject writes at their size limit.")
-    }
-
-    func set(_ counts: Counts, in metrics: inout Metrics) {
-        metrics.set(namespaces, to: counts.namespaces)
-        metrics.set(replicas, to: counts.replicas)
-        metrics.set(unhealthy, to: counts.unhealthy)
-        metrics.set(failedBackups, to: counts.failedBackups)
-        metrics.set(quiescent, to: counts.quiescent)
-        metrics.set(moving, to: counts.moving)
-        metrics.set(relayed, to: counts.relayed)
-        metrics.set(unavailablePorts, to: counts.unavailablePorts)
-        metrics.set(full, to: counts.full)
     }
 }

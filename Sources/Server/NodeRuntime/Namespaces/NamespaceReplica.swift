@@ -10,8 +10,7 @@ import Replication
 import Store
 import WAL
 
-/// One replica of a namespace. It consists of the same components as the root replica, without those that
-/// belong to the process, and takes its turns within the event loop's turn.
+/// One replica of a namespace. It takes its turns within the event loop's turn.
 final class NamespaceReplica: EnvironmentAccess {
     /// The longest time between turns. Some components do periodic work without a deadline.
     private static let maxSleep = Instant.TimeAmount.milliseconds(500)
@@ -20,17 +19,20 @@ final class NamespaceReplica: EnvironmentAccess {
 
     let environment: NodeEnvironment
     let directory: ReplicaDirectory
-    let components: NodeComponents
-    let mailbox: Mailbox<NodeInput>
-    let mirror: AccessMirror
-    private let root: RootReplica
+    let handle: ReplicaHandle
+    let core: ReplicaCore
+    let mailbox: Mailbox<ReplicaInput>
+    private let components: ReplicaComponents
+    private let mirror: AccessMirror
+    private let root: RootLink
+    private let clock: LoopClock
     private let scheduler = TurnScheduler()
     private let locator: ReplicaLocator
     private let placement: PlacementFollower
     private let workers: ReplicaWorkers
     /// Holds the lock on the directory.
     private let lock: DataDirectory<PosixDisk>
-    private var inputs: [NodeInput] = []
+    private var isClosed: Bool = false
     private var isInTurn = false
     private var nextTurn = Instant.zero
     /// Whether the deadline depends on what clients read, which changes outside this replica's turns.
@@ -45,17 +47,21 @@ final class NamespaceReplica: EnvironmentAccess {
     private var detachedHolds: Set<RequestHandle> = []
 
     /// Opens the replica's data directory, or creates it, and starts its workers.
-    init(_ namespace: Namespace, in directory: ReplicaDirectory, root: RootReplica, divisor: Int) throws {
-        let configuration = root.configuration.forReplica(of: namespace.name, in: directory)
-        let cluster = Namespace.clusterID(of: namespace.group, in: root.memberList.cluster)
+    init(
+        _ namespace: Namespace, in directory: ReplicaDirectory, node: NodeConfiguration,
+        shared: SharedServices, root: RootLink, divisor: Int,
+        report: @escaping @Sendable (NodeLogEvent) -> Void
+    ) throws {
+        let configuration = node.forReplica(of: namespace.name, in: directory)
+        let cluster = Namespace.clusterID(of: namespace.group, in: root.snapshot.memberList.cluster)
         var settings = RestoreSettings(
             configuration, cluster: cluster, localID: directory.replica, voters: namespace.founders)
         (settings.newDisk, settings.hasPeers) = (Entropy.seed(), namespace.replicas.count > 1)
-        settings.options.maxBytesInFlight = root.environment.memoryBudget.share(
+        settings.options.maxBytesInFlight = node.memory.share(
             of: settings.options.maxBytesInFlight, divisor: divisor)
         settings.replicaLimits.quiescenceDelay = configuration.heartbeat * 50
-        try Files.createDirectory(ReplicaDirectory.parent(in: root.configuration.dataDirectory))
-        try Files.syncDirectory(root.configuration.dataDirectory)
+        try Files.createDirectory(ReplicaDirectory.parent(in: node.dataDirectory))
+        try Files.syncDirectory(node.dataDirectory)
         let seed = Entropy.seed()
         var restored = try restore(settings, disk: PosixDisk(), seed: seed, now: Clock.now())
         let replica = restored.takeReplica()
@@ -63,8 +69,8 @@ final class NamespaceReplica: EnvironmentAccess {
             cluster: cluster, localID: directory.replica, members: Self.members(of: namespace, replica))
         let environment = NodeEnvironment(
             configuration: configuration, memberList: members,
-            account: ResourceAccount(namespace: namespace.baseName, in: root.account.ledger),
-            report: Self.logger(for: namespace.name, root.environment.report))
+            policy: .namespace, ledger: shared.ledger,
+            report: Self.logger(for: namespace.name, report))
         environment.account.divisor = divisor
         for note in restored.notes { environment.report(.warning(note)) }
         let eligibility = VoteEligibility(
@@ -72,36 +78,38 @@ final class NamespaceReplica: EnvironmentAccess {
             newDisk: restored.newDisk, at: environment.now)
         let queues = try ReplicaQueues()
         let locator = try ReplicaLocator(
-            environment: environment, namespace: namespace, root: root, reports: queues.mailbox)
+            environment: environment, namespace: namespace, root: root, shared: shared,
+            reports: queues.mailbox)
         var isOpen: Bool = false
         defer { if !isOpen { locator.stop() } }
         let core = ReplicaCore(
             environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
         if namespace.isReady { core.assumeBootstrapped() }
 
-        var process = root.process
-        (process.queues, process.peerChannel, process.faultControl) = (queues, locator, nil)
-        process.persistedLevel = restored.directory.level
-        process.backupWriter = BackupOwner.writer(
-            of: directory.path, salt: restored.directory.identity?.salt ?? 0)
-        let components = NodeComponents(
-            core: core, process: process, scheduler: scheduler, host: .init(root: root, locator: locator))
-        let mirror = AccessMirror(services: components.services, root: root, namespace: namespace.baseName)
+        let resources: ReplicaResources = ReplicaResources(
+            queues: queues, peerChannel: locator, directory: restored.directory)
+        let services: RequestServices = RequestServices(core: core, shared: shared, resources: resources)
+        let network: NetworkComponents = NetworkComponents(services: services, resources: resources)
+        network.formatLevels.rootLevel = { root.snapshot.level }
+        let components: ReplicaComponents = ReplicaComponents(
+            services: services, network: network, resources: resources, locator: locator, scheduler: scheduler
+        )
+        let mirror = AccessMirror(services: services, root: root, namespace: namespace.baseName)
         let placement = PlacementFollower(
-            services: components.services, root: root, namespace: namespace)
-        components.services.admissionHost.authority = mirror
+            services: services, root: root, namespace: namespace)
+        services.admissionHost.authority = mirror
         components.operations.backups.startsWhenCurrent = namespace.isReady
         mirror.register(with: scheduler)
         placement.register(with: scheduler)
-        components.services.permissions.assessAuthState()
-        try components.operations.serviceState.restore()
+        try components.prepare()
 
         let store = restored.checkpoints
         let lock = restored.directory
         workers = ReplicaWorkers(
-            log: restored.log, on: process.workers.namespaceLogs, store: store,
-            api: components.services.responder.api, environment: environment, process: process,
-            diskDelay: root.process.faultControl?.diskDelay)
+            log: restored.log, on: shared.workers.namespaceLogs, store: store, services: services)
+        self.core = core
+        handle = ReplicaHandle(components)
+        clock = shared.clock
         (self.environment, self.directory, self.components) = (environment, directory, components)
         (self.mirror, self.root, self.locator, self.placement) = (mirror, root, locator, placement)
         mailbox = queues.mailbox
@@ -134,31 +142,33 @@ final class NamespaceReplica: EnvironmentAccess {
         }
     }
 
-    var core: ReplicaCore { components.services.core }
+    var backups: BackupCoordinator { components.operations.backups }
+    var doctor: Doctor { components.services.doctor }
+    var peerConnectionCount: Int { components.cluster.peerConnections.count }
     var namespace: Namespace { placement.namespace }
 
     /// Whether clients should use this replica. One that is joining or has left has no current data.
     var acceptsClients: Bool {
-        let isVoter = core.node.replica.raft.configuration.isVoter(memberList.localID)
+        let isVoter = core.raft.configuration.isVoter(memberList.localID)
         let isRebuilding: Bool =
-            core.node.replica.currentAsOf == nil && core.eligibility.bootstrap?.isReplaced == true
-        return isVoter && !isRebuilding && !core.node.isRemoved && !environment.isStopping
-            && core.outOfService == nil && !root.freshness.obsoleteGroups.contains(directory.group)
+            core.currentAsOf == nil && core.eligibility.bootstrap?.isReplaced == true
+        return isVoter && !isRebuilding && !core.isRemoved && !environment.isStopping
+            && core.outOfService == nil && !root.snapshot.freshness.obsoleteGroups.contains(directory.group)
     }
 
     /// Whether the replica is still copying its data, so that its group does not depend on it.
     var isJoining: Bool {
         namespace.isJoining(directory.replica)
-            && !core.node.replica.raft.configuration.isVoter(directory.replica)
+            && !core.raft.configuration.isVoter(directory.replica)
     }
 
     var servesRequests: Bool { acceptsClients && placement.namespace.isReady }
-    var isQuiescent: Bool { core.node.replica.raft.isQuiescent }
+    var isQuiescent: Bool { core.raft.isQuiescent }
     var memoryBytes: Int { core.node.replica.memoryUsage.total }
 
     /// Whether the replica knows how fresh its state is, and has this version of the permissions.
     func isReady(accessVersion: UInt64?) -> Bool {
-        !isWaking && accessVersion.map { root.freshness.isUsable && mirror.includes($0) } ?? true
+        !isWaking && accessVersion.map { root.snapshot.freshness.isUsable && mirror.includes($0) } ?? true
     }
 
     /// Keeps the group from quiescing, or wakes it.
@@ -167,7 +177,26 @@ final class NamespaceReplica: EnvironmentAccess {
         core.node.wake(at: now, wall: logTime)
     }
 
+    func submit(_ action: some Action) {
+        wake()
+        handle.submitter.submitInternal(.act(AnyAction(action)))
+    }
+
+    /// Asks the group's leader for a leader transfer to this replica.
+    func requestLeadership(from leader: NodeID) {
+        components.network.peerSender.send(.transfer(to: directory.replica), to: leader)
+    }
+
+    func receive(_ snapshot: RootSnapshot) { root.snapshot = snapshot }
+
+    func receive(_ reply: RootReply) {
+        guard !isClosed else { return }
+        mirror.receive(reply)
+        onWake()
+    }
+
     func update(_ namespace: Namespace) {
+        assert(namespace.group == directory.group, "a replica never changes its group")
         if namespace != placement.namespace { recordActivity() }
         if namespace.version != placement.namespace.version { components.operations.backups.flush() }
         placement.namespace = namespace
@@ -185,14 +214,16 @@ final class NamespaceReplica: EnvironmentAccess {
     func wake() {
         guard !isInTurn else { return }
         onWake()
-        (isInTurn, environment.now) = (true, max(now, root.now))
-        environment.replicaCount = root.environment.replicaCount
+        isInTurn = true
+        environment.now = max(now, clock.now)
+        environment.replicaCount = root.snapshot.replicaCount
         components.services.clocks.updateWallTime()
-        core.node.setServesClients(root.servesClients)
+        core.node.setServesClients(root.snapshot.servesClients)
         for phase in Self.openingPhases { scheduler.run(phase) }
     }
 
     func finishTurn() {
+        assert(!isClosed, "a closed replica has no workers")
         wake()
         let replica = components.hostedReplica
         core.node.setHasClients(
@@ -209,9 +240,7 @@ final class NamespaceReplica: EnvironmentAccess {
 
     func drainMailbox() {
         wake()
-        mailbox.drain(into: &inputs)
-        for index in inputs.indices { components.inputRouter.route(inputs[index]) }
-        inputs.removeAll(keepingCapacity: true)
+        components.inputRouter.drainMailbox()
     }
 
     func route(_ request: Request, on handle: RequestHandle) {
@@ -251,10 +280,10 @@ final class NamespaceReplica: EnvironmentAccess {
     func drain() {
         guard !environment.isStopping else { return }
         recordActivity()
-        components.shutdown.requestStop()
+        components.drain.begin()
     }
 
-    var isDrained: Bool { components.shutdown.isDrained }
+    var isDrained: Bool { components.drain.isDrained }
 
     /// Asks the workers to stop, and disconnects the clients that still wait for a response.
     func close() {
@@ -263,6 +292,8 @@ final class NamespaceReplica: EnvironmentAccess {
         where transport.isWaiting(handle) && !detachedHolds.contains(handle) {
             transport.close(handle)
         }
+        assert(!isClosed, "the replica is already closed")
+        isClosed = true
         onWake = {}
         mirror.cancel()
         account.close()
@@ -273,7 +304,10 @@ final class NamespaceReplica: EnvironmentAccess {
     func hasClosed() -> Bool { workers.haveEnded() }
 
     /// Waits for the workers after ``close()``.
-    func join() { workers.stop() }
+    func join() {
+        assert(isClosed, "the replica still needs its workers")
+        workers.stop()
+    }
 }
 
 extension Namespace {

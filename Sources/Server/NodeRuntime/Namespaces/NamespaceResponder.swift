@@ -40,7 +40,7 @@ struct NamespaceResponder {
 
     /// Returns whether the request's connection and host are acceptable, and rejects it if not.
     private func admits(_ request: Request, on handle: RequestHandle) -> Bool {
-        if let rejection = root.process.gate.rejection(
+        if let rejection = root.gate.rejection(
             of: request, from: services.transport.connectionInfo(of: handle))
         {
             send(rejection, to: request, on: handle)

@@ -13,7 +13,7 @@ final class NamespaceRouter: EnvironmentAccess {
 
     let environment: NodeEnvironment
     private let root: RootReplica
-    private let rootRouter: RequestRouter
+    private let rootRouter: RootComponents
     private let host: NamespaceHost
     private let relay: RelayService
     private let responder: NamespaceResponder
@@ -21,7 +21,7 @@ final class NamespaceRouter: EnvironmentAccess {
     /// The group that served the last namespace request in each connection slot.
     private var groups: [GroupID?] = []
 
-    init(root: RootReplica, rootRouter: RequestRouter, host: NamespaceHost, relay: RelayService) {
+    init(root: RootReplica, rootRouter: RootComponents, host: NamespaceHost, relay: RelayService) {
         (environment, self.root, self.rootRouter, self.host) = (root.environment, root, rootRouter, host)
         (self.relay, responder) = (relay, NamespaceResponder(root: root))
         parked = ParkedRequests(byteLimit: environment.memoryBudget.share(of: 64 << 20))
@@ -51,33 +51,33 @@ final class NamespaceRouter: EnvironmentAccess {
     // MARK: Peers
 
     private func routePeer(_ request: Request, group: GroupID?, on handle: RequestHandle) {
-        let (gate, connection) = (root.process.gate, root.services.transport.connectionInfo(of: handle))
+        let (gate, connection) = (root.gate, root.transport.connectionInfo(of: handle))
         guard Self.peerPaths.contains(where: { request.path.starts(with: $0.utf8) }),
             !gate.hasOnlyRestoreProof(request, from: connection)
-        else { return root.services.responder.rejectUnprovenPeer(on: handle) }
+        else { return root.responder.rejectUnprovenPeer(on: handle) }
         if let replica = group.flatMap(host.replica) { return pass(request, to: replica, on: handle) }
         guard gate.rejection(of: request, from: connection) == nil else {
             return rootRouter.route(request, on: handle)
         }
-        root.services.responder.rejectPeer(
+        root.responder.rejectPeer(
             handle, .namespaceUnavailable, "this node has no replica of the Raft group")
     }
 
     private func routeRelayed(_ request: Request, on handle: RequestHandle) {
-        let (gate, http) = (root.process.gate, root.process.http)
+        let (gate, http) = (root.gate, root.transport)
         // The message names the client's certificate, so it must come from a node.
         guard gate.rejection(of: request, from: http.connectionInfo(of: handle)) == nil,
             gate.admitsRelay(request, from: http.connectionInfo(of: handle))
-        else { return root.services.responder.rejectUnprovenPeer(on: handle) }
+        else { return root.responder.rejectUnprovenPeer(on: handle) }
         guard request.method == .post, let message = try? RelayMessage(decoding: request.body) else {
-            return root.services.responder.rejectPeer(
+            return root.responder.rejectPeer(
                 handle, .badRequest, "the body is not a relayed request")
         }
         guard message.cluster == memberList.cluster, message.recipient == memberList.localID else {
-            return root.services.responder.rejectPeer(
+            return root.responder.rejectPeer(
                 handle, .misdirectedHost, "the request is for another node")
         }
-        http.recordRelayMessage(message.id, level: root.core.node.replica.keyspace.agreedLevel)
+        http.recordRelayMessage(message.id, level: root.core.keyspace.agreedLevel)
         guard let content = message.content else {
             http.closeRelayed(message.id)
             return http.respond(to: handle, Response(status: 204))
@@ -87,12 +87,12 @@ final class NamespaceRouter: EnvironmentAccess {
         else {
             let failure = host.catalogue.values.first { $0.group == content.group }.flatMap(self.failure(of:))
             let detail = failure.map { "its replica does not work: \($0)" } ?? nodeProblem?.detail
-            return root.services.responder.rejectPeer(
+            return root.responder.rejectPeer(
                 handle, .namespaceUnavailable, detail ?? "it has no replica")
         }
         // Another replica can serve the request sooner.
         guard root.freshness.isUsable else {
-            return root.services.responder.rejectPeer(
+            return root.responder.rejectPeer(
                 handle, .namespaceUnavailable, "it has not caught up after its start")
         }
         http.setOrigin(
@@ -123,7 +123,7 @@ final class NamespaceRouter: EnvironmentAccess {
 
     func retryParked() {
         guard deadline <= now else { return }
-        for pending in parked.removeAll() where root.services.transport.isWaiting(pending.handle) {
+        for pending in parked.removeAll() where root.transport.isWaiting(pending.handle) {
             serveOrPark(pending)
         }
     }
@@ -189,6 +189,7 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     private func serveElsewhere(_ pending: NamespaceRequest, _ namespace: Namespace) -> Bool {
+        assert(pending.relayedTo == nil, "a request is relayed at most once")
         if namespace.voters.allSatisfy({ $0.node == memberList.localID }) {
             if let failure = failure(of: namespace) {
                 let detail = "the only replica of '\(pending.name)' does not work: \(failure)"
@@ -196,7 +197,7 @@ final class NamespaceRouter: EnvironmentAccess {
             }
             if namespace.replicas.count == 1 { return expire(pending, "has no running replica yet") }
         }
-        if pending.scope == .replica || root.services.responder.api.prefersRedirect(pending.request) {
+        if pending.scope == .replica || root.responder.api.prefersRedirect(pending.request) {
             let nodes = relay.client.candidates(of: namespace).filter { $0 != memberList.localID }
             let urls = nodes.compactMap { memberList.member($0)?.baseURL(of: namespace.name) }
             // A probe concerns this node's replica, if it is to have one.
@@ -219,7 +220,7 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     private func chooseShard(for pending: NamespaceRequest, _ sharding: Sharding) -> Bool {
-        let router = ShardRouter(pending.name, sharding, api: root.services.responder.api)
+        let router = ShardRouter(pending.name, sharding, api: root.responder.api)
         let isShard = host.catalogue[pending.name] != nil
         // A probe is public, and has nothing to parse.
         if pending.scope == .replica, isShard {
@@ -249,7 +250,7 @@ final class NamespaceRouter: EnvironmentAccess {
                     relay.merge(merger, for: request, shards: shards, on: pending.handle)
                 }
             case .response(var response):
-                root.services.responder.api.complete(&response, context: root.core.responseContext())
+                root.responder.api.complete(&response, context: root.core.responseContext())
                 responder.send(response, to: pending.request, on: pending.handle)
             case .rejected(let problem): responder.send(problem, to: pending.request, on: pending.handle)
             }
@@ -258,6 +259,7 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     private func select(_ shard: Int, of sharding: Sharding, for pending: NamespaceRequest) {
+        assert((0..<sharding.count).contains(shard), "the namespace has no such shard")
         pending.name = sharding.name(ofShard: shard, in: Namespace.split(pending.name).namespace)
         pending.hasShard = true
     }
@@ -304,7 +306,7 @@ final class NamespaceRouter: EnvironmentAccess {
     private func expire(_ pending: NamespaceRequest, _ reason: @autoclosure () -> String) -> Bool {
         // Leave the client time to receive the error before its own timeout.
         let timeout =
-            root.services.responder.api.timeout(of: pending.request) - ParkedRequests.retryInterval * 2
+            root.responder.api.timeout(of: pending.request) - ParkedRequests.retryInterval * 2
         let deadline = pending.deadline ?? now + timeout
         pending.deadline = deadline
         return deadline <= now

@@ -13,46 +13,55 @@ final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
     static let groupHeader = "Parley-Group"
 
     let environment: NodeEnvironment
-    private let root: RootReplica
+    private let root: RootLink
+    private let shared: SharedServices
     private let transport: PeerTransport
     private var namespace: Namespace
     /// What the transport has been given.
-    private var addresses: [NodeID: RootReplica.Addresses] = [:]
+    private var addresses: [NodeID: ResolvedAddresses] = [:]
     private var keyringVersion: Int
 
     init(
-        environment: NodeEnvironment, namespace: Namespace, root: RootReplica, reports: Mailbox<NodeInput>
+        environment: NodeEnvironment, namespace: Namespace, root: RootLink, shared: SharedServices,
+        reports: Mailbox<ReplicaInput>
     ) throws {
         (self.environment, self.namespace, self.root) = (environment, namespace, root)
-        keyringVersion = root.process.gate.keyring.version
-        transport = try root.process.makeTransport(Self.headers(namespace, environment, root)) {
+        self.shared = shared
+        keyringVersion = shared.gate.keyring.version
+        transport = try shared.makePeerTransport(
+            headers: Self.headers(namespace, environment, root, shared.gate.keyring)
+        ) {
             reports.deliver(.peer($0))
         }
         update(namespace)
     }
 
-    private static func headers(_ namespace: Namespace, _ environment: NodeEnvironment, _ root: RootReplica)
+    private static func headers(
+        _ namespace: Namespace, _ environment: NodeEnvironment, _ root: RootLink, _ keyring: PeerKeyring
+    )
         -> [String]
     {
-        var members = root.memberList
+        var members = root.snapshot.memberList
         members.advertise(members.localMember.baseURL(of: namespace.name), for: members.localID)
-        return peerHeaders(environment.configuration, members, root.process.gate.keyring)
+        return peerHeaders(environment.configuration, members, keyring)
             + ["\(groupHeader): \(namespace.group.rawValue)"]
     }
 
     func stop() { transport.stop() }
 
     func post(_ command: PeerCommand) -> Bool {
-        let version = root.process.gate.keyring.version
+        let version = shared.gate.keyring.version
         if version != keyringVersion,
-            transport.post(.setHeaders(headers: Self.headers(namespace, environment, root)))
+            transport.post(
+                .setHeaders(headers: Self.headers(namespace, environment, root, shared.gate.keyring)))
         {
             keyringVersion = version
         }
         switch command {
         case .send(let peer, _, _, _), .fetch(_, let peer, _, _, _):
             let node: NodeID? = memberList.member(peer)?.node
-            return node.map(root.isPartitioned) != true && transport.post(command)
+            return node.map { shared.isPartitioned(root.snapshot.memberList.localID, from: $0) } != true
+                && transport.post(command)
         default: return transport.post(command)
         }
     }
@@ -63,8 +72,10 @@ final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
 
     func relocate(_ peer: NodeID) {
         // The root replica may never contact that node itself, because followers don't contact each other.
-        guard let node = memberList.member(peer)?.node, root.memberList.member(node) != nil else { return }
-        root.locator.relocate(node)
+        guard let node = memberList.member(peer)?.node, root.snapshot.memberList.member(node) != nil else {
+            return
+        }
+        root.send(.relocate(node))
     }
 
     /// Adopts the catalogue's entry, and the current location of each replica's node.
@@ -73,7 +84,7 @@ final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
         for member in memberList.members {
             guard let node = node(of: member) else { continue }
             environment.memberList.locate(member.id, on: node, clientURL: node.baseURL(of: namespace.name))
-            guard let found = root.addresses[node.id], found != addresses[member.id],
+            guard let found = root.snapshot.addresses[node.id], found != addresses[member.id],
                 transport.post(
                     .setAddresses(peer: member.id, authority: found.authority, addresses: found.all))
             else { continue }
@@ -83,10 +94,12 @@ final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
 
     private func node(of member: MemberList.Member) -> MemberList.Member? {
         if let replica = namespace.replicas.first(where: { $0.id == member.id }) {
-            return root.memberList.member(replica.node)
+            return root.snapshot.memberList.member(replica.node)
         }
         // The group knows a replica that this node's copy of the catalogue does not list yet, or any more.
-        return root.memberList.members.first { $0.url == member.url || $0.committedURL == member.url }
+        return root.snapshot.memberList.members.first {
+            $0.url == member.url || $0.committedURL == member.url
+        }
     }
 }
 

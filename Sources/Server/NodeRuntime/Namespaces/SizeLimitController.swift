@@ -34,14 +34,14 @@ final class SizeLimitController: EnvironmentAccess {
         guard nextCheck <= now else { return }
         nextCheck = now + Self.interval
         let led: [NamespaceReplica] = host.replicas.filter { replica in
-            (replica.namespace.maxBytes > 0 || replica.core.node.replica.keyspace.sizeLimit.isSet)
+            (replica.namespace.maxBytes > 0 || replica.core.keyspace.sizeLimit.isSet)
                 && replica.core.isReady
-                && replica.core.node.replica.keyspace.agreedLevel >= .namespaceLimits
+                && replica.core.keyspace.agreedLevel >= .namespaceLimits
         }
         guard !led.isEmpty else { return }
         proposals = proposals.filter { now < $0.value.retryAt }
         mutedUntil = mutedUntil.filter { now < $0.value }
-        let usage: [GroupID: Int] = root.core.node.replica.keyspace.reportedUsage()
+        let usage: [GroupID: Int] = root.core.keyspace.reportedUsage()
         var totals: [String: Int] = [:]
         for shard in host.catalogue.values where shard.maxBytes > 0 {
             totals[shard.baseName, default: 0] += usage[shard.group] ?? 0
@@ -55,7 +55,7 @@ final class SizeLimitController: EnvironmentAccess {
                     maxBytes: shard.maxBytes, shardCount: shard.sharding.count, shardBytes: bytes,
                     totalBytes: max(bytes, totals[shard.baseName] ?? 0))
             }
-            limit.version = root.core.node.replica.keyspace.appliedIndex.rawValue
+            limit.version = root.core.keyspace.appliedIndex.rawValue
             propose(limit, to: replica)
             guard mutedUntil[shard.baseName] == nil, stats(of: replica)?.rejectsWrites == true else {
                 continue
@@ -69,16 +69,14 @@ final class SizeLimitController: EnvironmentAccess {
     }
 
     private func propose(_ limit: SizeLimit, to replica: NamespaceReplica) {
-        let committed: SizeLimit = replica.core.node.replica.keyspace.sizeLimit
+        let committed: SizeLimit = replica.core.keyspace.sizeLimit
         let isPending: Bool =
             proposals[replica.directory.group].map { $0.version > committed.version } ?? false
         guard !isPending, limit.version > committed.version,
             limit.differs(from: committed, by: replica.namespace.sizeTolerance)
         else { return }
         proposals[replica.directory.group] = (limit.version, now + Self.retryInterval)
-        replica.wake()
-        replica.components.services.submitter.submitInternal(
-            .act(AnyAction(SetSizeLimit { $0.limit = limit })))
+        replica.submit(SetSizeLimit { $0.limit = limit })
     }
 
     /// One check for each namespace with a replica on this node that is full or nearly so.
@@ -91,11 +89,11 @@ final class SizeLimitController: EnvironmentAccess {
     }
 
     private func stats(of replica: NamespaceReplica) -> NamespaceSizeStats? {
-        let limit: SizeLimit = replica.core.node.replica.keyspace.sizeLimit
+        let limit: SizeLimit = replica.core.keyspace.sizeLimit
         guard limit.isSet else { return nil }
-        let used: Int = replica.core.node.replica.keyspace.storedBytes
+        let used: Int = replica.core.keyspace.storedBytes
         var rejectsWrites: Bool = used + limit.otherShards >= limit.maxBytes
-        if let rejected = replica.core.node.replica.keyspace.rejectedGrowth,
+        if let rejected = replica.core.keyspace.rejectedGrowth,
             wall.milliseconds - rejected.time.milliseconds < Self.rejectionMemory.milliseconds
         {
             rejectsWrites = !limit.admits(rejected.bytes, used: used)

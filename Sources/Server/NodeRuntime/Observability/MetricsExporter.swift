@@ -16,7 +16,7 @@ final class MetricsExporter: EnvironmentAccess {
     private let outbox: Outbox
     private let auditTrail: AuditTrail
     private let datagrams: DatagramTransport
-    private let http: HTTPTransport
+    private let transport: any ClientTransport
     private let auditFile: AuditFile?
     private let faultControl: FaultControl?
     private let serverSecrets: TLSCredentials?
@@ -29,28 +29,24 @@ final class MetricsExporter: EnvironmentAccess {
     var namespaceCounts: () -> NamespaceMetrics.Counts = { .init() }
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, streams: Streams,
-        waiters: Waiters, outbox: Outbox, auditTrail: AuditTrail, datagrams: DatagramTransport,
-        http: HTTPTransport,
-        auditFile: AuditFile?, faultControl: FaultControl?, serverSecrets: TLSCredentials?,
-        clocks: ClockService, streamer: StreamManager, watches: WatchManager,
+        services: RequestServices, replica: HostedReplica, faultControl: FaultControl?,
         resources: ResourceLimitEnforcer, consistency: ConsistencyChecker, backups: BackupCoordinator
     ) {
-        self.environment = environment
-        self.core = core
-        self.metrics = metrics
-        self.streams = streams
-        self.waiters = waiters
-        self.outbox = outbox
-        self.auditTrail = auditTrail
-        self.datagrams = datagrams
-        self.http = http
-        self.auditFile = auditFile
+        environment = services.environment
+        core = services.core
+        metrics = services.metrics
+        streams = services.streams
+        waiters = services.waiters
+        outbox = services.outbox
+        auditTrail = services.auditTrail
+        datagrams = services.datagrams
+        transport = services.transport
+        auditFile = services.shared.auditFile
         self.faultControl = faultControl
-        self.serverSecrets = serverSecrets
-        self.clocks = clocks
-        self.streamer = streamer
-        self.watches = watches
+        serverSecrets = services.shared.serverSecrets
+        clocks = services.clocks
+        streamer = replica.streamer
+        watches = replica.watches
         self.resources = resources
         self.consistency = consistency
         self.backups = backups
@@ -63,16 +59,16 @@ final class MetricsExporter: EnvironmentAccess {
         metrics.record(resources.memoryBreakdown)
         metrics.record(namespaceCounts())
         metrics.record(auditTrail, auditFile)
-        metrics.record(core.node.replica.keyspace.coordination)
-        metrics.record(core.node.replica.keyspace.registry.counts)
+        metrics.record(core.keyspace.coordination)
+        metrics.record(core.keyspace.registry.counts)
         metrics.record(datagrams.links, datagrams.events, outbox)
         metrics.record(datagrams.status(memberList, at: now))
         if let faultControl { metrics.record(faultControl.table) }
         if let serverSecrets { metrics.record(serverSecrets) }
         if let schedule = backups.schedule { metrics.record(schedule, since: environment.startedAt, at: now) }
         let sample = StatusMetrics.Sample(
-            status: status, server: http.counters, connections: http.openConnections,
-            connectionLimit: http.maxConnections, requests: core.pending.count, waiters: waiters.count)
+            status: status, server: transport.counters, connections: transport.openConnections,
+            connectionLimit: transport.maxConnections, requests: core.pending.count, waiters: waiters.count)
         return metrics.exposition(openMetrics: openMetrics, sample)
     }
 }

@@ -20,27 +20,26 @@ final class MetricsSampler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let metrics: NodeMetrics
-    private let http: HTTPTransport
+    private let transport: any ClientTransport
     private var previous: Totals?
-    private var nextSample = Instant.zero
+    private(set) var nextSample = Instant.zero
     private(set) var history = MetricsHistory()
 
-    init(environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, http: HTTPTransport) {
-        self.environment = environment
-        self.core = core
-        self.metrics = metrics
-        self.http = http
+    init(services: RequestServices) {
+        environment = services.environment
+        core = services.core
+        metrics = services.metrics
+        transport = services.transport
     }
 
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.observe) { [self] in if nextSample <= now { sample() } }
-        if environment.isRoot { scheduler.addDeadline { [self] in nextSample } }
     }
 
     private func sample() {
         // The first interval is short, so that a new node has something to show.
         nextSample = now + (previous == nil ? .seconds(1) : MetricsHistory.interval)
-        let current = Totals(time: now, activity: metrics.activity(), server: http.counters)
+        let current = Totals(time: now, activity: metrics.activity(), server: transport.counters)
         defer { previous = current }
         guard let earlier = previous else { return }
         let (new, old) = (current.activity, earlier.activity)
@@ -61,8 +60,8 @@ final class MetricsSampler: LoopComponent {
             case .sent: Double(current.server.bytesSent - earlier.server.bytesSent) / seconds
             case .memory: Double(Memory.resident())
             case .log: Double(metrics.logBytes)
-            case .store: Double(core.node.replica.keyspace.logicalBytes)
-            case .keys: Double(core.node.replica.keyspace.count)
+            case .store: Double(core.keyspace.logicalBytes)
+            case .keys: Double(core.keyspace.count)
             }
         }
     }

@@ -17,7 +17,7 @@ final class ReplicaLagTracker: EnvironmentAccess {
     /// Updates and returns the followers' replication lag. The result lists no followers unless this node is
     /// the leader.
     func refresh() -> ReplicaLagMonitor {
-        copies.update(at: core.node.replica.raft.peers, commit: core.node.replica.raft.commit, now: now)
+        copies.update(at: core.raft.peers, commit: core.raft.commit, now: now)
         return copies
     }
 

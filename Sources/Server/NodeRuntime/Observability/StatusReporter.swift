@@ -22,30 +22,28 @@ final class StatusReporter: EnvironmentAccess {
     private let formatLevels: FormatLevelManager
     private let resources: ResourceLimitEnforcer
     private let serviceState: OutOfServiceHandler
-    private let datagrams: DatagramTransport
     /// Returns the readiness checks that concern the whole node. Only the root replica has them.
     var startupChecks: () -> [NodeStatus.Check] = { [] }
+    /// Returns the members that gossip has declared dead or departed.
+    var departedMembers: () -> Set<NodeID> = { [] }
+    lazy var securityWarnings: () -> [String] = { [gate] in gate.securityWarnings }
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, inboxes: Inboxes,
-        gate: ConnectionAdmission,
-        faultControl: FaultControl?, lagTracker: ReplicaLagTracker, quorum: QuorumMonitor,
-        clocks: ClockService, formatLevels: FormatLevelManager, resources: ResourceLimitEnforcer,
-        serviceState: OutOfServiceHandler, datagrams: DatagramTransport
+        services: RequestServices, faultControl: FaultControl?, formatLevels: FormatLevelManager,
+        resources: ResourceLimitEnforcer, serviceState: OutOfServiceHandler
     ) {
-        self.environment = environment
-        self.core = core
-        self.metrics = metrics
-        self.inboxes = inboxes
-        self.gate = gate
+        environment = services.environment
+        core = services.core
+        metrics = services.metrics
+        inboxes = services.inboxes
+        gate = services.gate
         self.faultControl = faultControl
-        self.lagTracker = lagTracker
-        self.quorum = quorum
-        self.clocks = clocks
+        lagTracker = services.lagTracker
+        quorum = services.quorum
+        clocks = services.clocks
         self.formatLevels = formatLevels
         self.resources = resources
         self.serviceState = serviceState
-        self.datagrams = datagrams
     }
 
     func status() -> NodeStatus {
@@ -58,9 +56,9 @@ final class StatusReporter: EnvironmentAccess {
             now: now,
             isClockWrong: clocks.wallClock.isWrong, isStopping: environment.isStopping,
             missingVote: core.missingVote,
-            isRemoved: core.node.isRemoved,
+            isRemoved: core.isRemoved,
             shortage: resources.shortage, copies: copies,
-            late: laggingNodes, gone: membersGoneByGossip
+            late: laggingNodes, gone: departedMembers()
         ).status(
             leaderSince: core.leaderSince, startedAt: environment.startedAt, logBytes: metrics.logBytes,
             inboxDepth: inboxes[configuration.name].messages.count,
@@ -77,22 +75,12 @@ final class StatusReporter: EnvironmentAccess {
         status.checks += startupChecks()
         status.memoryLimit = environment.memoryBudget.limit
         status.membersBlockingUpgrade = formatLevels.blockingMembers
-        if environment.isRoot { gate.setAuthentication(enabled: core.node.replica.keyspace.access.isEnabled) }
-        status.warnings = gate.securityWarnings
+        status.warnings = securityWarnings()
         for (index, link) in core.node.links.enumerated() {
             guard let member = status.members.firstIndex(where: { $0.id == link.id }) else { continue }
             status.members[member].version = formatLevels.levels[index]?.version
         }
         return status
-    }
-
-    /// Empty unless gossip reaches the leader, because a firewall may block all datagrams.
-    private var membersGoneByGossip: Set<NodeID> {
-        guard environment.isRoot, let leader = core.node.replica.raft.leader,
-            datagrams.membership.state(of: leader) == .alive
-        else { return [] }
-        return Set(
-            memberList.peers.map(\.id).filter { datagrams.membership.state(of: $0) ?? .alive > .suspect })
     }
 
     /// Why this node's state may be stale, taken from the first relevant `/readyz` check that fails; nil if

@@ -20,17 +20,14 @@ final class TransitionRecorder: EnvironmentAccess {
     private let permissions: PermissionChecker
     private let streamer: StreamManager
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, streams: Streams, trail: TransitionLog,
-        clocks: ClockService, responder: Responder, permissions: PermissionChecker, streamer: StreamManager
-    ) {
-        self.environment = environment
-        self.core = core
-        self.streams = streams
-        self.trail = trail
-        self.clocks = clocks
-        self.responder = responder
-        self.permissions = permissions
+    init(services: RequestServices, streamer: StreamManager) {
+        environment = services.environment
+        core = services.core
+        streams = services.streams
+        trail = services.trail
+        clocks = services.clocks
+        responder = services.responder
+        permissions = services.permissions
         self.streamer = streamer
     }
 
@@ -43,8 +40,8 @@ final class TransitionRecorder: EnvironmentAccess {
     /// Records a transition of the replicated state.
     func record(_ step: CoordinationTransition) {
         var taskKind: String?
-        if case .task(let id, _, _, _, _, _) = step, core.node.replica.keyspace.access.isBootstrapped {
-            taskKind = core.node.replica.keyspace.task(id)?.kind
+        if case .task(let id, _, _, _, _, _) = step, core.keyspace.access.isBootstrapped {
+            taskKind = core.keyspace.task(id)?.kind
         }
         trail.add(step, taskKind: taskKind, time: wall, hybrid: clocks.departure())
         streams.wake(.transitions)

@@ -64,8 +64,8 @@ final class WriteExplainer: LoopComponent {
         guard let times = writeTimes.finish(id) else { return .init() }
         var holders: [String] = []
         if core.isLeader, let index = times.index {
-            if core.node.replica.raft.durableIndex >= index { holders.append(configuration.name) }
-            for peer in core.node.replica.raft.peers where peer.match >= index {
+            if core.raft.durableIndex >= index { holders.append(configuration.name) }
+            for peer in core.raft.peers where peer.match >= index {
                 if let name = memberList.member(peer.id)?.name { holders.append(name) }
             }
         }

@@ -29,23 +29,15 @@ final class PeerAuthenticator: LoopComponent {
     private let gate: ConnectionAdmission
     private let datagrams: DatagramTransport
     private let peerChannel: any PeerChannel
-    private let validator: PeerValidator
     private let formatLevels: FormatLevelManager
     private var applied = PeerAuthenticationInputs()
-    /// For each peer that keeps responding with 403, the times of the first and the latest such response.
-    private var rejections: [NodeID: (first: Instant, last: Instant)] = [:]
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, gate: ConnectionAdmission,
-        datagrams: DatagramTransport,
-        peerChannel: any PeerChannel, validator: PeerValidator, formatLevels: FormatLevelManager
-    ) {
-        self.environment = environment
-        self.core = core
-        self.gate = gate
-        self.datagrams = datagrams
-        self.peerChannel = peerChannel
-        self.validator = validator
+    init(services: RequestServices, formatLevels: FormatLevelManager) {
+        environment = services.environment
+        core = services.core
+        gate = services.gate
+        datagrams = services.datagrams
+        peerChannel = services.peerChannel
         self.formatLevels = formatLevels
     }
 
@@ -58,13 +50,13 @@ final class PeerAuthenticator: LoopComponent {
         let inputs = PeerAuthenticationInputs(
             keyring: keyring.version, levels: formatLevels.levels.version,
             isLeader: core.isLeader,
-            level: max(formatLevels.persistedLevel, core.node.replica.keyspace.agreedLevel),
+            level: max(formatLevels.persistedLevel, core.keyspace.agreedLevel),
             mayHaveUnprovenPeers: formatLevels.mayHaveUnprovenPeers,
-            isAuthEnabled: core.node.replica.keyspace.access.isEnabled,
-            accessVersion: core.node.replica.keyspace.access.version,
-            history: core.node.replica.keyspace.history,
+            isAuthEnabled: core.keyspace.access.isEnabled,
+            accessVersion: core.keyspace.access.version,
+            history: core.keyspace.history,
             isCurrent: core.isReady
-                || core.node.replica.currentAsOf.map { now - $0 < .seconds(5) } == true)
+                || core.currentAsOf.map { now - $0 < .seconds(5) } == true)
         guard inputs != applied else { return }
         if inputs.keyring != applied.keyring {
             // If the transport's queue is full, the next event loop iteration tries again.
@@ -72,7 +64,7 @@ final class PeerAuthenticator: LoopComponent {
             else { return }
         }
         if inputs.accessVersion != applied.accessVersion || inputs.history != applied.history {
-            keyring.update(RestoreProof(core.node.replica.keyspace.access, history: inputs.history))
+            keyring.update(RestoreProof(core.keyspace.access, history: inputs.history))
         }
         applied = inputs
         gate.requireKey(inputs.level >= .provenPeers || !inputs.mayHaveUnprovenPeers)
@@ -130,22 +122,4 @@ final class PeerAuthenticator: LoopComponent {
         applied.levels = -1
     }
 
-    /// Handles a 403 response from a peer. Such responses are normal just after startup, until this node has
-    /// received the peer secret.
-    func recordRejection(by peer: NodeID) {
-        gate.keyring.compare(with: name(of: peer))
-        rejections = rejections.filter { now - $0.value.last < .seconds(3) }
-        let first = rejections[peer]?.first ?? now
-        rejections[peer] = (first, now)
-        guard now - first > .seconds(1) else { return }
-        let causes =
-            !configuration.clusterKeys.isEmpty || configuration.tls != nil
-            ? "the cluster keys differ, this node's certificate is not that of a node, or " : ""
-        validator.warn(
-            of: peer,
-            "rejected messages with status 403: \(causes)the two nodes can't exchange the peer secret, "
-                + "because one does not list the other as a member or is not reachable at its member URL; "
-                + "if the rejected node is left over from before a restore, stop it; if it is a member, copy "
-                + "the file peer-secret to it from a working node and restart it")
-    }
 }

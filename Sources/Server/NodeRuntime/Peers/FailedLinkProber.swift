@@ -29,7 +29,7 @@ final class FailedLinkProber: LoopComponent {
     private func probeFailedLinks() {
         nextProbe = now + Self.interval
         // The leader's heartbeats already probe every link.
-        guard core.node.replica.raft.leader != memberList.localID, !core.node.isRemoved else { return }
+        guard core.raft.leader != memberList.localID, !core.isRemoved else { return }
         for link in core.node.links where link.isFailing { probe(link.id) }
     }
 }

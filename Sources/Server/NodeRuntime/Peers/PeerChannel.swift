@@ -1,4 +1,6 @@
+import API
 import PeerTransport
+import Primitives
 
 /// Sends requests to peers.
 protocol PeerChannel: AnyObject {
@@ -16,4 +18,20 @@ enum PeerHeader {
     static let peerURL = "Parley-Peer-Url"
     /// The header in which a node sends its client URL.
     static let advertisedURL = "Parley-Advertise"
+}
+
+/// The headers of every request to a peer.
+func peerHeaders(_ configuration: NodeConfiguration, _ memberList: MemberList, _ keyring: PeerKeyring)
+    -> [String]
+{
+    var headers = [
+        "\(PeerHeader.level): \(configuration.maxFormatLevel)",
+        "\(PeerHeader.version): \(parleyVersion)",
+        "\(CacheBudgetPlanner.header): \(configuration.memory.limit)",
+        "\(PeerHeader.peerURL): \(memberList.localMember.url)",
+    ]
+    if let url = memberList.localMember.advertisedURL {
+        headers.append("\(PeerHeader.advertisedURL): \(url)")
+    }
+    return headers + keyring.headers.map { "\($0.name): \($0.value)" }
 }

@@ -5,26 +5,19 @@ import NodeCore
 final class PeerConnections: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let http: HTTPTransport
+    private let transport: any ClientTransport
     private let injector: FaultInjector?
     private let formatLevels: FormatLevelManager
     /// Each peer's inbound connections, indexed like the node's links.
     private var byLink: [Set<ConnectionID>]
-    /// The number of peers of all namespace replicas on this node. Each has its own connections.
-    private var namespaceLinks = 0
-    private var hasWarned = false
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, http: HTTPTransport, injector: FaultInjector?,
-        formatLevels: FormatLevelManager
-    ) {
-        self.environment = environment
-        self.core = core
-        self.http = http
+    init(services: RequestServices, injector: FaultInjector?, formatLevels: FormatLevelManager) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
         self.injector = injector
         self.formatLevels = formatLevels
         byLink = Array(repeating: [], count: environment.memberList.peers.count)
-        reserveSlots()
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -37,41 +30,21 @@ final class PeerConnections: LoopComponent {
 
     /// Records the connection of a peer's request. Returns whether the connection is new.
     func insert(_ handle: RequestHandle, link index: Int) -> Bool {
-        guard let connection = http.connection(of: handle), byLink[index].insert(connection).inserted else {
+        guard let connection = transport.connection(of: handle), byLink[index].insert(connection).inserted
+        else {
             return false
         }
-        http.watch(handle)
+        transport.watch(handle)
         return true
     }
 
     func reorder(_ oldIndices: [Int?]) {
         byLink = oldIndices.map { $0.map { byLink[$0] } ?? [] }
-        reserveSlots()
-    }
-
-    func setNamespaceLinks(_ count: Int) {
-        guard count != namespaceLinks else { return }
-        namespaceLinks = count
-        reserveSlots()
-    }
-
-    /// Ensures that every peer can connect while clients use all of their connections.
-    private func reserveSlots() {
-        guard environment.isRoot else { return }
-        let (spare, peers) = (configuration.sparePeerConnections, byLink.count + namespaceLinks)
-        http.setReservedSlots(DescriptorBudget.reservedSlots(peers: peers, spare: spare))
-        let supported = DescriptorBudget.supportedPeers(spare: spare)
-        guard peers > supported, !hasWarned else { return }
-        hasWarned = true
-        report(
-            .warning(
-                "the limit on open files leaves room for connections to \(supported) peers, but there are "
-                    + "\(peers), which can cause needless elections: raise `ulimit -Hn` or lower "
-                    + "--max-connections"))
+        assert(byLink.count == memberList.peers.count, "each peer has one set of connections")
     }
 
     private func remove(_ handle: RequestHandle) {
-        guard let connection = http.connection(of: handle) else { return }
+        guard let connection = transport.connection(of: handle) else { return }
         for index in byLink.indices where byLink[index].remove(connection) != nil {
             core.step(.peerRequestClosed(PeerRequestID(handle)))
             guard byLink[index].isEmpty else { continue }

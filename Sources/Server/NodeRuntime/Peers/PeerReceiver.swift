@@ -31,31 +31,28 @@ final class PeerReceiver: EnvironmentAccess {
     private let resources: ResourceLimitEnforcer
     private let peerConnections: PeerConnections
     private let membership: MembershipManager
-    private let discovery: DiscoveryHandler
+    /// Called for each batch of messages, before its cluster is checked.
+    var onCaller: (Request, ClusterID, RequestHandle) -> Void = { _, _, _ in }
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, metrics: NodeMetrics,
-        gate: ConnectionAdmission, lagTracker: ReplicaLagTracker, clocks: ClockService, responder: Responder,
-        validator: PeerValidator, injector: FaultInjector?, peerSender: PeerSender,
-        formatLevels: FormatLevelManager, resources: ResourceLimitEnforcer, peerConnections: PeerConnections,
-        membership: MembershipManager, discovery: DiscoveryHandler
+        services: RequestServices, network: NetworkComponents, resources: ResourceLimitEnforcer,
+        peerConnections: PeerConnections, membership: MembershipManager
     ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.metrics = metrics
-        self.gate = gate
-        self.lagTracker = lagTracker
-        self.clocks = clocks
-        self.responder = responder
-        self.validator = validator
-        self.injector = injector
-        self.peerSender = peerSender
-        self.formatLevels = formatLevels
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        metrics = services.metrics
+        gate = services.gate
+        lagTracker = services.lagTracker
+        clocks = services.clocks
+        responder = services.responder
+        validator = network.validator
+        injector = network.injector
+        peerSender = network.peerSender
+        formatLevels = network.formatLevels
         self.resources = resources
         self.peerConnections = peerConnections
         self.membership = membership
-        self.discovery = discovery
     }
 
     func receiveMessages(_ request: Request, on handle: RequestHandle) {
@@ -74,7 +71,7 @@ final class PeerReceiver: EnvironmentAccess {
             else { return responder.rejectUnprovenPeer(on: handle) }
             return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
         }
-        discovery.recordCaller(request, of: envelope.cluster, on: handle)
+        onCaller(request, envelope.cluster, handle)
         guard envelope.cluster == memberList.cluster else {
             if mayReplaceThisCluster(envelope), core.node.rejectsHistory(of: envelope) {
                 return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
@@ -88,7 +85,7 @@ final class PeerReceiver: EnvironmentAccess {
         }
         // JSON peer messages are written by hand and carry no history ID (the cluster's random identity), so
         // assume this node's ID.
-        if isJSON { envelope.history = core.node.replica.keyspace.history }
+        if isJSON { envelope.history = core.keyspace.history }
         // Check the history ID (the cluster's random identity) first. Node IDs from another bootstrap or
         // restore mean nothing here, so the checks of the sender below would be wrong.
         if envelope.to == memberList.localID, core.node.rejectsHistory(of: envelope) {
@@ -146,7 +143,7 @@ final class PeerReceiver: EnvironmentAccess {
     /// member. Being its own quorum, the node would otherwise keep serving beside its replacement.
     private func mayReplaceThisCluster(_ envelope: Envelope) -> Bool {
         envelope.history.origin != nil && envelope.to == memberList.localID
-            && core.node.replica.raft.configuration.voters == [memberList.localID]
+            && core.raft.configuration.voters == [memberList.localID]
     }
 
     /// Whether a peer's version string is short and printable, and so safe to show to clients.
@@ -177,7 +174,7 @@ final class PeerReceiver: EnvironmentAccess {
                     membership.relocate(peer)
                 }
                 // A namespace's replicas are opened, moved and deleted at slightly different times.
-                let isExpected = status == 403 || !environment.isRoot && (status == 503 || isRemoval)
+                let isExpected = status == 403 || policy.isMovable && (status == 503 || isRemoval)
                 if !isExpected, !validator.isHistoryRejected(status, body, by: peer) {
                     let advice =
                         ": a different node or cluster responds at its URL; compare --cluster and "

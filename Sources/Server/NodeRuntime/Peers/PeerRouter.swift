@@ -11,38 +11,25 @@ import Watches
 /// Routes requests under `/peer/`, and the replies to this node's own peer requests.
 final class PeerRouter: EnvironmentAccess {
     let environment: NodeEnvironment
-    private let transport: any ClientTransport
-    private let gate: ConnectionAdmission
+    private let delegates: ReplicaDelegates
+    private let validator: PeerValidator
     private let responder: Responder
     private let injector: FaultInjector?
     private let voteCheck: VoteEligibilityCheck
-    private let diagnostics: DiagnosticsEndpoint
-    private let faultEndpoint: FaultEndpoint
-    private let peerAuth: PeerAuthenticator
     private let snapshots: SnapshotTransfer
-    private let discovery: DiscoveryHandler
     private let peerReceiver: PeerReceiver
-    /// Set only in the root replica.
-    unowned var survey: ReplicaSurvey?
 
     init(
-        environment: NodeEnvironment, transport: any ClientTransport, gate: ConnectionAdmission,
-        responder: Responder,
-        injector: FaultInjector?, voteCheck: VoteEligibilityCheck, diagnostics: DiagnosticsEndpoint,
-        faultEndpoint: FaultEndpoint, peerAuth: PeerAuthenticator, snapshots: SnapshotTransfer,
-        discovery: DiscoveryHandler, peerReceiver: PeerReceiver
+        services: RequestServices, validator: PeerValidator, injector: FaultInjector?,
+        voteCheck: VoteEligibilityCheck, snapshots: SnapshotTransfer, peerReceiver: PeerReceiver
     ) {
-        self.environment = environment
-        self.transport = transport
-        self.gate = gate
-        self.responder = responder
+        environment = services.environment
+        delegates = services.delegates
+        self.validator = validator
+        responder = services.responder
         self.injector = injector
         self.voteCheck = voteCheck
-        self.diagnostics = diagnostics
-        self.faultEndpoint = faultEndpoint
-        self.peerAuth = peerAuth
         self.snapshots = snapshots
-        self.discovery = discovery
         self.peerReceiver = peerReceiver
     }
 
@@ -60,24 +47,10 @@ final class PeerRouter: EnvironmentAccess {
             let name = String(decoding: path.dropFirst(prefix.utf8.count), as: UTF8.self)
             return snapshots.servePart(request, name: name, handle)
         }
-        if path.elementsEqual("/peer/faults".utf8), request.method == .post {
-            return faultEndpoint.applyPeerOrder(request, on: handle)
-        }
         if path.elementsEqual(VoteEligibilityCheck.path.utf8), request.method == .post {
             return voteCheck.respondToQuery(request, on: handle)
         }
-        if path.elementsEqual(DiagnosticsEndpoint.peerPath.utf8), request.method == .post {
-            return diagnostics.respondToPeer(request, on: handle)
-        }
-        if path.starts(with: ReplicaSurvey.path.utf8), request.method == .post, let survey {
-            return survey.respond(to: request, on: handle)
-        }
-        if path.elementsEqual(PeerKeyring.path.utf8) {
-            return transport.respond(to: handle, gate.keyring.respond(to: request))
-        }
-        if path.elementsEqual(ClusterView.path.utf8), request.method == .get {
-            return discovery.describeCluster(request, on: handle)
-        }
+        guard delegates.peers?.route(request, on: handle) != true else { return }
         responder.rejectPeer(
             handle, .noSuchRoute, "peers use /peer/messages and /peer/snapshots/{index}-{term}")
     }
@@ -89,9 +62,8 @@ final class PeerRouter: EnvironmentAccess {
 
     /// Handles a report from the peer transport.
     func route(_ event: PeerReport) {
-        if case .responded(let peer, _, 403, _) = event { peerAuth.recordRejection(by: peer) }
-        guard !diagnostics.handleReport(event), !faultEndpoint.handleReport(event),
-            survey?.handleReport(event) != true,
+        if case .responded(let peer, _, 403, _) = event { validator.recordRejection(by: peer) }
+        guard delegates.peers?.handleReport(event) != true,
             injector?.allowsReceiving(event) ?? true, !voteCheck.handleReport(event)
         else { return }
         peerReceiver.receive(event)

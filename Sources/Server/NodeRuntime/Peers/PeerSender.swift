@@ -30,19 +30,15 @@ final class PeerSender: EnvironmentAccess {
     private var statusQuery = ""
     private var nextStatusAt = Instant.zero
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, metrics: NodeMetrics,
-        peerChannel: any PeerChannel, lagTracker: ReplicaLagTracker, clocks: ClockService,
-        explainer: WriteExplainer, injector: FaultInjector?
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.metrics = metrics
-        self.peerChannel = peerChannel
-        self.lagTracker = lagTracker
-        self.clocks = clocks
-        self.explainer = explainer
+    init(services: RequestServices, injector: FaultInjector?) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        metrics = services.metrics
+        peerChannel = services.peerChannel
+        lagTracker = services.lagTracker
+        clocks = services.clocks
+        explainer = services.explainer
         self.injector = injector
     }
 
@@ -106,7 +102,7 @@ final class PeerSender: EnvironmentAccess {
     /// Updates the status (lagging nodes and resource shortages) that is sent to peers. Only requests carry
     /// it, but many peer messages travel in responses, so this also sends extra requests.
     func publishStatus(clusterShortage: ResourcePressure?, ownShortage: ResourcePressure?) {
-        let raft = core.node.replica.raft
+        let raft = core.raft
         let isLeader = raft.role == .leader
         let copies = lagTracker.refresh()
         // The leader reports why it rejects writes. Other nodes report their own resource pressure.

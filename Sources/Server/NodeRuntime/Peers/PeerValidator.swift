@@ -25,22 +25,26 @@ final class PeerValidator: EnvironmentAccess {
     static let removalQuery = "removed"
 
     let environment: NodeEnvironment
+    private let gate: ConnectionAdmission
     private let core: ReplicaCore
     private let responder: Responder
     /// The last warning logged about each peer.
     private var warnings: [NodeID: (text: String, loggedAt: Instant)] = [:]
+    /// For each peer that keeps responding with 403, the times of the first and the latest such response.
+    private var rejections: [NodeID: (first: Instant, last: Instant)] = [:]
     /// The last non-member that contacted this node from another bootstrap or restore of the cluster.
     private var foreignCaller: (url: String, calledAt: Instant)?
 
-    init(environment: NodeEnvironment, core: ReplicaCore, responder: Responder) {
-        self.environment = environment
-        self.core = core
-        self.responder = responder
+    init(services: RequestServices) {
+        environment = services.environment
+        gate = services.gate
+        core = services.core
+        responder = services.responder
     }
 
     /// The query string that carries this node's history ID (the cluster's random identity) in a request to a
     /// peer. Earlier releases ignore it.
-    var historyQuery: String { "?history=\(core.node.replica.keyspace.history)" }
+    var historyQuery: String { "?history=\(core.keyspace.history)" }
 
     /// Rejects a request whose sender has a different history ID (comes from another bootstrap or restore).
     /// Returns true if the request was rejected.
@@ -69,7 +73,7 @@ final class PeerValidator: EnvironmentAccess {
             foreignCaller = (url, now)
         }
         let detail =
-            "node \(memberList.localID) \(Self.foreignHistory): \(core.node.replica.keyspace.history)"
+            "node \(memberList.localID) \(Self.foreignHistory): \(core.keyspace.history)"
         responder.rejectPeer(handle, .misdirectedHost, detail)
     }
 
@@ -121,7 +125,7 @@ final class PeerValidator: EnvironmentAccess {
         let fields = String(decoding: request.body, as: UTF8.self).split(separator: " ")
         guard fields.count == 3, fields[1] == "\(memberList.localID)",
             request.peerParameter("history").flatMap({ HistoryStamp($0) })?.origin != nil,
-            core.node.replica.raft.configuration.voters == [memberList.localID]
+            core.raft.configuration.voters == [memberList.localID]
         else { return nil }
         return UInt64(fields[2]).map { NodeID($0) }
     }
@@ -135,14 +139,32 @@ final class PeerValidator: EnvironmentAccess {
 
     /// Records another member's report that this node was removed. The node stops campaigning.
     func recordRemoval(by peer: NodeID) {
-        guard !core.node.isRemoved else { return }
+        guard !core.isRemoved else { return }
         core.node.handleRemoval(reportedBy: peer, at: now, wall: logTime)
-        // A namespace's replica is removed whenever it moves, and needs no action from the operator.
-        guard environment.isRoot else { return }
+        guard !policy.isMovable else { return }
         report(
             .warning(
                 "this node was removed from the cluster, according to \(name(of: peer)): stop it, and "
                     + "empty its data directory before it joins again"))
+    }
+
+    /// Handles a 403 response from a peer. Such responses are normal just after startup, until this node has
+    /// received the peer secret.
+    func recordRejection(by peer: NodeID) {
+        gate.keyring.compare(with: name(of: peer))
+        rejections = rejections.filter { now - $0.value.last < .seconds(3) }
+        let first = rejections[peer]?.first ?? now
+        rejections[peer] = (first, now)
+        guard now - first > .seconds(1) else { return }
+        let causes =
+            !configuration.clusterKeys.isEmpty || configuration.tls != nil
+            ? "the cluster keys differ, this node's certificate is not that of a node, or " : ""
+        warn(
+            of: peer,
+            "rejected messages with status 403: \(causes)the two nodes can't exchange the peer secret, "
+                + "because one does not list the other as a member or is not reachable at its member URL; "
+                + "if the rejected node is left over from before a restore, stop it; if it is a member, copy "
+                + "the file peer-secret to it from a working node and restart it")
     }
 
     /// Logs a problem with a peer. The same warning is repeated at most every 30 seconds.

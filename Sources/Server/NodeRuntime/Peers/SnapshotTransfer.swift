@@ -25,17 +25,13 @@ final class SnapshotTransfer: EnvironmentAccess {
     /// The number of received snapshot chunks that the checkpoint thread has not written yet.
     private var queuedParts = 0
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        peerChannel: any PeerChannel, checkpointQueue: WorkQueue<CheckpointCommand>, responder: Responder,
-        injector: FaultInjector?
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.peerChannel = peerChannel
-        self.checkpointQueue = checkpointQueue
-        self.responder = responder
+    init(services: RequestServices, injector: FaultInjector?) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        peerChannel = services.peerChannel
+        checkpointQueue = services.queues.checkpoints
+        responder = services.responder
         self.injector = injector
     }
 
@@ -50,7 +46,7 @@ final class SnapshotTransfer: EnvironmentAccess {
         guard let url else { return core.step(.fetchFailed(id: id)) }
         let command: PeerCommand = .fetch(
             id: id, peer: source, url: url + Self.snapshotName(reference.position), offset: 0, limit: 1 << 40)
-        if environment.isRoot {
+        if !policy.sharesBudgets {
             if !peerChannel.post(command) { core.step(.fetchFailed(id: id)) }
         } else {
             // Each fetch buffers several chunks. One that waits for too long times out, and is repeated.
@@ -98,6 +94,7 @@ final class SnapshotTransfer: EnvironmentAccess {
     /// the disk is keeping up.
     func adjustQueuedParts(_ change: Int) {
         queuedParts += change
+        assert(queuedParts >= 0, "the worker stored a chunk that was never queued")
         var isBehind = queuedParts > 1
         if isPlanted(.fetchOutrunsDisk) { isBehind = false }
         guard let id = core.node.paceFetch(isDiskBehind: isBehind, at: now) else { return }
@@ -108,10 +105,10 @@ final class SnapshotTransfer: EnvironmentAccess {
     /// Loads a leader's snapshot that did not fit in memory beside the current state. This blocks the node,
     /// which has no state to serve meanwhile.
     func replaceState(by reference: SnapshotReference) {
-        guard reference.position.index > core.node.replica.keyspace.appliedIndex else {
+        guard reference.position.index > core.keyspace.appliedIndex else {
             return core.step(.checkpoint(.snapshotFailed(reference, "the node's state is already newer")))
         }
-        if !environment.isRoot, !core.node.replica.raft.configuration.isVoter(memberList.localID) {
+        if policy.isMovable, !core.raft.configuration.isVoter(memberList.localID) {
             let bytes: Int = (try? configuration.checkpointStore.list())?.first?.bytes ?? 0
             if Memory.used() - account.usage.state + bytes > environment.memoryBudget.critical {
                 environment.failure = "its snapshot of \(mebibytes(bytes)) does not fit in the node's memory"

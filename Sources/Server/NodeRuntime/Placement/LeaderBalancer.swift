@@ -46,17 +46,17 @@ final class LeaderBalancer: EnvironmentAccess {
             attempts[group, default: 0] < Self.maxTransfersPerGroup
         else { return attempts[group] = nil }
         guard replica.namespace.isSettled, survey.status(of: replica.core, group).state == .voting,
-            !replica.core.node.replica.raft.isStorageDegraded,
-            let leader = replica.core.node.replica.raft.leader
+            !replica.core.raft.isStorageDegraded,
+            let leader = replica.core.raft.leader
         else { return }
         attempts[group, default: 0] += 1
         replica.recordActivity()
-        replica.components.network.peerSender.send(.transfer(to: replica.directory.replica), to: leader)
+        replica.requestLeadership(from: leader)
     }
 
     private func isWanted(_ replica: NamespaceReplica) -> Bool {
         replica.namespace.preferredLeader == replica.directory.replica && !replica.core.isLeader
-            && !root.core.node.replica.keyspace.placement(of: memberList.localID).isDraining
+            && !root.core.keyspace.placement(of: memberList.localID).isDraining
     }
 
     private func scheduleRound() {

@@ -35,15 +35,15 @@ final class NodeReporter: EnvironmentAccess {
     /// Needs no deadline, because a node with a leader wakes for its heartbeats. The first report is made in
     /// the turn in which it becomes possible, so that it precedes the first namespace.
     func advance() {
-        guard nextCheck <= now, root.core.node.replica.keyspace.agreedLevel >= .namespaces,
+        guard nextCheck <= now, root.core.keyspace.agreedLevel >= .namespaces,
             root.core.leaderHint != nil,
             root.core.lagMilliseconds.map({ $0 < Self.maxLagMilliseconds }) == true,
-            !root.core.node.isRemoved, root.core.node.replica.keyspace.memberList.version > 0
+            !root.core.isRemoved, root.core.keyspace.memberList.version > 0
         else { return }
         nextCheck = now + Self.checkInterval
-        let stored: NodeReport = root.core.node.replica.keyspace.placement(of: memberList.localID).report
+        let stored: NodeReport = root.core.keyspace.placement(of: memberList.localID).report
         if let pending, pending.report != stored, now < pending.retryAt { return }
-        let hasCapacity: Bool = root.core.node.replica.keyspace.agreedLevel >= .nodeCapacity
+        let hasCapacity: Bool = root.core.keyspace.agreedLevel >= .nodeCapacity
         var action: ReportCapacity = ReportCapacity()
         action.base.node = memberList.localID
         action.base.report = makeReport(withMemory: hasCapacity || !host.catalogue.isEmpty)
@@ -73,13 +73,13 @@ final class NodeReporter: EnvironmentAccess {
         var capacity: NodeCapacity = NodeCapacity()
         capacity.maxMemory = environment.memoryBudget.warning
         capacity.diskFree = FileSystemSpace(of: configuration.dataDirectory)?.free ?? 0
-        capacity.diskReserve = ReplicaAdmission.minFreeDisk + root.core.node.replica.keyspace.checkpointBytes
+        capacity.diskReserve = ReplicaAdmission.minFreeDisk + root.core.keyspace.checkpointBytes
         capacity.maxReplicas = DescriptorBudget.maxReplicas(
             descriptors: ProcessLimits.raiseDescriptorLimit(0))
         capacity.replicaMemory = Self.replicaMemory
         capacity.replicaDisk = Self.replicaDisk
         capacity.usage = sizes(of: host.replicas.filter { $0.namespace.maxBytes > 0 && $0.acceptsClients }) {
-            $0.core.node.replica.keyspace.storedBytes
+            $0.core.keyspace.storedBytes
         }
         return capacity
     }
@@ -107,7 +107,7 @@ final class NodeReporter: EnvironmentAccess {
     }
 
     private func differsFromStored(_ new: NodeCapacity) -> Bool {
-        guard let old = root.core.node.replica.keyspace.capacity(of: memberList.localID) else { return true }
+        guard let old = root.core.keyspace.capacity(of: memberList.localID) else { return true }
         let hasSameUsage: Bool = new.usage.elementsEqual(old.usage) { new, old in
             let tolerance: Int = host.replica(of: new.group)?.namespace.sizeTolerance ?? 0
             return new.group == old.group && abs(new.bytes - old.bytes) <= tolerance

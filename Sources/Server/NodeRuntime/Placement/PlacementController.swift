@@ -43,18 +43,18 @@ final class PlacementController: EnvironmentAccess {
     func advance() {
         guard nextCheck <= now else { return }
         nextCheck = now + Self.interval
-        guard !host.catalogue.isEmpty, root.core.node.replica.raft.isReady, !environment.isStopping else {
+        guard !host.catalogue.isEmpty, root.core.isReady, !environment.isStopping else {
             return (observations, joiningSince) = ([:], [:])
         }
         let (silence, warmingUp) = observe()
         excludeFailingNodes(except: silence)
         let isPending = proposed.contains { host.catalogue[$0.name]?.version == $0.version }
-        let index = root.core.node.replica.keyspace.appliedIndex
+        let index = root.core.keyspace.appliedIndex
         guard !isPending || now - proposedAt > Self.warmUp,
             !silence.isEmpty || !excludedUntil.isEmpty || index != settledIndex
         else { return }
         var planner = PlacementPlanner(
-            root.core.node.replica.keyspace, namespaces: host.catalogue.values.sorted { $0.group < $1.group },
+            root.core.keyspace, namespaces: host.catalogue.values.sorted { $0.group < $1.group },
             silence: silence, warmingUp: warmingUp, failing: Set(excludedUntil.keys))
         (proposed, proposedAt) = (planner.plan(), now)
         settledIndex =
@@ -82,7 +82,7 @@ final class PlacementController: EnvironmentAccess {
                 guard now - since > PlacementPlanner.targetTimeout, excludedUntil[replica.node] == nil else {
                     continue
                 }
-                let hosted = root.core.node.replica.keyspace.placement(of: replica.node).report.replicas
+                let hosted = root.core.keyspace.placement(of: replica.node).report.replicas
                 let isOpen = hosted.contains { $0.group == namespace.group }
                 guard !isOpen || now - since > Self.catchUpTimeout else { continue }
                 excludedUntil[replica.node] = now + Self.exclusion

@@ -8,12 +8,12 @@ final class PlacementFollower: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let submitter: CommandSubmitter
-    private let root: RootReplica
+    private let root: RootLink
     /// The namespace's entry in this node's copy of the catalogue.
     var namespace: Namespace
     private var reconciler = ReplicaSetReconciler()
 
-    init(services: RequestServices, root: RootReplica, namespace: Namespace) {
+    init(services: RequestServices, root: RootLink, namespace: Namespace) {
         (environment, core, submitter) = (services.environment, services.core, services.submitter)
         (self.root, self.namespace) = (root, namespace)
     }
@@ -28,14 +28,16 @@ final class PlacementFollower: LoopComponent {
     private func perform(_ step: ReplicaSetReconciler.Step) {
         switch step {
         case .adopt:
-            let action = SetReplicas(namespace, at: wall) { root.memberList.member($0)?.url ?? "" }
+            let action = SetReplicas(namespace, at: wall) { root.snapshot.memberList.member($0)?.url ?? "" }
             submitter.submitInternal(.act(AnyAction(action)))
         case .transferLeadership(let replica): core.step(.transferLeadership(to: replica))
         case .confirm(let version):
-            root.submit(
-                SettleNamespace {
-                    ($0.name, $0.group, $0.version) = (namespace.name, namespace.group, version)
-                })
+            let action: SettleNamespace = SettleNamespace {
+                $0.name = namespace.name
+                $0.group = namespace.group
+                $0.version = version
+            }
+            root.send(.submit(AnyAction(action)))
         }
     }
 }

@@ -9,7 +9,7 @@ import TLS
 /// The settings of a port that serves the etcd API or the Consul API.
 public struct APIPort: Sendable {
     /// The maximum number of ports of one node for each API.
-    fileprivate static let maxCount = 64
+    private static let maxCount = 64
 
     /// The namespace that the port serves; nil for the default one.
     public let namespace: String?
@@ -49,7 +49,7 @@ public struct APIPort: Sendable {
     }
 
     /// Returns the port's URL on a node with this client URL.
-    fileprivate func url(onNodeAt nodeURL: String, usesTLS: Bool, port: UInt16) -> String {
+    func url(onNodeAt nodeURL: String, usesTLS: Bool, port: UInt16) -> String {
         if let advertisedURL { return advertisedURL }
         var host = SocketAddress.split(listen)?.host ?? ""
         if ["", "0.0.0.0", "::"].contains(host) {
@@ -58,62 +58,5 @@ public struct APIPort: Sendable {
         }
         if host.contains(":"), !host.hasPrefix("[") { host = "[\(host)]" }
         return "\(usesTLS ? "https" : "http")://\(host):\(port)"
-    }
-}
-
-/// The listening socket of an ``APIPort``, and its connections.
-final class APISocket {
-    /// The raw value is the tag of the first port's poller tokens.
-    enum Kind: UInt8 { case consul = 0x01, etcd = 0x80 }
-
-    let settings: APIPort
-    var server: HTTPServer
-
-    /// Opens a node's ports for one API. They accept connections only once the event loop runs.
-    static func open(
-        _ kind: Kind, _ configuration: NodeConfiguration, maxConnections: Int, _ secrets: TLSCredentials?,
-        _ report: @escaping @Sendable (NodeLogEvent) -> Void
-    ) throws -> [APISocket] {
-        var limits = HTTP.Limits()
-        if kind == .consul { limits.requestLine = SizeLimits.requestLineBytes }
-        // The largest value, in base 64.
-        (limits.body, limits.tunnelsHTTP2) = (3 << 20, kind == .etcd)
-        limits.partialBodies = configuration.memory.share(of: 64 << 20)
-        let ports = kind == .etcd ? configuration.etcdPorts : configuration.consulPorts
-        return try ports.enumerated().map { index, port in
-            let handshakes = try secrets.map {
-                try HandshakeWorker($0, offersHTTP2: kind == .etcd) { report(.warning($0)) }
-            }
-            let server = try HTTPServer(
-                listeningOn: port.listen, limits: limits, maxConnections: maxConnections,
-                reserve: .init(slots: 4),
-                name: "parley/\(parleyVersion)", tag: kind.rawValue + UInt8(index), handshakes: handshakes)
-            return APISocket(port, server)
-        }
-    }
-
-    func url(in environment: NodeEnvironment) -> String {
-        settings.url(
-            onNodeAt: environment.memberList.localMember.clientURL,
-            usesTLS: environment.configuration.tls != nil,
-            port: server.boundAddress.port)
-    }
-
-    private init(_ settings: APIPort, _ server: consuming HTTPServer) {
-        self.settings = settings
-        self.server = server
-    }
-}
-
-extension APISocket: ConnectionMeter {
-    func connections(of account: Int) -> Int { server.account(account).connections }
-    /// Calls charge their own bytes, because a gRPC connection can carry those of several users.
-    func bytes(of _: Int) -> UInt64 { 0 }
-}
-
-extension NamespaceHost {
-    /// Returns the replica that a port for this namespace serves; nil if this node has none.
-    func servingReplica(ofNamespace name: String) -> NamespaceReplica? {
-        catalogue[name].flatMap { replica(of: $0.group) }.flatMap { $0.servesRequests ? $0 : nil }
     }
 }

@@ -30,7 +30,7 @@ final class PortBinding {
 
     func bind(to replica: ReplicaAdapter?) {
         self.replica = replica
-        admission = (replica?.components.services ?? root.services).admission
+        admission = (replica?.handle ?? root.handle).admission
     }
 
     func admit<F: Frontend>(_ call: F.Call, from frontend: F) {
@@ -55,12 +55,12 @@ final class PortBinding {
             let problem: String = monitor.reason(forMissing: namespace ?? "")
             return .permanent(.unavailable("the namespace of this port \(problem)"))
         }
-        if replica.core.node.isRemoved { return .permanent(.unavailable(replica.environment.removalDetail)) }
+        if replica.core.isRemoved { return .permanent(.unavailable(replica.policy.removalDetail)) }
         guard exposure != .nothing else { return nil }
         guard replica.namespace?.isReady(accessVersion: root.accessVersion) ?? true else {
             return .temporary(.notCaughtUp(nil))
         }
-        guard replica.core.node.replica.keyspace.agreedLevel < minLevel else { return nil }
+        guard replica.core.keyspace.agreedLevel < minLevel else { return nil }
         guard admission.knowsAuthState else { return .temporary(.notCaughtUp(nil)) }
         return .temporary(
             .unavailable("the \(apiName) API needs format level \(minLevel): upgrade all nodes"))
@@ -78,7 +78,7 @@ final class PortBinding {
     /// Writes a call's audit record. `status` is nil if its client is gone.
     func audit(_ ticket: Ticket, _ method: HTTP.Method, path: [UInt8], status: Int?, denial: ProblemCode?) {
         if let denial, denial != .rateLimited { root.services.doctor.recordRejection(denial, at: root.now) }
-        (replica?.components.services.auditor ?? root.services.auditor).record(
+        (replica?.handle.auditor ?? root.services.auditor).record(
             AuditedRequest(method, path: path, of: ticket), of: ticket, status: status, problem: denial)
     }
 }

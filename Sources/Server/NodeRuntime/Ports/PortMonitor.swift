@@ -70,7 +70,7 @@ final class PortMonitor: EnvironmentAccess {
     }
 
     private func catalogueProblem(of namespace: String) -> Problem? {
-        guard root.core.node.replica.currentAsOf != nil, host.catalogue[namespace] == nil else { return nil }
+        guard root.core.currentAsOf != nil, host.catalogue[namespace] == nil else { return nil }
         return host.catalogue[namespace + ".0"] == nil ? .missing : .sharded
     }
 
@@ -78,7 +78,7 @@ final class PortMonitor: EnvironmentAccess {
         guard let namespace = host.catalogue[port.namespace], namespace.isReady else { return false }
         return !namespace.voters.contains {
             $0.node == memberList.localID
-                || root.core.node.replica.keyspace.placement(of: $0.node).report.ports.contains(port)
+                || root.core.keyspace.placement(of: $0.node).report.ports.contains(port)
                     && root.liveNodes.contains($0.node)
         }
     }

@@ -9,7 +9,7 @@ class ReplicaAdapter: EnvironmentAccess {
     static let timeout = Instant.TimeAmount.seconds(5)
 
     let environment: NodeEnvironment
-    let components: NodeComponents
+    let handle: ReplicaHandle
     let core: ReplicaCore
     /// Nil for the root replica.
     let namespace: NamespaceReplica?
@@ -17,12 +17,12 @@ class ReplicaAdapter: EnvironmentAccess {
     /// Whether the replica has input that only its next turn will process.
     final var needsTurn = false
 
-    init(_ components: NodeComponents, namespace: NamespaceReplica?, worker: ReadWorker) {
-        (environment, core) = (components.services.environment, components.services.core)
-        (self.components, self.namespace, self.worker) = (components, namespace, worker)
+    init(_ handle: ReplicaHandle, namespace: NamespaceReplica?, worker: ReadWorker) {
+        (environment, core) = (handle.environment, handle.core)
+        (self.handle, self.namespace, self.worker) = (handle, namespace, worker)
     }
 
-    final var keyspace: Keyspace { core.node.replica.keyspace }
+    final var keyspace: Keyspace { core.keyspace }
 
     final func wake() {
         namespace?.recordActivity()

@@ -8,7 +8,7 @@ import Replication
 import Store
 
 /// Asks peers for the states of their replicas, and responds to the same query from them.
-final class ReplicaSurvey: EnvironmentAccess {
+final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     static let path: String = "/peer/replicas"
     /// The same query from a node that is not ready yet.
     static let startupPath: String = path + "/startup"
@@ -43,7 +43,7 @@ final class ReplicaSurvey: EnvironmentAccess {
 
     var rootLayout: GroupLayout {
         GroupLayout(
-            root.core.node.replica.raft.configuration, members: root.core.node.replica.keyspace.memberList)
+            root.core.raft.configuration, members: root.core.keyspace.memberList)
     }
 
     /// Returns the bootstrapped groups in which a node votes, or is about to.
@@ -83,7 +83,7 @@ final class ReplicaSurvey: EnvironmentAccess {
         inFlight[peer] = (nextNumber, now)
         let body: [UInt8] = network.validator.queryBody(from: memberList.localID, to: peer)
         guard let member = memberList.member(peer), !root.isPartitioned(from: peer),
-            root.process.peerChannel.post(
+            root.services.peerChannel.post(
                 .send(
                     peer: peer, batch: nextNumber, url: member.url + path + network.validator.historyQuery,
                     body: body))
@@ -115,9 +115,15 @@ final class ReplicaSurvey: EnvironmentAccess {
         results[peer] = (observation, query.sentAt)
     }
 
-    func respond(to request: Request, on handle: RequestHandle) {
+    func route(_ request: Request, on handle: RequestHandle) -> Bool {
+        guard request.method == .post, request.path.starts(with: Self.path.utf8) else { return false }
+        respond(to: request, on: handle)
+        return true
+    }
+
+    private func respond(to request: Request, on handle: RequestHandle) {
         guard let peer = network.validator.sender(in: request), !root.isPartitioned(from: peer) else {
-            return root.services.responder.rejectPeer(
+            return root.responder.rejectPeer(
                 handle, .misdirectedHost, "the request is for another node")
         }
         guard !network.validator.rejectsHistory(of: request, from: peer, on: handle) else { return }
@@ -130,7 +136,7 @@ final class ReplicaSurvey: EnvironmentAccess {
                 replica.recordActivity()
             }
         }
-        root.services.transport.respond(
+        root.transport.respond(
             to: handle, Response(status: 200, contentType: "application/octet-stream", body: report.encode()))
     }
 }

@@ -76,7 +76,7 @@ final class StartupMonitor: EnvironmentAccess {
         }
         guard !environment.isStopping, root.core.outOfService == nil else { return }
         let hosted: [GroupID] = survey.namespaces(on: memberList.localID).map(\.group)
-        guard !root.core.node.isRemoved else { return root.freshness.recordRemoval(hosted: hosted) }
+        guard !root.core.isRemoved else { return root.freshness.recordRemoval(hosted: hosted) }
         let groups: [GroupLayout] = survey.layouts(including: memberList.localID)
         let nodes: [NodeID: NodeObservation] = observe(
             Set(groups.flatMap(\.nodes) + survey.rootLayout.voters), isResolving: uptime < Self.resolveTime)
@@ -100,13 +100,13 @@ final class StartupMonitor: EnvironmentAccess {
     }
 
     private var awaitsFirstReport: Bool {
-        root.core.node.replica.keyspace.agreedLevel >= .nodeCapacity
-            && root.core.node.replica.keyspace.memberList.version > 0
-            && root.core.node.replica.keyspace.capacity(of: memberList.localID) == nil
+        root.core.keyspace.agreedLevel >= .nodeCapacity
+            && root.core.keyspace.memberList.version > 0
+            && root.core.keyspace.capacity(of: memberList.localID) == nil
     }
 
     private func requestReadIndex() {
-        guard case .idle = readIndex, root.core.leaderHint != nil, root.core.node.replica.currentAsOf != nil
+        guard case .idle = readIndex, root.core.leaderHint != nil, root.core.currentAsOf != nil
         else { return }
         readIndex = .pending
         root.catchUp { [weak self] failure in

@@ -29,11 +29,11 @@ final class StopCheckHandler: EnvironmentAccess {
 
     func serve(_ name: String, _ traits: RequestTraits, on handle: RequestHandle) {
         guard let member = memberList.member(named: name) else {
-            return root.services.responder.reject(
+            return root.responder.reject(
                 handle, .memberNotFound, traits, detail: "there is no member '\(name)'")
         }
         guard pending.count < Self.maxPending else {
-            return root.services.responder.reject(
+            return root.responder.reject(
                 handle, .overloaded, traits, detail: "too many stop checks are in progress")
         }
         pending.append(Pending(member: member, traits: traits, handle: handle, arrivedAt: now))
@@ -42,7 +42,7 @@ final class StopCheckHandler: EnvironmentAccess {
 
     func advance() {
         guard deadline <= now else { return }
-        pending = pending.filter { root.services.transport.isWaiting($0.handle) && !finish($0) }
+        pending = pending.filter { root.transport.isWaiting($0.handle) && !finish($0) }
         deadline = pending.isEmpty ? .never : now + Self.pollInterval
     }
 
@@ -71,7 +71,7 @@ final class StopCheckHandler: EnvironmentAccess {
                     name: risk.name, quorum: risk.quorum, available: risk.available.map(name(of:)),
                     unavailable: risk.unavailable.map(name(of:)))
             }, unverified: nodes.filter { $0.value == .unsupported }.keys.sorted().map(name(of:)))
-        let responder: Responder = root.services.responder
+        let responder: Responder = root.responder
         responder.send(
             request.handle,
             responder.api.render(result, traits: request.traits, context: root.core.responseContext()))

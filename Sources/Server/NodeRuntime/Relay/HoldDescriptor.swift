@@ -17,11 +17,6 @@ struct HoldDescriptor {
 }
 
 extension HoldDescriptor {
-    init(_ hold: LeaseHold, at now: Instant) {
-        self.init(
-            lease: hold.lease, lockRequest: hold.lockRequest, releasesOnDisconnect: hold.onDisconnect != nil,
-            member: hold.member, timeToLive: hold.timeToLive, remaining: max(.zero, hold.validUntil - now))
-    }
 
     var encoded: String {
         var writer = ByteWriter()
@@ -49,4 +44,12 @@ extension HoldDescriptor {
             remaining = .milliseconds(Int(try reader.fixed(UInt32.self)))
         } catch { return nil }
     }
+}
+
+/// A member of a worker group, whose partition assignments are sent on its lease's keep-alive stream.
+struct HeldMember {
+    var group: String
+    var worker: String
+    /// The generation number of the last assignment sent on the stream.
+    var generation: UInt64
 }

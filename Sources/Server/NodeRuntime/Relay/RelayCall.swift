@@ -47,7 +47,7 @@ final class RelayCall {
         _ request: Request, to namespace: Namespace, from info: ConnectionInfo, hold: HoldDescriptor? = nil,
         through client: RelayClient
     ) {
-        let api = client.root.services.responder.api
+        let api = client.root.responder.api
         (self.client, name, startedAt) = (client, namespace.name, client.now)
         content = .init(
             request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
@@ -63,7 +63,7 @@ final class RelayCall {
     func start(_ handler: @escaping (Event) -> Void) {
         let hasRoom: Bool = client.hasRoom(forLongLived: isLongLived) {
             CallClass.isRenewal(
-                client.root.services.responder.api.operation(of: content.request),
+                client.root.responder.api.operation(of: content.request),
                 size: content.request.body.count, in: nil)
         }
         // An existing hold must not be lost to other clients' requests.
@@ -153,7 +153,7 @@ final class RelayCall {
             var response = Response(status: status, fieldLines: lines)
             guard response.fieldText(RelayMessage.servedHeader.description) != nil else {
                 if status == 403, let node {
-                    client.root.process.gate.keyring.compare(with: client.name(of: node))
+                    client.root.gate.keyring.compare(with: client.name(of: node))
                 }
                 let detail = status == 503 ? (try? JSONValue(parsing: report.body))?["detail"]?.string : nil
                 let reason = detail ?? "it rejected the request with \(status)"

@@ -44,7 +44,7 @@ final class RelayClient: EnvironmentAccess {
     /// and the last sixteenth is reserved for renewals, heartbeats and releases.
     func hasRoom(forLongLived isLongLived: Bool, isLeaseTraffic: () -> Bool) -> Bool {
         let free = DescriptorBudget.relayConnections(
-            descriptors: descriptorLimit, inbound: root.process.http.openConnections,
+            descriptors: descriptorLimit, inbound: root.transport.openConnections,
             replicas: host.replicas.count)
         let limit = min(capacity, free)
         if isLongLived { return calls.count < limit * 3 / 4 }
@@ -97,7 +97,7 @@ final class RelayClient: EnvironmentAccess {
             }
             isRegistered = true
         }
-        let keyring = root.process.gate.keyring
+        let keyring = root.gate.keyring
         if keyringVersion != keyring.version {
             keyringVersion = keyring.version
             commands.insert(.setHeaders(keyring.headers.map { "\($0.name): \($0.value)" }), at: 0)
@@ -135,7 +135,8 @@ final class RelayClient: EnvironmentAccess {
     }
 
     func gossipState(of node: NodeID) -> MemberState {
-        node == memberList.localID ? .alive : root.process.datagrams.membership.state(of: node) ?? .dead
+        node == memberList.localID
+            ? .alive : root.process.shared.datagrams.membership.state(of: node) ?? .dead
     }
 
     func avoid(_ node: NodeID, for group: GroupID) {
@@ -156,13 +157,14 @@ final class RelayClient: EnvironmentAccess {
         -> String?
     {
         let address =
-            node == memberList.localID ? root.process.http.boundAddress : root.addresses[node]?.all.first
+            node == memberList.localID ? root.transport.boundAddress : root.addresses[node]?.all.first
         guard let member = memberList.member(node), let address else { return "its address is not known" }
         do {
             transport =
                 try transport
-                ?? root.process.makeRelayTransport(
-                    max(256, min(capacity, root.configuration.sparePeerConnections)))
+                ?? root.process.shared.makeRelayTransport(
+                    idleConnections:
+                        max(256, min(capacity, root.configuration.sparePeerConnections)))
         } catch { return "\(error)" }
         let message = RelayMessage(
             cluster: memberList.cluster, recipient: node,
@@ -204,7 +206,7 @@ final class RelayClient: EnvironmentAccess {
     }
 
     private func isPartitioned(from node: NodeID) -> Bool {
-        guard let table = root.process.faultControl?.table else { return false }
+        guard let table = root.process.shared.faultControl?.table else { return false }
         return table.isBlocked(memberList.localID, node, at: now)
             || table.isBlocked(node, memberList.localID, at: now)
     }

@@ -58,7 +58,7 @@ final class CommandSubmitter: EnvironmentAccess {
     /// Whether a request holds, or is queued for, a resource such as a lock in the replicated state. Having
     /// only a lease does not count.
     func isHeld(by request: RequestID) -> Bool {
-        core.node.replica.keyspace.coordination.row(of: request) != nil
+        core.keyspace.coordination.row(of: request) != nil
     }
 
     func abandon(_ request: RequestID) {

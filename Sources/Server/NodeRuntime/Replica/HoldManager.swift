@@ -21,16 +21,13 @@ final class HoldManager: LoopComponent {
     /// When the next lease must be renewed for a connected client.
     private var deadline = Instant.never
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, responder: Responder,
-        permissions: PermissionChecker, submitter: CommandSubmitter
-    ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.responder = responder
-        self.permissions = permissions
-        self.submitter = submitter
+    init(services: RequestServices) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        responder = services.responder
+        permissions = services.permissions
+        submitter = services.submitter
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -177,7 +174,7 @@ final class HoldManager: LoopComponent {
     }
 
     private func check(_ handle: RequestHandle, _ hold: LeaseHold) {
-        guard let lease = core.node.replica.keyspace.lease(hold.lease) else {
+        guard let lease = core.keyspace.lease(hold.lease) else {
             return endLost(handle, hold)
         }
         let timeToLive = Instant.TimeAmount.milliseconds(Int(lease.settings.timeToLive))
@@ -194,7 +191,7 @@ final class HoldManager: LoopComponent {
     /// Ends a client's keep-alive stream because its lease no longer exists.
     private func endLost(_ handle: RequestHandle, _ hold: LeaseHold) {
         guard let member = hold.member,
-            core.node.replica.keyspace.groupMember(member.worker, of: member.group) != nil
+            core.keyspace.groupMember(member.worker, of: member.group) != nil
         else { return end(handle, .leaseNotFound, "lease '\(hold.lease)' has ended") }
         end(handle, .memberFenced, HTTPAPI.fencedDetail(worker: member.worker, group: member.group))
     }
@@ -257,7 +254,7 @@ final class HoldManager: LoopComponent {
         case .coordinated(.participant(.registered(_, let lease, _))): lease
         case .coordinated(.done(let result)):
             if case .joined(_, let lease, _)? = result.value as? GroupOutcome { lease } else { nil }
-        case .coordinated(.task(.registered(let worker, _))): core.node.replica.keyspace.lease(worker.lease)
+        case .coordinated(.task(.registered(let worker, _))): core.keyspace.lease(worker.lease)
         default: nil
         }
     }
@@ -265,7 +262,7 @@ final class HoldManager: LoopComponent {
     /// Called when a group member's partition assignment may have changed. Sends the new assignment on the
     /// member's stream.
     func groupMemberChanged(_ row: RowKey) {
-        guard !table.isEmpty, let lease = core.node.replica.keyspace.lease(ofMemberAt: row) else { return }
+        guard !table.isEmpty, let lease = core.keyspace.lease(ofMemberAt: row) else { return }
         for handle in table.handles(holding: RowKey(.lease, lease)) { sendAssignment(to: handle) }
     }
 
@@ -276,8 +273,8 @@ final class HoldManager: LoopComponent {
         guard var hold = table[handle], var member = hold.member,
             // If another process has taken over this member, the old process must not learn the new fencing
             // tokens.
-            core.node.replica.keyspace.groupMember(member.worker, of: member.group)?.lease == hold.lease,
-            let assignment = core.node.replica.keyspace.assignment(of: member.worker, in: member.group),
+            core.keyspace.groupMember(member.worker, of: member.group)?.lease == hold.lease,
+            let assignment = core.keyspace.assignment(of: member.worker, in: member.group),
             assignment.generation > member.generation
         else { return }
         member.generation = assignment.generation

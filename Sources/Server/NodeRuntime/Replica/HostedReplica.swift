@@ -8,15 +8,10 @@ import Watches
 
 /// The operations that a replica delegates to the process that hosts it, such as disk and network I/O.
 protocol HostedReplicaDelegate {
-    /// Performs an effect that needs the disk, the peers or the inboxes.
+    /// Performs an effect that needs the disk or the peers.
     func perform(_ effect: NodeEffect)
     /// The error for a write that was rejected for lack of memory or disk space.
     var spaceRejection: (code: ProblemCode, detail: String?) { get }
-    func rowChanged(_ row: RowKey)
-    /// A snapshot has replaced the state, so changes were missed.
-    func stateReplaced()
-    /// Completes the removal of inbox messages from the replicated state.
-    func finishRemoval(_ removal: PendingRequest.MessageRemoval, count: Int, failure: ProblemCode?)
     /// Resumes a request other than a key read once its ReadIndex round has succeeded, or has failed with
     /// `failure`.
     func resume(_ request: PendingRequest, failure: ProblemCode?)
@@ -31,12 +26,12 @@ final class HostedReplica: LoopComponent {
     private let streams: Streams
     private let metrics: NodeMetrics
     private let explainer: WriteExplainer
+    private let delegates: ReplicaDelegates
     private var effects: [NodeEffect] = []
     private var readableTokens: [UInt64] = []
 
     let voteCheck: VoteEligibilityCheck
     let staleness: StalenessPolicy
-    let notifier: InboxNotifier
     let longPolls: LongPollManager
     let streamer: StreamManager
     let watches: WatchManager
@@ -52,76 +47,39 @@ final class HostedReplica: LoopComponent {
     let heartbeats: HeartbeatHandler
     let health: HealthMonitor
 
-    init(services: RequestServices, network: NetworkComponents, process: ProcessResources) {
+    init(services: RequestServices, network: NetworkComponents) {
         (environment, core) = (services.environment, services.core)
         (waiters, streams) = (services.waiters, services.streams)
         (metrics, explainer) = (services.metrics, services.explainer)
+        delegates = services.delegates
         voteCheck = VoteEligibilityCheck(
-            environment: services.environment, core: services.core, transport: services.transport,
-            peerChannel: process.peerChannel, responder: services.responder, validator: network.validator,
-            peerSender: network.peerSender, formatLevels: network.formatLevels)
+            services: services, validator: network.validator, peerSender: network.peerSender,
+            formatLevels: network.formatLevels)
         staleness = StalenessPolicy(environment: services.environment, core: services.core)
-        notifier = InboxNotifier(
-            environment: services.environment, streams: services.streams, waiters: services.waiters,
-            inboxes: services.inboxes, outbox: services.outbox)
-        longPolls = LongPollManager(
-            environment: services.environment, core: services.core, transport: services.transport,
-            waiters: services.waiters, outbox: services.outbox, datagrams: process.datagrams,
-            tracer: services.tracer, responder: services.responder, submitter: services.submitter,
-            rateLimits: services.rateLimits, notifier: notifier)
-        streamer = StreamManager(
-            environment: services.environment, transport: services.transport, streams: services.streams,
-            datagrams: process.datagrams, buffers: services.buffers, responder: services.responder,
-            rateLimits: services.rateLimits, notifier: notifier)
-        watches = WatchManager(
-            environment: services.environment, core: services.core, transport: services.transport,
-            buffers: services.buffers, responder: services.responder, permissions: services.permissions,
-            staleness: staleness, streamer: streamer)
-        holds = HoldManager(
-            environment: services.environment, core: services.core, transport: services.transport,
-            responder: services.responder, permissions: services.permissions, submitter: services.submitter)
+        longPolls = LongPollManager(services: services)
+        streamer = StreamManager(services: services)
+        watches = WatchManager(services: services, staleness: staleness, streamer: streamer)
+        holds = HoldManager(services: services)
         reaper = StaleClientReaper(
-            environment: services.environment, core: services.core, transport: services.transport,
-            streams: services.streams, waiters: services.waiters, responder: services.responder,
-            staleness: staleness, longPolls: longPolls, watches: watches, holds: holds)
+            services: services, staleness: staleness, longPolls: longPolls, watches: watches, holds: holds)
         reads = ReadHandler(
-            environment: services.environment, core: services.core, transport: services.transport,
-            inFlight: services.inFlight, waiters: services.waiters,
-            longReadQueue: process.queues.longReads, buffers: services.buffers, responder: services.responder,
-            permissions: services.permissions, staleness: staleness, longPolls: longPolls, streamer: streamer,
+            services: services, staleness: staleness, longPolls: longPolls, streamer: streamer,
             watches: watches)
-        membershipWaits = MembershipChangeWaits(
-            environment: services.environment, core: services.core, transport: services.transport,
-            inFlight: services.inFlight, quorum: services.quorum, responder: services.responder,
-            explainer: services.explainer)
+        membershipWaits = MembershipChangeWaits(services: services)
         coordination = CoordinationHandler(
-            environment: services.environment, core: services.core, transport: services.transport,
-            inFlight: services.inFlight, waiters: services.waiters, outbox: services.outbox,
-            tracer: services.tracer, responder: services.responder, permissions: services.permissions,
-            submitter: services.submitter, explainer: services.explainer, rateLimits: services.rateLimits,
-            staleness: staleness, longPolls: longPolls, holds: holds)
-        imports = ImportHandler(
-            environment: services.environment, core: services.core, inFlight: services.inFlight,
-            responder: services.responder, submitter: services.submitter)
+            services: services, staleness: staleness, longPolls: longPolls, holds: holds)
+        imports = ImportHandler(services: services)
         heartbeats = HeartbeatHandler(core: services.core, permissions: services.permissions)
         health = HealthMonitor(
             core: services.core, submitter: services.submitter, metrics: services.metrics,
-            doctor: services.doctor, mailbox: process.queues.mailbox, probes: process.workers.probes)
+            doctor: services.doctor, mailbox: services.queues.mailbox, probes: services.shared.workers.probes)
         writes = WriteHandler(
-            environment: services.environment, core: services.core, transport: services.transport,
-            inFlight: services.inFlight, outbox: services.outbox,
-            quorum: services.quorum, buffers: services.buffers, responder: services.responder,
-            submitter: services.submitter, explainer: services.explainer, longPolls: longPolls,
-            membershipWaits: membershipWaits, coordination: coordination, heartbeats: heartbeats)
-        transitions = TransitionRecorder(
-            environment: services.environment, core: services.core, streams: services.streams,
-            trail: services.trail, clocks: services.clocks, responder: services.responder,
-            permissions: services.permissions, streamer: streamer)
+            services: services, longPolls: longPolls, membershipWaits: membershipWaits,
+            coordination: coordination, heartbeats: heartbeats)
+        transitions = TransitionRecorder(services: services, streamer: streamer)
         leadership = LeadershipHandler(
-            environment: services.environment, core: services.core, metrics: services.metrics,
-            doctor: services.doctor, waiters: services.waiters, quorum: services.quorum,
-            responder: services.responder, peerSender: network.peerSender, longPolls: longPolls,
-            transitions: transitions)
+            services: services, peerSender: network.peerSender, longPolls: longPolls, transitions: transitions
+        )
         longPolls.onRetry = { [unowned coordination] in coordination.retryOldest(at: $0) }
     }
 
@@ -150,37 +108,37 @@ final class HostedReplica: LoopComponent {
     private func perform(_ effect: NodeEffect, _ delegate: some HostedReplicaDelegate) {
         guard case .client(let replicaEffect) = effect else { return delegate.perform(effect) }
         switch replicaEffect {
-        case .applied(let token, let id, let outcome): finishWrite(token, id, outcome, delegate)
+        case .applied(let token, let id, let outcome): finishWrite(token, id, outcome)
         case .rejected(let token, let id, let rejection): failWrite(token, id, rejection, delegate)
         case .settled(let id, let outcome): coordination.settle(id, outcome)
-        case .changed(let row): rowChanged(row, delegate)
+        case .changed(let row): rowChanged(row)
         case .stepped(let step):
             metrics.recordCoordination(step)
             transitions.record(step)
-        case .replaced: stateReplaced(delegate)
+        case .replaced: stateReplaced()
         case .readable(let token): readableTokens.append(token)
         case .readRejected(let token, let rejection): failRead(token, rejection, delegate)
         case .transferEnded(let target, let outcome): leadership.endTransfer(to: target, outcome)
         case .transition(let transition):
             leadership.recordTransition(transition)
             health.restart()
-        case .deliver, .messageEnded, .announced, .traced: delegate.perform(effect)
+        case .deliver, .messageEnded, .announced: delegates.state?.perform(replicaEffect)
+        case .traced: delegate.perform(effect)
         case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Handled inside `Node`.
         }
     }
 
-    private func finishWrite(
-        _ token: UInt64, _ id: RequestID, _ outcome: Outcome, _ delegate: some HostedReplicaDelegate
-    ) {
+    private func finishWrite(_ token: UInt64, _ id: RequestID, _ outcome: Outcome) {
         switch core.pending.remove(token) {
         case .write(let handle, let plan): writes.finish(plan, id, outcome, on: handle)
         case .importing(let importing): imports.advance(importing, after: .outcome(outcome))
         case .renewal(let handle, let start): holds.finishRenewal(of: handle, since: start, outcome)
         case .removingMessages(let removal):
             guard case .coordinated(.participant(.consumed(let count))) = outcome else {
-                return delegate.finishRemoval(removal, count: 0, failure: .internal)
+                delegates.state?.finishRemoval(removal, count: 0, failure: .internal)
+                return
             }
-            delegate.finishRemoval(removal, count: count, failure: nil)
+            delegates.state?.finishRemoval(removal, count: count, failure: nil)
         case .proposal(let completion): completion(.success(outcome))
         case .read, .local, .message, .messages, .log, .largeBody, .secret, .continuation,
             .hashing,
@@ -203,7 +161,7 @@ final class HostedReplica: LoopComponent {
         switch core.pending.remove(token) {
         case .write(let handle, let plan): writes.fail(plan, id, code, detail: detail, on: handle)
         case .importing(let importing): imports.advance(importing, after: .failed(code))
-        case .removingMessages(let removal): delegate.finishRemoval(removal, count: 0, failure: code)
+        case .removingMessages(let removal): delegates.state?.finishRemoval(removal, count: 0, failure: code)
         case .proposal(let completion): completion(.failure(Problem(code, detail)))
         case .renewal(let handle, _): holds.retryRenewal(of: handle)
         case .read, .local, .message, .messages, .log, .largeBody, .secret,
@@ -238,25 +196,25 @@ final class HostedReplica: LoopComponent {
 
     /// Handles a change to a resource, such as a lock or lease, in the replicated state. If a lease has
     /// ended, so does the stream that kept it alive.
-    private func rowChanged(_ row: RowKey, _ delegate: some HostedReplicaDelegate) {
+    private func rowChanged(_ row: RowKey) {
         streams.wake(.lock(row))
         streams.wake(.service(row))
         if let instance = row.instanceKey { health.instanceChanged(instance) }
         coordination.retryOldest(at: row)
         waiters.wake(.polled(row))
         if row.isGroupMember { holds.groupMemberChanged(row) }
-        delegate.rowChanged(row)
+        delegates.state?.rowChanged(row)
         holds.rowChanged(row)
     }
 
     /// Rechecks all waiting requests and kept-alive leases after a snapshot replaced the state, because a
     /// snapshot produces no change notifications.
-    private func stateReplaced(_ delegate: some HostedReplicaDelegate) {
+    private func stateReplaced() {
         streams.wakeAll()
         holds.stateReplaced()
         health.restart()
         for row in waiters.rows { coordination.retryOldest(at: row) }
-        delegate.stateReplaced()
+        delegates.state?.stateReplaced()
         waiters.wakeAll()
         coordination.stateReplaced()
     }
@@ -274,6 +232,7 @@ final class HostedReplica: LoopComponent {
 
     /// Ends all waiting requests and streams at shutdown.
     func endLongRequests() {
+        assert(environment.isDraining, "new long requests would take their place")
         waiters.endAll()
         longPolls.resumeDue()
         holds.endAll()

@@ -22,17 +22,16 @@ final class LeadershipHandler: EnvironmentAccess {
     private var failedTransfer: String?
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, doctor: Doctor,
-        waiters: Waiters, quorum: QuorumMonitor, responder: Responder, peerSender: PeerSender,
-        longPolls: LongPollManager, transitions: TransitionRecorder
+        services: RequestServices, peerSender: PeerSender, longPolls: LongPollManager,
+        transitions: TransitionRecorder
     ) {
-        self.environment = environment
-        self.core = core
-        self.metrics = metrics
-        self.doctor = doctor
-        self.waiters = waiters
-        self.quorum = quorum
-        self.responder = responder
+        environment = services.environment
+        core = services.core
+        metrics = services.metrics
+        doctor = services.doctor
+        waiters = services.waiters
+        quorum = services.quorum
+        responder = services.responder
         self.peerSender = peerSender
         self.longPolls = longPolls
         self.transitions = transitions
@@ -52,13 +51,13 @@ final class LeadershipHandler: EnvironmentAccess {
         guard let leader = core.leaderHint, quorum.failureReason == nil else {
             return responder.reject(handle, .noLeader, plan.traits)
         }
-        if let name = plan.to, core.node.replica.keyspace.memberList.member(named: name)?.role == .learner {
+        if let name = plan.to, core.keyspace.memberList.member(named: name)?.role == .learner {
             return finish(.rejected("\(name) can't lead: it is a learner"))
         }
         if plan.to == leader.name {
-            return finish(.transferred(from: leader.name, to: leader.name, term: core.node.replica.raft.term))
+            return finish(.transferred(from: leader.name, to: leader.name, term: core.raft.term))
         }
-        if core.node.replica.raft.role == .leader {
+        if core.isLeader {
             guard memberList.members.count > 1 else {
                 return finish(.rejected("there is no other member to transfer leadership to"))
             }
@@ -77,7 +76,7 @@ final class LeadershipHandler: EnvironmentAccess {
             }
         }
         longPolls.park(
-            handle, .transfer(plan, from: leader.name, term: core.node.replica.raft.term),
+            handle, .transfer(plan, from: leader.name, term: core.raft.term),
             until: now + plan.wait,
             plan.traits)
     }
@@ -86,12 +85,12 @@ final class LeadershipHandler: EnvironmentAccess {
         _ plan: TransferPlan, from: String, term: Term, _ waiter: Waiter, isOver: Bool
     ) {
         let outcome: API.TransferOutcome
-        if let leader = core.leaderHint, leader.name != from, core.node.replica.keyspace.appliedTerm > term {
+        if let leader = core.leaderHint, leader.name != from, core.keyspace.appliedTerm > term {
             outcome =
                 plan.to ?? leader.name == leader.name
-                ? .transferred(from: from, to: leader.name, term: core.node.replica.raft.term)
+                ? .transferred(from: from, to: leader.name, term: core.raft.term)
                 : .rejected("\(leader.name) was elected instead")
-        } else if let reason = failedTransfer, core.node.replica.raft.term == term {
+        } else if let reason = failedTransfer, core.raft.term == term {
             outcome = .rejected(reason)
         } else if isOver {
             outcome = .timedOut

@@ -31,14 +31,22 @@ final class ReplicaCore: EnvironmentAccess {
         self.environment = environment
         self.eligibility = eligibility
         sharedAllowance =
-            environment.isRoot
-            ? nil : SharedAllowance(account: environment.account, pendingLimit: replica.limits.pendingBytes)
+            environment.policy.sharesBudgets
+            ? SharedAllowance(account: environment.account, pendingLimit: replica.limits.pendingBytes) : nil
         node = Node(
             cluster: environment.memberList.cluster, peers: environment.memberList.peers.map(\.id),
             replica: replica,
             incarnation: Entropy.seed())
         requestIDs = RequestIDGenerator(seed: seed)
     }
+
+    // These are inlined, so that reading one field does not copy the whole value.
+    @inline(__always) var keyspace: Keyspace { node.replica.keyspace }
+    @inline(__always) var raft: Raft { node.replica.raft }
+
+    /// When the replica was last known to be up to date.
+    var currentAsOf: Instant? { node.replica.currentAsOf }
+    var isRemoved: Bool { node.isRemoved }
 
     /// Passes an event to the node. The resulting effects are performed at the end of the event loop
     /// iteration.

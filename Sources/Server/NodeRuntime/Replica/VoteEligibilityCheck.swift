@@ -30,15 +30,14 @@ final class VoteEligibilityCheck: LoopComponent {
     private var nextWarning = Instant.never
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        peerChannel: any PeerChannel, responder: Responder, validator: PeerValidator, peerSender: PeerSender,
+        services: RequestServices, validator: PeerValidator, peerSender: PeerSender,
         formatLevels: FormatLevelManager
     ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.peerChannel = peerChannel
-        self.responder = responder
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        peerChannel = services.peerChannel
+        responder = services.responder
         self.validator = validator
         self.peerSender = peerSender
         self.formatLevels = formatLevels
@@ -83,8 +82,7 @@ final class VoteEligibilityCheck: LoopComponent {
                 .warning(
                     "the data directory is new, but the cluster is not: this node has no vote until it "
                         + "has caught up"))
-        case .rejoined where !environment.isRoot: report(.notice("this replica has caught up and may vote"))
-        case .rejoined: report(.warning("this node has caught up and has its vote back"))
+        case .rejoined: report(policy.rejoinEvent)
         case .failed(let error): report(.warning("can't persist whether the node may vote: \(error)"))
         case nil: break
         }

@@ -27,24 +27,20 @@ final class CoordinationHandler: EnvironmentAccess {
     private let holds: HoldManager
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: InFlightRequests, waiters: Waiters, outbox: Outbox, tracer: RequestTracer,
-        responder: Responder, permissions: PermissionChecker, submitter: CommandSubmitter,
-        explainer: WriteExplainer, rateLimits: RequestAccounts, staleness: StalenessPolicy,
-        longPolls: LongPollManager, holds: HoldManager
+        services: RequestServices, staleness: StalenessPolicy, longPolls: LongPollManager, holds: HoldManager
     ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.inFlight = inFlight
-        self.waiters = waiters
-        self.outbox = outbox
-        self.tracer = tracer
-        self.responder = responder
-        self.permissions = permissions
-        self.submitter = submitter
-        self.explainer = explainer
-        self.rateLimits = rateLimits
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        waiters = services.waiters
+        outbox = services.outbox
+        tracer = services.tracer
+        responder = services.responder
+        permissions = services.permissions
+        submitter = services.submitter
+        explainer = services.explainer
+        rateLimits = services.rateLimits
         self.staleness = staleness
         self.longPolls = longPolls
         self.holds = holds
@@ -103,7 +99,7 @@ final class CoordinationHandler: EnvironmentAccess {
         // caller's permissions are no longer known. In a namespace, a relay may have repeated it at another
         // replica.
         if case .coordinated(.lease(.renewed)) = outcome,
-            core.node.replica.keyspace.access.isEnabled || !environment.isRoot
+            core.keyspace.access.isEnabled || policy.isMovable
         {
             return
         }
@@ -145,7 +141,7 @@ final class CoordinationHandler: EnvironmentAccess {
     /// unnoticed.
     func stateReplaced() {
         for request in waiters.requests {
-            switch core.node.replica.keyspace.lockOutcome(of: request) {
+            switch core.keyspace.lockOutcome(of: request) {
             case .waiting: continue
             case .granted(let grant): settle(request, .coordinated(.lock(.granted(grant))))
             default:
@@ -193,7 +189,7 @@ final class CoordinationHandler: EnvironmentAccess {
     /// resource triggers one retry, and each successful retry triggers the next.
     func retryOldest(at row: RowKey) {
         guard !waiters.isEmpty, waiters.has(.row(row)) else { return }
-        let keyspace = core.node.replica.keyspace
+        let keyspace = core.keyspace
         guard keyspace.mayHaveWork(at: row) else { return }
         var oldest: (handle: RequestHandle, plan: WritePlan)?
         repeat {
@@ -205,7 +201,7 @@ final class CoordinationHandler: EnvironmentAccess {
         let id = core.nextRequestID()
         inFlight.record(id, on: handle)
         submitter.submit(
-            plan.operation(at: core.node.replica.keyspace.revision),
+            plan.operation(at: core.keyspace.revision),
             token: core.pending.insert(.write(handle, plan)), id: id,
             deadline: now + plan.timeout, idempotencyKey: plan.idempotencyKey, on: handle)
     }

@@ -11,15 +11,12 @@ final class ImportHandler: LoopComponent {
     private let responder: Responder
     private let submitter: CommandSubmitter
 
-    init(
-        environment: NodeEnvironment, core: ReplicaCore, inFlight: InFlightRequests, responder: Responder,
-        submitter: CommandSubmitter
-    ) {
-        self.environment = environment
-        self.core = core
-        self.inFlight = inFlight
-        self.responder = responder
-        self.submitter = submitter
+    init(services: RequestServices) {
+        environment = services.environment
+        core = services.core
+        inFlight = services.inFlight
+        responder = services.responder
+        submitter = services.submitter
     }
 
     func register(with scheduler: TurnScheduler) {

@@ -23,14 +23,6 @@ struct LeaseHold {
     var due: Instant { min(renewAt, validUntil) }
 }
 
-/// A member of a worker group, whose partition assignments are sent on its lease's keep-alive stream.
-struct HeldMember {
-    var group: String
-    var worker: String
-    /// The generation number of the last assignment sent on the stream.
-    var generation: UInt64
-}
-
 /// All leases that this node renews for its connected clients.
 struct LeaseHolds {
     private var byHandle: [RequestHandle: LeaseHold] = [:]
@@ -88,5 +80,13 @@ struct LeaseHolds {
     private mutating func rebuild() {
         timers = TimerHeap()
         for (handle, hold) in byHandle { timers.insert(handle, at: hold.due) }
+    }
+}
+
+extension HoldDescriptor {
+    init(_ hold: LeaseHold, at now: Instant) {
+        self.init(
+            lease: hold.lease, lockRequest: hold.lockRequest, releasesOnDisconnect: hold.onDisconnect != nil,
+            member: hold.member, timeToLive: hold.timeToLive, remaining: max(.zero, hold.validUntil - now))
     }
 }

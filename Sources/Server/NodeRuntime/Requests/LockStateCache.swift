@@ -45,7 +45,7 @@ final class LockStateSource: StateSource {
 
     func next(limit: Int) -> StreamChunk {
         let line = states.line(of: view) {
-            bookmarks.api.line(of: view, in: bookmarks.core.node.replica.keyspace)
+            bookmarks.api.line(of: view, in: bookmarks.core.keyspace)
         }
         guard line != lastLine else { return StreamChunk() }
         lastLine = line

@@ -29,9 +29,9 @@ struct LongReadWorker: PoolWorker {
     private let api: HTTPAPI
     /// The queue of reads to render. A nil element stops the worker.
     private let inbox: WorkQueue<LongRead?>
-    private let reports: Mailbox<NodeInput>
+    private let reports: Mailbox<ReplicaInput>
 
-    init(api: HTTPAPI, inbox: WorkQueue<LongRead?>, reports: Mailbox<NodeInput>) {
+    init(api: HTTPAPI, inbox: WorkQueue<LongRead?>, reports: Mailbox<ReplicaInput>) {
         self.api = api
         self.inbox = inbox
         self.reports = reports

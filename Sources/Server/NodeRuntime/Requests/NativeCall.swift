@@ -34,7 +34,7 @@ struct NativeCall: CallDescription {
     var permissions: [RequiredPermission] {
         guard let route else { return [] }
         return api.requiredPermissions(of: request, plan, on: route) {
-            core.node.replica.keyspace.task($0)?.kind
+            core.keyspace.task($0)?.kind
         } ?? []
     }
 }

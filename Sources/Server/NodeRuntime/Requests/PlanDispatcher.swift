@@ -13,17 +13,10 @@ final class PlanDispatcher {
     private let writes: WriteHandler
     private let leadership: LeadershipHandler
     private let transitions: TransitionRecorder
-    private let issuer: CredentialIssuer
-    private let auditEndpoint: AuditEndpoint
-    private let messageSender: MessageSender
-    private let events: EventHandler
-    private let faultEndpoint: FaultEndpoint
-    private let queries: NodeQueryHandler
+    private let delegates: ReplicaDelegates
+    private let queries: ReplicaQueryHandler
 
-    init(
-        services: RequestServices, replica: HostedReplica, auth: AuthComponents,
-        messaging: MessagingComponents, faultEndpoint: FaultEndpoint, queries: NodeQueryHandler
-    ) {
+    init(services: RequestServices, replica: HostedReplica, queries: ReplicaQueryHandler) {
         core = services.core
         clocks = services.clocks
         responder = services.responder
@@ -32,11 +25,7 @@ final class PlanDispatcher {
         writes = replica.writes
         leadership = replica.leadership
         transitions = replica.transitions
-        issuer = auth.issuer
-        auditEndpoint = auth.auditEndpoint
-        messageSender = messaging.messageSender
-        events = messaging.events
-        self.faultEndpoint = faultEndpoint
+        delegates = services.delegates
         self.queries = queries
     }
 
@@ -47,23 +36,18 @@ final class PlanDispatcher {
         case .response(var response):
             responder.api.complete(&response, context: core.responseContext())
             responder.send(handle, response)
-        case .write(let plan):
-            guard plan.message != nil else { return writes.write(plan, on: handle) }
-            writes.write(messageSender.stamped(plan), on: handle)
+        case .write(let plan) where plan.message == nil: writes.write(plan, on: handle)
         case .importLines(let plan): imports.begin(plan, on: handle)
         case .read(let plan): reads.read(plan, on: handle)
         case .local(let plan): queries.serve(plan, on: handle)
         case .transfer(let plan): leadership.transfer(plan, on: handle)
-        case .message(let plan): messageSender.send(plan, on: handle, isCurrent: false)
-        case .messages(let plans, let traits): messageSender.send(plans, traits, on: handle, isCurrent: false)
-        case .messageRecord(let id, let traits):
-            messageSender.serveRecord(id, traits, on: handle)
-        case .events(let plan): events.serve(plan, on: handle)
         case .transitions(let plan): transitions.stream(plan, on: handle)
-        case .audit(let plan): auditEndpoint.serve(plan, on: handle)
-        case .broadcast(let plan): messageSender.broadcast(plan, on: handle)
-        case .fault(let plan): faultEndpoint.serve(plan, on: handle)
-        case .secret(let plan): issuer.issue(plan, on: handle)
+        case .write, .message, .messages, .messageRecord, .events, .audit, .broadcast, .fault, .secret:
+            guard let delegate = delegates.requests else {
+                assertionFailure("RouteScope keeps these routes out of namespaces")
+                return responder.reject(handle, .noSuchRoute, responder.api.traits(of: request))
+            }
+            delegate.dispatch(plan, on: handle)
         }
     }
 

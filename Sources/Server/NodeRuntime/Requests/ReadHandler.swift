@@ -32,20 +32,18 @@ final class ReadHandler: LoopComponent {
     private var historicalReads: [(handle: RequestHandle, plan: ReadPlan, deadline: Instant)] = []
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: InFlightRequests, waiters: Waiters, longReadQueue: WorkQueue<LongRead?>,
-        buffers: ResponseBuffers, responder: Responder, permissions: PermissionChecker,
-        staleness: StalenessPolicy, longPolls: LongPollManager, streamer: StreamManager, watches: WatchManager
+        services: RequestServices, staleness: StalenessPolicy, longPolls: LongPollManager,
+        streamer: StreamManager, watches: WatchManager
     ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.inFlight = inFlight
-        self.waiters = waiters
-        longReads = LongReadScheduler(worker: longReadQueue)
-        self.buffers = buffers
-        self.responder = responder
-        self.permissions = permissions
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        waiters = services.waiters
+        longReads = LongReadScheduler(worker: services.queues.longReads)
+        buffers = services.buffers
+        responder = services.responder
+        permissions = services.permissions
         self.staleness = staleness
         self.longPolls = longPolls
         self.streamer = streamer
@@ -74,7 +72,7 @@ final class ReadHandler: LoopComponent {
 
     /// Resumes a read that waits for a revision.
     func resume(_ waiter: Waiter, plan: ReadPlan, revision: Revision, isOver: Bool) {
-        if core.node.replica.keyspace.revision >= revision {
+        if core.keyspace.revision >= revision {
             attempt(plan, on: waiter.handle, consistency: consistency(plan.freshness), since: now)
         } else if isOver {
             responder.reject(
@@ -102,15 +100,15 @@ final class ReadHandler: LoopComponent {
         _ freshness: ReadConsistency, _ traits: RequestTraits, on handle: RequestHandle
     ) -> ReadPath {
         switch freshness.level {
-        case .linearizable where core.node.isRemoved:
+        case .linearizable where core.isRemoved:
             responder.reject(
                 handle, .noLeader, traits,
-                detail: environment.removalDetail)
+                detail: policy.removalDetail)
             return .never
         case .linearizable: return .later
         case .stale(let maxLag, let orLinearizable):
             guard let maxLag, !core.isLeader else { return .now }
-            var current = core.node.replica.currentAsOf
+            var current = core.currentAsOf
             if isPlanted(.oldCopyIsFresh), current == nil { current = environment.startedAt }
             if let current, now - current <= maxLag { return .now }
             if orLinearizable { return .later }
@@ -127,7 +125,7 @@ final class ReadHandler: LoopComponent {
 
     func read(_ plan: ReadPlan, on handle: RequestHandle) {
         switch readPath(plan.freshness, plan.traits, on: handle) {
-        case .now where plan.knownRevision <= core.node.replica.keyspace.revision:
+        case .now where plan.knownRevision <= core.keyspace.revision:
             attempt(plan, on: handle, consistency: .stale, since: now)
         case .now, .later:
             let token = core.pending.insert(.read(handle, plan, since: now))
@@ -143,7 +141,7 @@ final class ReadHandler: LoopComponent {
         readIndex: Instant.TimeAmount? = nil
     ) {
         if consistency == .stale, let wanted = plan.freshness.minRevision,
-            core.node.replica.keyspace.revision < wanted
+            core.keyspace.revision < wanted
         {
             return longPolls.park(
                 handle, .revision(wanted, plan), until: start + plan.freshness.timeout, plan.traits)
@@ -257,7 +255,7 @@ final class ReadHandler: LoopComponent {
 
     /// Responds to the reads that waited for the revision history to be complete.
     private func resumeHistoricalReads() {
-        guard core.node.replica.keyspace.isHistoryComplete else { return }
+        guard core.keyspace.isHistoryComplete else { return }
         for (handle, plan, deadline) in historicalReads where transport.isWaiting(handle) {
             respond(plan, on: handle, readContext(consistency(plan.freshness)), until: deadline)
         }
@@ -270,7 +268,7 @@ final class ReadHandler: LoopComponent {
         _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, until deadline: Instant,
         isFinal: Bool
     ) {
-        guard core.node.replica.keyspace.isHistoryComplete || !plan.needsHistory else {
+        guard core.keyspace.isHistoryComplete || !plan.needsHistory else {
             return historicalReads.append((handle, plan, deadline))
         }
         var read = LongRead(
@@ -315,6 +313,6 @@ final class ReadHandler: LoopComponent {
     }
 
     private func notReached(_ wanted: Revision) -> String {
-        "this node has applied revision \(core.node.replica.keyspace.revision), not yet \(wanted)"
+        "this node has applied revision \(core.keyspace.revision), not yet \(wanted)"
     }
 }

@@ -4,30 +4,24 @@ import Watches
 /// Passes a request back to its handler after it has waited for a read index or in a long poll.
 final class RequestResumer: EnvironmentAccess {
     let environment: NodeEnvironment
+    private let delegates: ReplicaDelegates
     private let responder: Responder
     private let reads: ReadHandler
     private let coordination: CoordinationHandler
     private let leadership: LeadershipHandler
-    private let largeBodies: LargeBodyScreen
-    private let messageSender: MessageSender
-    private let globalSnapshots: GlobalSnapshotHandler
     private let downloads: BackupDownloads
-    private let queries: NodeQueryHandler
+    private let queries: ReplicaQueryHandler
 
     init(
-        environment: NodeEnvironment, responder: Responder, reads: ReadHandler,
-        coordination: CoordinationHandler, leadership: LeadershipHandler,
-        largeBodies: LargeBodyScreen, messageSender: MessageSender, globalSnapshots: GlobalSnapshotHandler,
-        downloads: BackupDownloads, queries: NodeQueryHandler
+        services: RequestServices, reads: ReadHandler, coordination: CoordinationHandler,
+        leadership: LeadershipHandler, downloads: BackupDownloads, queries: ReplicaQueryHandler
     ) {
-        self.environment = environment
-        self.responder = responder
+        environment = services.environment
+        delegates = services.delegates
+        responder = services.responder
         self.reads = reads
         self.coordination = coordination
         self.leadership = leadership
-        self.largeBodies = largeBodies
-        self.messageSender = messageSender
-        self.globalSnapshots = globalSnapshots
         self.downloads = downloads
         self.queries = queries
     }
@@ -38,13 +32,7 @@ final class RequestResumer: EnvironmentAccess {
         case .local(let handle, let plan):
             if let failure { return responder.reject(handle, failure, plan.traits) }
             queries.attempt(plan, on: handle)
-        case .message(let handle, let plan):
-            if let failure { return responder.reject(handle, failure, plan.traits) }
-            messageSender.send(plan, on: handle, isCurrent: true)
-        case .messages(let handle, let plans, let traits):
-            if let failure { return responder.reject(handle, failure, traits) }
-            messageSender.send(plans, traits, on: handle, isCurrent: true)
-        case .largeBody(let connection): largeBodies.rejectIfUnauthenticated(on: connection)
+        case .message, .messages, .largeBody: delegates.requests?.resume(request, failure: failure)
         case .continuation(let resume): resume(failure)
         case .read, .write, .importing, .log, .renewal, .removingMessages, .secret, .proposal, .hashing,
             .background:
@@ -59,11 +47,9 @@ final class RequestResumer: EnvironmentAccess {
             reads.resume(waiter, plan: plan, revision: revision, isOver: isOver)
         case .transition(let plan, let known):
             queries.resume(waiter, plan: plan, after: known, isOver: isOver)
-        case .message(let plan): queries.resume(waiter, plan: plan, isOver: isOver)
-        case .snapshot(let plan, let id): globalSnapshots.resume(plan, id, waiter, isOver: isOver)
         case .backup(let query, let plan, let index):
             downloads.resume(query, plan, holding: index, waiter, isOver: isOver)
-        case .delivery(let plan, let id): messageSender.resume(waiter, plan: plan, id: id, isOver: isOver)
+        case .message, .snapshot, .delivery: delegates.requests?.resume(waiter, isOver: isOver)
         case .transfer(let plan, let from, let term):
             leadership.resumeTransfer(plan, from: from, term: term, waiter, isOver: isOver)
         case .completion(let request, let plan, _): coordination.abort(waiter, request: request, plan: plan)

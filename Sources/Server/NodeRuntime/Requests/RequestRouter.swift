@@ -40,9 +40,6 @@ final class RequestRouter: EnvironmentAccess {
     }
 
     func route(_ request: Request, on handle: RequestHandle) {
-        if gate.requiresClientCertificate, environment.isRoot {
-            gate.setAuthentication(enabled: admission.access.isEnabled)
-        }
         let connection: ConnectionInfo = transport.connectionInfo(of: handle)
         if let rejection = gate.rejection(of: request, from: connection) {
             let audited: AuditedRequest = AuditedRequest(request)

@@ -30,22 +30,19 @@ final class WriteHandler: LoopComponent {
         [(handle: RequestHandle, plan: WritePlan, outcome: Outcome, context: ResponseContext)] = []
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: InFlightRequests, outbox: Outbox, quorum: QuorumMonitor,
-        buffers: ResponseBuffers, responder: Responder, submitter: CommandSubmitter,
-        explainer: WriteExplainer, longPolls: LongPollManager, membershipWaits: MembershipChangeWaits,
+        services: RequestServices, longPolls: LongPollManager, membershipWaits: MembershipChangeWaits,
         coordination: CoordinationHandler, heartbeats: HeartbeatHandler
     ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.inFlight = inFlight
-        self.outbox = outbox
-        self.quorum = quorum
-        self.buffers = buffers
-        self.responder = responder
-        self.submitter = submitter
-        self.explainer = explainer
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        outbox = services.outbox
+        quorum = services.quorum
+        buffers = services.buffers
+        responder = services.responder
+        submitter = services.submitter
+        explainer = services.explainer
         self.longPolls = longPolls
         self.membershipWaits = membershipWaits
         self.coordination = coordination
@@ -87,7 +84,7 @@ final class WriteHandler: LoopComponent {
 
     func write(_ plan: WritePlan, on handle: RequestHandle, mustLog: Bool = false) {
         guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
-        var operation = plan.operation(at: core.node.replica.keyspace.revision)
+        var operation = plan.operation(at: core.keyspace.revision)
         if case .coordinate = operation {
             quorum.addUnreachableMembers(to: &operation)
             if !mustLog, let action = operation.action, servesWithoutLog(action, plan, on: handle) { return }
@@ -95,7 +92,7 @@ final class WriteHandler: LoopComponent {
         if let risk = quorum.quorumRisk(in: operation) {
             return responder.reject(handle, .unsafeMembership, plan.traits, detail: risk)
         }
-        if operation.minLevel > core.node.replica.keyspace.agreedLevel {
+        if operation.minLevel > core.keyspace.agreedLevel {
             if let older = plan.withoutFencing { return write(older, on: handle) }
             return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }

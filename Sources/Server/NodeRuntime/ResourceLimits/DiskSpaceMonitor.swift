@@ -30,6 +30,8 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     var isLogShort: Bool = false
     /// Returns the last entry in the incremental backups; nil if there are none.
     var backedUpIndex: () -> LogIndex? = { nil }
+    /// Called while the disk has room for the node's `DiskReserve`.
+    var onSpareSpace: () -> Void = {}
     /// The free and the desired disk space, while the node relies on the space that it had preallocated.
     private(set) var reserveUse: (free: Int, needed: Int)?
     /// Since when the log uses small segments.
@@ -39,10 +41,10 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     private var nextReclaim: Instant = .zero
     private var reclaimInterval: Instant.TimeAmount = DiskSpaceMonitor.minReclaimInterval
 
-    init(environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, queues: ReplicaQueues) {
-        self.environment = environment
-        self.core = core
-        self.metrics = metrics
+    init(services: RequestServices, queues: ReplicaQueues) {
+        environment = services.environment
+        core = services.core
+        metrics = services.metrics
         self.queues = queues
     }
 
@@ -63,14 +65,14 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     func check() {
         guard let disk = FileSystemSpace(of: configuration.dataDirectory) else { return }
         let budget: DiskBudget = DiskBudget(
-            checkpoint: core.node.replica.keyspace.checkpointBytes, largestNamespace: ledger.largest(\.state),
+            checkpoint: core.keyspace.checkpointBytes, largestNamespace: ledger.largest(\.state),
             relativeSize: account.relativeSize(\.state), node: ledger.total)
         assess(budget, free: disk.free)
         let level: DiskBudget.Level = ledger.diskLevel
         ledger.checkpoints.capacity = level == .ample ? ResourceLedger.concurrentCheckpoints : 1
         if level > .ample {
             // Only a replica's own shortage justifies a gap in its backups.
-            let mayDropLog: Bool = shortage != nil || isBackedUp(core.node.replica.keyspace.appliedIndex)
+            let mayDropLog: Bool = shortage != nil || isBackedUp(core.keyspace.appliedIndex)
             if now >= nextReclaim { reclaim(budget, free: disk.free, at: mayDropLog ? level : .low) }
         } else if shrunkAt != nil, budget.allowsPreallocation(of: ledger.total.preallocation, free: disk.free)
         {
@@ -78,11 +80,8 @@ final class DiskSpaceMonitor: EnvironmentAccess {
             queues.disk.deliver(.resize(segmentBytes: segment))
             queues.checkpoints.deliver(.throttle(true))
         }
-        if environment.isRoot {
-            if !budget.isShort(free: disk.free - DiskReserve.bytes, wasShort: true) {
-                ledger.reserve.allocate()
-            }
-        } else if disk.free > budget.checkpoint {
+        if !budget.isShort(free: disk.free - DiskReserve.bytes, wasShort: true) { onSpareSpace() }
+        if policy.sharesBudgets, disk.free > budget.checkpoint {
             let limit: Int = budget.logLimit(
                 usual: configuration.checkpointLogBytes, volume: disk.total,
                 replicas: ledger.total.replicas - 1)
@@ -95,7 +94,7 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     /// Whether an ordinary checkpoint would advance the log, without removing entries that backups need.
     private var canAdvanceLog: Bool {
         let newest: LogIndex = core.node.replica.checkpoint.position.index
-        return core.node.replica.keyspace.appliedIndex > newest && isBackedUp(newest)
+        return core.keyspace.appliedIndex > newest && isBackedUp(newest)
     }
 
     private func isBackedUp(_ index: LogIndex) -> Bool { backedUpIndex().map { $0 >= index } ?? true }
@@ -142,7 +141,7 @@ final class DiskSpaceMonitor: EnvironmentAccess {
         // Deletions may be queued behind a write that waits for space.
         if isLogShort, core.node.replica.isStalled { ledger.reserve.release() }
         let attempt: Attempt = Attempt(
-            index: core.node.replica.keyspace.appliedIndex, logBytes: metrics.logBytes, level: level)
+            index: core.keyspace.appliedIndex, logBytes: metrics.logBytes, level: level)
         guard attempt != lastAttempt, attempt.index > .zero, !core.node.replica.isCheckpointing else {
             return
         }

@@ -77,7 +77,7 @@ struct ReplicaAdmission {
     }
 
     private static func peerConnections(of replicas: [NamespaceReplica]) -> Int {
-        replicas.reduce(0) { $0 + $1.components.cluster.peerConnections.count }
+        replicas.reduce(0) { $0 + $1.peerConnectionCount }
     }
 
     private static let memoryObstacle: String = "it does not fit in the node's memory"

@@ -37,6 +37,7 @@ final class ResourceLedger {
         total.replace(old, by: new)
         namespaces[namespace, default: ResourceUsage()].replace(old, by: new)
         if namespaces[namespace]?.replicas == 0 { namespaces[namespace] = nil }
+        assert(total.replicas >= 0 && total.state >= 0, "an account returned more than it had")
         peakState = max(peakState, total.state)
     }
 }
@@ -74,7 +75,7 @@ final class ResourceAccount {
     let ledger: ResourceLedger
     private let namespace: String
     /// The replica's group gets one part in this many of each budget that is divided in advance.
-    var divisor: Int = 1
+    var divisor: Int = 1 { didSet { assert(divisor >= 1, "a share is at most the whole budget") } }
     var usage: ResourceUsage = ResourceUsage() {
         didSet { if usage != oldValue { ledger.replace(oldValue, by: usage, in: namespace) } }
     }

@@ -32,22 +32,22 @@ final class ResourceLimitEnforcer: LoopComponent {
     private var usage: ResourceMonitor
     /// Returns the memory that the node's namespace replicas use.
     var namespaceBytes: () -> Int = { 0 }
+    /// Called at most once a minute while the process's memory is low.
+    var onLowMemory: ((NodeLogEvent) -> Void)?
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, doctor: Doctor,
-        inboxes: Inboxes, checkpointQueue: WorkQueue<CheckpointCommand>, buffers: ResponseBuffers,
-        submitter: CommandSubmitter, diskSpace: DiskSpaceMonitor,
+        services: RequestServices, checkpointQueue: WorkQueue<CheckpointCommand>, diskSpace: DiskSpaceMonitor,
         publish: @escaping (ResourcePressure?, ResourcePressure?) -> Void, measureMemory: @escaping () -> Int,
         trimMemory: @escaping () -> Void
     ) {
-        self.environment = environment
-        self.core = core
-        self.transport = transport
-        self.doctor = doctor
-        self.inboxes = inboxes
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        doctor = services.doctor
+        inboxes = services.inboxes
         self.checkpointQueue = checkpointQueue
-        self.buffers = buffers
-        self.submitter = submitter
+        buffers = services.buffers
+        submitter = services.submitter
         self.diskSpace = diskSpace
         self.publish = publish
         self.measureMemory = measureMemory
@@ -87,7 +87,7 @@ final class ResourceLimitEnforcer: LoopComponent {
     func beginCheckpoint(_ command: CheckpointCommand) {
         usage.frozenState = stateBytes
         usage.usedAtFreeze = usage.used
-        guard !environment.isRoot else { return checkpointQueue.deliver(command) }
+        guard policy.sharesBudgets else { return checkpointQueue.deliver(command) }
         ledger.checkpoints.enqueue(for: account) { [checkpointQueue] in checkpointQueue.deliver(command) }
     }
 
@@ -116,8 +116,8 @@ final class ResourceLimitEnforcer: LoopComponent {
 
     /// Whether a check can wait, because there is no shortage, new write or unsent response.
     private var isIdle: Bool {
-        (now < usage.nextIdleCheck || core.node.replica.raft.isQuiescent)
-            && usage.checkedIndex == core.node.replica.keyspace.appliedIndex
+        (now < usage.nextIdleCheck || core.raft.isQuiescent)
+            && usage.checkedIndex == core.keyspace.appliedIndex
             && !usage.hasPressure && hasSettledWrites && buffers.byteCount == 0
             && usage.checkedDivisor == account.divisor && ledger.conditions.isEmpty
             && core.sharedAllowance?.isDepleted != true
@@ -130,10 +130,10 @@ final class ResourceLimitEnforcer: LoopComponent {
     }
 
     private func updateAccount() {
-        if usage.checkedIndex != core.node.replica.keyspace.appliedIndex || account.usage.replicas == 0 {
+        if usage.checkedIndex != core.keyspace.appliedIndex || account.usage.replicas == 0 {
             account.usage = ResourceUsage(
-                replicas: 1, state: stateBytes, history: core.node.replica.keyspace.historyBytes,
-                memory: core.node.replica.keyspace.memoryUsage.total + MemoryBudget.replicaUse,
+                replicas: 1, state: stateBytes, history: core.keyspace.historyBytes,
+                memory: core.keyspace.memoryUsage.total + MemoryBudget.replicaUse,
                 preallocation: 2 * configuration.logLimits.segmentBytes)
         }
         usage.rank(account)
@@ -146,7 +146,7 @@ final class ResourceLimitEnforcer: LoopComponent {
     private func check() {
         updateAccount()
         usage.nextIdleCheck = now + ResourceMonitor.idleCheckInterval
-        usage.checkedIndex = core.node.replica.keyspace.appliedIndex
+        usage.checkedIndex = core.keyspace.appliedIndex
         usage.nextCheck = now + ResourceMonitor.checkInterval
         usage.expireReports(at: now)
         checkMemory()
@@ -157,10 +157,10 @@ final class ResourceLimitEnforcer: LoopComponent {
         }
         diskSpace.check()
         usage.diskPressure = diskSpace.shortage
-        let leader = core.node.replica.raft.leader
+        let leader = core.raft.leader
         let isLeader = leader == memberList.localID
         let shortage = usage.findClusterPressure(
-            leader: leader, localID: memberList.localID, voters: core.node.replica.raft.configuration.voters)
+            leader: leader, localID: memberList.localID, voters: core.raft.configuration.voters)
         if (shortage?.kind == .disk) != (usage.clusterPressure?.kind == .disk) {
             core.node.setDisksFull(shortage?.kind == .disk, at: now, wall: wall)
         }
@@ -169,7 +169,7 @@ final class ResourceLimitEnforcer: LoopComponent {
         let own: Int = usage.localAllowance(state: ledger.total.state)
         let shared: Int = clusterAllowance
         var bytes: Int = shortage == nil ? min(own, shared) : 0
-        if isPlanted(.namespaceIgnoresMemory), !environment.isRoot { bytes = usage.budget.limit }
+        if isPlanted(.namespaceIgnoresMemory), policy.sharesBudgets { bytes = usage.budget.limit }
         usage.earlyCheck = shortage == nil && own < min(shared, 64 << 20) ? now + .milliseconds(5) : .never
         core.node.allowWrites(bytes: bytes, reserve: usage.memoryReserve, at: now, wall: wall)
         core.sharedAllowance?.renew(bytes: bytes)
@@ -210,12 +210,12 @@ final class ResourceLimitEnforcer: LoopComponent {
     }
 
     /// The approximate size of the store in bytes.
-    private var stateBytes: Int { core.node.replica.keyspace.stateBytes }
+    private var stateBytes: Int { core.keyspace.stateBytes }
 
     private var clusterAllowance: Int {
         usage.clusterAllowance(
             state: account.namespaceUsage.state,
-            smallestLimit: core.node.replica.keyspace.coordination.budget.memoryLimit)
+            smallestLimit: core.keyspace.coordination.budget.memoryLimit)
     }
 
     /// Called when a checkpoint has been written or has failed.
@@ -298,25 +298,25 @@ final class ResourceLimitEnforcer: LoopComponent {
                 return true
             }
         }
-        return history.exceeds(maxBytes: Int(clamping: core.node.replica.keyspace.historyBounds.maximumBytes))
+        return history.exceeds(maxBytes: Int(clamping: core.keyspace.historyBounds.maximumBytes))
     }
 
     /// Compacts the older half of the revision history, to free memory before writes have to be rejected.
     /// Each further call halves what is left.
     private func compactHistory() {
-        guard let revision = core.node.replica.keyspace.middleOfHistory else { return }
+        guard let revision = core.keyspace.middleOfHistory else { return }
         usage.nextCompaction = now + .seconds(1)
         propose(.compact(revision))
     }
 
     private func proposeCacheBudget() {
         if let trim = usage.planner.outcomeTrim(
-            for: core.node.replica.keyspace, divisor: account.divisor, at: now)
+            for: core.keyspace, divisor: account.divisor, at: now)
         {
             propose(.act(trim))
         }
         let proposal = usage.planner.proposal(
-            for: core.node.replica.keyspace, peers: memberList.peers.map(\.id),
+            for: core.keyspace, peers: memberList.peers.map(\.id),
             isMemoryFull: usage.clusterPressure?.kind == .memory,
             areDisksFull: account.condition.areDisksFull, divisor: account.divisor, at: now)
         if let proposal { propose(.act(SetCacheBudget { $0.budget = proposal })) }
@@ -334,7 +334,7 @@ final class ResourceLimitEnforcer: LoopComponent {
         (counted[.inboxes], counted[.responses]) = (inboxes.byteCount, buffers.byteCount)
         counted[.namespaces] = namespaceBytes()
         return MemoryBreakdown(
-            counted: counted, used: usage.used, caches: core.node.replica.keyspace.coordination.budget,
+            counted: counted, used: usage.used, caches: core.keyspace.coordination.budget,
             entryCache: core.node.replica.limits.entryCacheBytes, inboxes: inboxes.capacity,
             responses: buffers.limit)
     }
@@ -348,10 +348,10 @@ final class ResourceLimitEnforcer: LoopComponent {
                 "writes that add data are rejected: \($0.message(in: configuration.namespace))"
             }
             report(.warning(message ?? "memory is available again: writes are accepted"))
-        } else if environment.isRoot, usage.used >= usage.budget.warning, now >= usage.nextWarning {
+        } else if let onLowMemory, usage.used >= usage.budget.warning, now >= usage.nextWarning {
             usage.nextWarning = now + .seconds(60)
             let used = usage.used
-            report(
+            onLowMemory(
                 .warning(
                     "memory is running low: \(mebibytes(used)) of "
                         + "\(mebibytes(usage.budget.limit)) are in use; at "

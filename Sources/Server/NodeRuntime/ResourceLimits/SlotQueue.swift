@@ -36,6 +36,7 @@ final class SlotQueue {
 
     private func advance() {
         while running.count < capacity, !waiting.isEmpty {
+            assert(!running.contains(waiting[0].owner), "a replica has at most one slot")
             running.insert(waiting[0].owner)
             waiting.removeFirst().start()
         }

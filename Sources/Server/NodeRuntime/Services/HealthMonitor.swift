@@ -31,7 +31,7 @@ final class HealthMonitor: LoopComponent {
     private let submitter: CommandSubmitter
     private let metrics: NodeMetrics
     private let doctor: Doctor
-    private let mailbox: Mailbox<NodeInput>
+    private let mailbox: Mailbox<ReplicaInput>
     private let probes: ProbeService
     private var phase = Phase.following
     private var checks = CheckScheduler(maxProbes: 0)
@@ -46,7 +46,7 @@ final class HealthMonitor: LoopComponent {
 
     init(
         core: ReplicaCore, submitter: CommandSubmitter, metrics: NodeMetrics, doctor: Doctor,
-        mailbox: Mailbox<NodeInput>, probes: ProbeService
+        mailbox: Mailbox<ReplicaInput>, probes: ProbeService
     ) {
         self.probes = probes
         (environment, self.core, self.submitter) = (core.environment, core, submitter)
@@ -62,18 +62,18 @@ final class HealthMonitor: LoopComponent {
     /// Forgets all measurements. Called when the role changes or a snapshot replaces the state.
     func restart() {
         epoch += 1
-        isActive = core.node.replica.raft.role == .leader
+        isActive = core.isLeader
         phase = isActive ? .loading(after: nil) : .following
         (prober, isCommitting, lastTurn, doctor.healthChecks) = (nil, false, now, nil)
         let limit = min(ProbeSession.maxProbes, ProcessLimits.raiseDescriptorLimit(0) / 16)
-        checks = CheckScheduler(maxProbes: environment.isRoot ? limit : limit / 8)
+        checks = CheckScheduler(maxProbes: limit / policy.probeDivisor)
     }
 
     func instanceChanged(_ key: InstanceKey) {
         if case .following = phase { return }
         guard hasCaughtUp else { return }
         if !isActive { (isActive, lastTurn) = (true, now) }
-        checks.track(core.node.replica.keyspace.instance(key)?.checks ?? [], of: key, at: now)
+        checks.track(core.keyspace.instance(key)?.checks ?? [], of: key, at: now)
     }
 
     func finishProbes(_ reports: [ProbeReport], epoch: UInt64) {
@@ -90,7 +90,7 @@ final class HealthMonitor: LoopComponent {
         }
     }
 
-    private var hasCaughtUp: Bool { core.node.replica.keyspace.appliedTerm == core.node.replica.raft.term }
+    private var hasCaughtUp: Bool { core.keyspace.appliedTerm == core.raft.term }
 
     private var deadline: Instant {
         if case .loading = phase { return hasCaughtUp ? .zero : .never }
@@ -118,7 +118,7 @@ final class HealthMonitor: LoopComponent {
 
     private func load(after cursor: InstanceKey?) {
         guard hasCaughtUp else { return }
-        let page = core.node.replica.keyspace.allInstances(after: cursor, limit: Self.batchSize)
+        let page = core.keyspace.allInstances(after: cursor, limit: Self.batchSize)
         for instance in page { checks.track(instance.checks, of: instance.key, at: now, isInherited: true) }
         phase = page.last.map { .loading(after: $0.key) } ?? .leading
     }
@@ -142,7 +142,7 @@ final class HealthMonitor: LoopComponent {
 
     private func confirmQuorum() {
         isCommitting = true
-        let (term, deadline) = (core.node.replica.raft.term, now + Self.maxGap)
+        let (term, deadline) = (core.raft.term, now + Self.maxGap)
         let token = core.pending.insert(
             .continuation { [weak self, epoch] failure in
                 guard let self, epoch == self.epoch else { return }
@@ -162,7 +162,7 @@ final class HealthMonitor: LoopComponent {
             guard case .success(.coordinated) = result else { return restart() }
             (isCommitting, nextTick) = (false, now)
             for key in verdicts.filter({ $0.status == nil }).map(\.instance)
-            where core.node.replica.keyspace.instance(key) == nil {
+            where core.keyspace.instance(key) == nil {
                 report(
                     .notice("deregistered '\(key.id)' of the service \(key.service): a check stayed critical")
                 )

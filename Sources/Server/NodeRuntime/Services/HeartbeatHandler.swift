@@ -65,7 +65,7 @@ final class HeartbeatHandler: LoopComponent {
     private func repetition(
         of action: UpdateCheck, by caller: ResolvedPrincipal?
     ) -> (version: UInt64, result: InstanceChange)? {
-        let keyspace = core.node.replica.keyspace
+        let keyspace = core.keyspace
         if keyspace.access.isEnabled {
             guard let authorizer = caller.map({ permissions.authorizer($0.principal) }),
                 authorizer.rejection(of: action.requiredPermissions(in: keyspace, by: authorizer) ?? [])

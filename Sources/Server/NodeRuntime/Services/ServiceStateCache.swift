@@ -19,7 +19,7 @@ final class ServiceStateCache: EnvironmentAccess {
 
     init(core: ReplicaCore) { (environment, self.core) = (core.environment, core) }
 
-    func index(of view: ServiceView) -> UInt64 { core.node.replica.keyspace.serviceIndex(view.service) }
+    func index(of view: ServiceView) -> UInt64 { core.keyspace.serviceIndex(view.service) }
 
     /// Whether a watch should wait, so that a large service that keeps changing can't occupy the event loop.
     func shouldDefer(_ view: ServiceView) -> Bool {
@@ -30,7 +30,7 @@ final class ServiceStateCache: EnvironmentAccess {
         let index = index(of: view)
         if let state = states[view], state.index == index { return state.bytes }
         let start = Clock.now()
-        let bytes = view.render(core.node.replica.keyspace)
+        let bytes = view.render(core.keyspace)
         if view.format != nil {
             busyUntil = max(busyUntil, start) + min((Clock.now() - start) * 5, .seconds(1))
         }

@@ -6,10 +6,8 @@ import Platform
 import Primitives
 import Replication
 
-/// A message from another thread to the node loop.
-enum NodeInput: Sendable {
-    /// Discovery has found a running cluster. This empty node must restart to enter it under another node ID.
-    case clusterFound
+/// A message to a replica from one of its workers.
+enum ReplicaInput: Sendable {
     /// A report from the log worker, with the time spent writing and syncing.
     case log(LogReport, duration: Instant.TimeAmount)
     /// A report from the checkpoint worker.
@@ -20,26 +18,16 @@ enum NodeInput: Sendable {
     case fatal(String)
     /// A report from the peer transport.
     case peer(PeerReport)
-    /// The `host:port` in a peer's URL resolves to these addresses.
-    case addresses(NodeID, authority: String, [SocketAddress])
-    /// The host name in a peer's URL was looked up.
-    case lookup(NodeID, index: String, duration: Instant.TimeAmount, isFound: Bool)
     /// HTTP and TCP health checks have ended.
     case probes([ProbeReport], epoch: UInt64)
-    /// A password was hashed.
-    case password(PasswordResult)
     /// A large response has been rendered.
     case read(LongReadResult)
     /// A backup was read for a client.
     case backup(BackupReport)
     /// A scheduled backup has started, finished or failed.
     case scheduledBackup(BackupProgress?, failure: String?)
-    /// Files with certificates or keys have changed.
-    case secrets(SecretReloader.Event)
     /// An incremental backup file was written, or failed.
     case incrementalBackup(upTo: LogIndex?, failure: String?)
-    /// The audit log has failed, recovered or been reopened.
-    case audit(NodeLogEvent)
     /// The digest of a state copy for the consistency check; nil if hashing was aborted.
     case hashed(DigestRound, UInt64?)
 }

@@ -1,0 +1,60 @@
+import API
+import Admission
+import BackupStorage
+import Clocks
+import Consensus
+import Diagnostics
+import DiskIO
+import FaultInjection
+import Gossip
+import HTTP
+import HTTPServer
+import Links
+import NodeCore
+import PeerTransport
+import Platform
+import Primitives
+import Replication
+import Store
+import TLS
+import Telemetry
+import WAL
+import Watches
+import Workers
+
+/// Passes the audit records of all replicas to the audit streams and the audit file.
+final class AuditPublisher: LoopComponent {
+    let environment: NodeEnvironment
+    private let auditor: AuditRecorder
+    private let streams: Streams
+    private let gate: ConnectionAdmission
+    private let auditTrail: AuditTrail
+    private let auditFile: AuditFile?
+    private var publishedPosition: UInt64 = 0
+
+    init(services: RequestServices) {
+        environment = services.environment
+        auditor = services.auditor
+        streams = services.streams
+        gate = services.gate
+        auditTrail = services.auditTrail
+        auditFile = services.shared.auditFile
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.admission) { [self] in if gate.hasRejections { auditor.recordEarlyRejections() } }
+        scheduler.on(.idle) { [self] in publish() }
+    }
+
+    private func publish() {
+        auditTrail.flushBursts(at: wall)
+        let position: UInt64 = auditTrail.lastPosition
+        guard position != publishedPosition else { return }
+        assert(position > publishedPosition, "positions in the audit trail only increase")
+        publishedPosition = position
+        streams.wake(.audit)
+        guard let records = auditTrail.unwritten, !records.isEmpty else { return }
+        auditFile?.post(records)
+        auditTrail.markWritten()
+    }
+}

@@ -1,0 +1,46 @@
+import API
+import Admission
+import BackupStorage
+import Clocks
+import Consensus
+import Diagnostics
+import DiskIO
+import FaultInjection
+import Gossip
+import HTTP
+import HTTPServer
+import Links
+import NodeCore
+import PeerTransport
+import Platform
+import Primitives
+import Replication
+import Store
+import TLS
+import Telemetry
+import WAL
+import Watches
+import Workers
+
+/// Measures and trims the process's memory for many replicas, without repeating the work for each.
+final class SharedMemoryGauge {
+    private var sample = (bytes: 0, validUntil: Instant.zero)
+    private var nextTrim = Instant.zero
+
+    func used() -> Int {
+        let now = Clock.now()
+        if now >= sample.validUntil { sample = (Memory.used(), now + .milliseconds(2)) }
+        return sample.bytes
+    }
+
+    /// Returns false if it is too early for another trim.
+    @discardableResult func trim() -> Bool {
+        let start = Clock.now()
+        guard start >= nextTrim else { return false }
+        Memory.trim()
+        let end = Clock.now()
+        // Trimming a large heap is slow, so it may take only a tenth of the event loop's time.
+        (nextTrim, sample.validUntil) = (end + (end - start) * 10, .zero)
+        return true
+    }
+}

@@ -1,0 +1,53 @@
+import Admission
+import NodeCore
+import Primitives
+import Store
+import Testing
+
+@testable import NodeRuntime
+
+/// Plays the root replica's side of the link.
+@Suite final class AccessMirrorTests {
+    private let root: ComponentHarness
+    private let replica: ComponentHarness
+    private var sent: [RootRequest] = []
+    private lazy var link = RootLink(snapshot: snapshot()) { [unowned self] in sent.append($0) }
+    private lazy var mirror = AccessMirror(services: replica.services, root: link, namespace: "orders")
+
+    init() throws {
+        root = try ComponentHarness()
+        replica = try ComponentHarness()
+        mirror.register(with: replica.scheduler)
+    }
+
+    private func snapshot() -> RootSnapshot {
+        RootSnapshot(
+            of: root.core, addresses: [:], freshness: CatalogueFreshness(at: .zero), servesClients: true)
+    }
+
+    @Test func `a verdict reaches its own caller, in the replica's next turn`() throws {
+        var rejected: [String] = []
+        for user in ["ann", "bob"] {
+            mirror.verify(Redacted([1]), of: user, from: "127.0.0.1") {
+                if case .wrong = $0 { rejected.append(user) }
+            }
+        }
+        guard case .verifyPassword(let id, _, "bob", _, _)? = sent.last else { throw UnexpectedPlan() }
+        mirror.receive(.verdict(id: id, .wrong))
+        #expect(rejected.isEmpty && replica.scheduler.nextDeadline == .zero)
+        replica.scheduler.run(.timers)
+        #expect(rejected == ["bob"])
+    }
+
+    @Test func `a call waits for the version that the root replica reports, but not forever`() throws {
+        var hasResumed = false
+        mirror.catchUp { hasResumed = true }
+        guard case .catchUp(let id)? = sent.last else { throw UnexpectedPlan() }
+        mirror.receive(.caughtUp(id: id, accessVersion: 7))
+        replica.scheduler.run(.timers)
+        #expect(!hasResumed)
+        replica.advance(by: .seconds(1))
+        replica.scheduler.run(.timers)
+        #expect(hasResumed)
+    }
+}
