@@ -129,7 +129,7 @@ let package = Package(
         target("Server/Workers", ["Primitives", "Platform"]),
         target("Server/Telemetry", ["Primitives", "Platform", log]),
 
-        // Node
+        // Protocols of clients and peers
         target("Server/HTTPServer", ["Primitives", "HTTP", "Platform", "TLS"]),
         target("Server/PeerTransport", ["Primitives", "Platform", "Curl"]),
         target(
@@ -151,16 +151,85 @@ let package = Package(
             ["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography", "Admission"], pure),
         target(
             "Server/EtcdAPI", ["Primitives", "JSON", "Store", "Watches", "Cryptography", "Admission"], pure),
+
+        // The running node
         target(
-            "Server/NodeRuntime",
+            "Node/NodeSettings",
+            ["BackupStorage", "DNS", "Links", "Platform", "Primitives", "Store", "TLS", "WAL"]),
+        target(
+            "Node/NodeStorage",
             [
-                "DNS",
-                "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
-                "ConsulAPI",
-                "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
-                "Watches", "Cryptography", "GRPC", "EtcdAPI", "Admission",
-                "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Workers", "DiskIO",
-                "BackupStorage",
+                "API", "Admission", "BackupStorage", "Consensus", "Cryptography", "Diagnostics", "DiskIO",
+                "NodeCore", "NodeSettings", "Platform", "Primitives", "Replication", "Store", "Telemetry",
+                "WAL", "Workers",
+            ]),
+        target(
+            "Node/PeerAuthentication",
+            [
+                "Cryptography", "Curl", "HTTP", "JSON", "Links", "NodeSettings", "Platform", "Primitives",
+                "Store", "TLS",
+            ]),
+        target(
+            "Node/ClusterDiscovery",
+            [
+                "Curl", "DiskIO", "JSON", "NodeSettings", "NodeStorage", "PeerAuthentication", "Platform",
+                "Primitives", "Store",
+            ]),
+        target(
+            "Node/NodeServices",
+            [
+                "API", "Admission", "Clocks", "ClusterDiscovery", "Cryptography", "Curl", "Diagnostics",
+                "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "Links", "NodeCore",
+                "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform",
+                "Primitives", "Replication", "Store", "TLS", "Telemetry", "WatchProtocol", "Wire", "Workers",
+            ]),
+        target(
+            "Node/ReplicaRuntime",
+            [
+                "API", "Admission", "BackupStorage", "Clocks", "Consensus", "ConsulAPI", "DNS", "Diagnostics",
+                "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore",
+                "NodeServices", "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport",
+                "Platform", "Primitives", "Replication", "Store", "TLS", "Telemetry", "WAL", "WatchProtocol",
+                "Watches", "Wire", "Workers",
+            ]),
+        target(
+            "Node/NamespaceRuntime",
+            [
+                "Admission", "Consensus", "DiskIO", "HTTP", "NodeCore", "NodeServices", "NodeSettings",
+                "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
+                "ReplicaRuntime", "Replication", "Store", "WAL",
+            ]),
+        target(
+            "Node/RootRuntime",
+            [
+                "API", "Admission", "Clocks", "ClusterDiscovery", "Consensus", "Cryptography", "Diagnostics",
+                "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
+                "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
+                "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol", "Watches",
+            ]),
+        target(
+            "Node/NamespaceHosting",
+            [
+                "API", "Admission", "Consensus", "Diagnostics", "DiskIO", "FaultInjection", "Gossip", "HTTP",
+                "HTTPServer", "JSON", "NamespaceRuntime", "NodeCore", "NodeServices", "NodeSettings",
+                "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
+                "ReplicaRuntime", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol", "Workers",
+            ]),
+        target(
+            "Node/APIPorts",
+            [
+                "API", "Admission", "Consensus", "ConsulAPI", "Cryptography", "DNS", "EtcdAPI", "GRPC",
+                "HTTP", "HTTPServer", "JSON", "NamespaceHosting", "NamespaceRuntime", "NodeCore",
+                "NodeServices", "NodeSettings", "Platform", "Primitives", "ReplicaRuntime", "Replication",
+                "RootRuntime", "Store", "Telemetry",
+            ]),
+        target(
+            "Node/NodeRuntime",
+            [
+                "API", "APIPorts", "Admission", "ClusterDiscovery", "Consensus", "Curl", "DiskIO", "HTTP",
+                "HTTPServer", "NamespaceHosting", "NodeCore", "NodeServices", "NodeSettings", "NodeStorage",
+                "PeerAuthentication", "PeerTransport", "Platform", "Primitives", "ReplicaRuntime",
+                "Replication", "RootRuntime", "Store", "TLS", "WAL", "Wire",
             ]),
 
         // Client library and command line
@@ -187,7 +256,8 @@ let package = Package(
             [
                 "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
                 "Commands",
-                arguments, log, "NodeRuntime", "TLS",
+                arguments, log, "TLS", "ClusterDiscovery", "NodeRuntime", "NodeSettings", "NodeStorage",
+                "PeerAuthentication",
             ]),
 
         // Verification: the same state machines in virtual time, and checkers of client histories
@@ -247,7 +317,7 @@ let package = Package(
         tests(
             "ParleyClient",
             [
-                "parley", "Bench", "Commands", "CLISupport", "NodeRuntime", "Telemetry", "Platform", "JSON",
+                "parley", "Bench", "Commands", "CLISupport", "Telemetry", "NodeSettings", "Platform", "JSON",
                 "Primitives",
                 arguments,
             ]),
@@ -260,12 +330,12 @@ let package = Package(
         tests(
             "NodeRuntime",
             [
-                "NodeCore", "API", "Clocks", "Consensus", "Curl", "FaultInjection", "Gossip", "HTTP",
-                "HTTPServer",
-                "Links", "Diagnostics", "PeerTransport", "Workers", "DiskIO", "BackupStorage",
-                "Platform", "Primitives", "Replication", "Cryptography", "Store", "WAL", "WatchProtocol",
-                "Watches",
-                "Wire", "TLS", "Admission",
+                "API", "Admission", "BackupStorage", "Clocks", "ClusterDiscovery", "Consensus",
+                "Cryptography", "Curl", "Diagnostics", "DiskIO", "FaultInjection", "Gossip", "HTTP",
+                "HTTPServer", "JSON", "Links", "NamespaceRuntime", "NodeCore", "NodeServices", "NodeSettings",
+                "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
+                "ReplicaRuntime", "Replication", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol",
+                "Watches", "Wire", "Workers",
             ]),
         tests("Linearizability", ["JSON", "Primitives"]),
         tests(

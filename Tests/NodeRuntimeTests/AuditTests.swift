@@ -9,7 +9,9 @@ import Synchronization
 import Testing
 import WatchProtocol
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import NodeSettings
+@testable import ReplicaRuntime
 
 private let api = HTTPAPI(
     settings: HTTPAPI.Settings(

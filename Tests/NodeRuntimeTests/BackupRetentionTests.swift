@@ -7,7 +7,9 @@ import Testing
 import WAL
 
 @testable import BackupStorage
-@testable import NodeRuntime
+@testable import NodeSettings
+@testable import NodeStorage
+@testable import ReplicaRuntime
 
 private func minute(_ number: Int) -> WallTime {
     WallTime(milliseconds: 1_800_000_000_000 + Int64(number) * 60_000)

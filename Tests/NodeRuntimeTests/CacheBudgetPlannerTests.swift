@@ -2,7 +2,8 @@ import Primitives
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeSettings
+@testable import ReplicaRuntime
 
 @Suite struct CacheBudgetPlannerTests {
     private struct Leader {

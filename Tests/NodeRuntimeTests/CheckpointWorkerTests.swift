@@ -8,7 +8,7 @@ import Store
 import Testing
 import WAL
 
-@testable import NodeRuntime
+@testable import ReplicaRuntime
 
 @Suite(.timeLimit(.minutes(1))) struct CheckpointWorkerTests {
     private struct Written {

@@ -3,7 +3,7 @@ import Links
 import Primitives
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
 
 @Suite struct DatagramCipherTests {
     private let first = [UInt8](repeating: 1, count: 16), second = [UInt8](repeating: 2, count: 16)

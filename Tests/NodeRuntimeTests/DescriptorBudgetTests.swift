@@ -1,6 +1,6 @@
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
 
 @Suite struct DescriptorBudgetTests {
     @Test(arguments: [(12_000, 12_224, 12_000), (12_000, 1024, 800), (200, 1024, 200), (12_000, 100, 16)])

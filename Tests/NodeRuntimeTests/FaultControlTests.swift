@@ -4,7 +4,8 @@ import HTTP
 import Primitives
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import NodeSettings
 
 @Suite struct FaultControlTests {
     private let memberList: MemberList

@@ -6,8 +6,6 @@ import Primitives
 import Synchronization
 import WAL
 
-@testable import NodeRuntime
-
 /// The real disk, with faults that a test switches on and off from another thread.
 final class FaultyDisk: Disk, Sendable {
     struct Faults {

@@ -8,7 +8,8 @@ import Testing
 import WAL
 
 @testable import BackupStorage
-@testable import NodeRuntime
+@testable import NodeSettings
+@testable import NodeStorage
 
 private let cluster: ClusterID = ClusterID(7)
 

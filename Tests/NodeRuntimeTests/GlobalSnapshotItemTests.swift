@@ -6,7 +6,7 @@ import Replication
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
 
 @Suite struct `Encoding of inbox messages and global snapshot items` {
     private let cuts = [

@@ -5,7 +5,9 @@ import Store
 import Testing
 
 @testable import BackupStorage
-@testable import NodeRuntime
+@testable import NodeSettings
+@testable import NodeStorage
+@testable import ReplicaRuntime
 
 /// A log whose entry number `n` sets the key `n` to `label`, at second `n` after `start`.
 private struct History {

@@ -2,7 +2,8 @@ import Primitives
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import ReplicaRuntime
 
 @Suite struct LeaseHoldsTests {
     private func handle(_ slot: Int) -> RequestHandle { RequestHandle(slot: UInt32(slot), generation: 1) }

@@ -7,7 +7,8 @@ import Testing
 import WAL
 import Workers
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import ReplicaRuntime
 
 @Suite(.timeLimit(.minutes(1))) struct LogWorkerTests {
     private let directory: TemporaryDirectory

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import NodeRuntime
+@testable import ReplicaRuntime
 
 @Suite struct MemberLevelsTests {
     @Test func `the common format level is the minimum, once every member has reported`() {

@@ -5,7 +5,9 @@ import Replication
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import NodeSettings
+@testable import ReplicaRuntime
 
 @Suite struct NodeBudgetTests {
     private let ledger: ResourceLedger = ResourceLedger(directory: "unused")

@@ -5,7 +5,7 @@ import Replication
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
 
 @Suite struct `Messages that were sent` {
     private let outbox = Outbox()

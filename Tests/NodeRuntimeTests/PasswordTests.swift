@@ -4,7 +4,8 @@ import Primitives
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import RootRuntime
 
 @Suite struct `Passwords` {
     private static func bytes(_ text: String) -> Redacted { Redacted(Array(text.utf8)) }

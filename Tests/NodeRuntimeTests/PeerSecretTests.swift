@@ -1,6 +1,6 @@
 import Testing
 
-@testable import NodeRuntime
+@testable import PeerAuthentication
 
 @Suite struct PeerSecretTests {
     private func summary(_ text: String, _ createdAt: Int64, isConfidential: Bool = false)

@@ -5,7 +5,7 @@ import Testing
 import WAL
 
 @testable import BackupStorage
-@testable import NodeRuntime
+@testable import NodeStorage
 
 @Suite struct FilePermissionTests {
     private let directory: TemporaryDirectory

@@ -3,7 +3,6 @@ import Testing
 import WAL
 
 @testable import DiskIO
-@testable import NodeRuntime
 
 @Suite struct PosixDiskTests {
     private let disk = PosixDisk()

@@ -6,7 +6,9 @@ import Primitives
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeSettings
+@testable import NodeStorage
+@testable import ReplicaRuntime
 
 private func ids(_ numbers: [UInt64]) -> [NodeID] { numbers.map { NodeID($0) } }
 

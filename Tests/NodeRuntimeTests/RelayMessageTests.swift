@@ -3,7 +3,7 @@ import HTTPServer
 import Primitives
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
 
 @Suite struct RelayMessageTests {
     private let bytes = RelayMessage(

@@ -3,7 +3,8 @@ import Primitives
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeSettings
+@testable import NodeStorage
 
 @Suite struct ReplicaDirectoryTests {
     @Test(

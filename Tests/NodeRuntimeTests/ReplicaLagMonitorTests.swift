@@ -2,7 +2,8 @@ import Primitives
 import Testing
 
 @testable import Consensus
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import ReplicaRuntime
 
 /// Tests the detection of lagging replicas, by the leader and from peers' reports.
 @Suite struct ReplicaLagMonitorTests {

@@ -1,7 +1,9 @@
 import Primitives
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import NodeSettings
+@testable import ReplicaRuntime
 
 @Suite struct ResourceMonitorTests {
     private let own = NodeID(1)

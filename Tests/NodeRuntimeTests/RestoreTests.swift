@@ -9,6 +9,8 @@ import Testing
 import WAL
 
 @testable import NodeRuntime
+@testable import NodeSettings
+@testable import NodeStorage
 
 @Suite struct RestoreTests {
     private let directory: TemporaryDirectory

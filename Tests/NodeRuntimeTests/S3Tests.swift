@@ -2,7 +2,6 @@ import Primitives
 import Testing
 
 @testable import BackupStorage
-@testable import NodeRuntime
 
 @Suite struct S3Tests {
     private func location(_ url: String, _ variables: [String: String] = [:]) throws -> String {

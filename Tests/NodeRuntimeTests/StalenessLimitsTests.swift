@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-@testable import NodeRuntime
+@testable import ReplicaRuntime
 
 @Suite struct StalenessLimitsTests {
     private var limits = StalenessLimits(electionTimeout: .milliseconds(500))

@@ -1,7 +1,8 @@
 import Primitives
 import Testing
 
-@testable import NodeRuntime
+@testable import ClusterDiscovery
+@testable import NodeSettings
 
 @Suite struct StartPlannerTests {
     private static func url(_ name: String) -> String { "http://\(name):1" }

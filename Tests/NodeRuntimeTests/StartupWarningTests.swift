@@ -2,7 +2,7 @@ import Primitives
 import TLS
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeSettings
 
 @Suite struct StartupWarningTests {
     private let plain = NodeConfiguration(name: "n1", listen: ":7071", dataDirectory: "data", members: [])

@@ -3,7 +3,7 @@ import Clocks
 import Primitives
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
 
 @Suite struct `Participant state history` {
     private func state(_ time: Int64, bytes: Int = 1) -> ParticipantState {

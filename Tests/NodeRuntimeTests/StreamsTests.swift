@@ -4,7 +4,8 @@ import Store
 import Testing
 import WatchProtocol
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import ReplicaRuntime
 
 @Suite struct StreamsTests {
     /// Emits its lines in order or, for a state, only the last one.

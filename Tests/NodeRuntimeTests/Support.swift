@@ -14,7 +14,8 @@ import Testing
 import WAL
 import Workers
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import ReplicaRuntime
 
 /// A temporary directory that is deleted with its owner.
 final class TemporaryDirectory {

@@ -8,7 +8,8 @@ import Testing
 
 // Tests the logging of traced requests and the timings for `?explain`.
 @testable import API
-@testable import NodeRuntime
+@testable import NodeSettings
+@testable import ReplicaRuntime
 
 @Suite struct TracedRequestTests {
     private func traced(_ change: (inout TracedRequest) -> Void = { _ in }) throws -> TracedRequest {

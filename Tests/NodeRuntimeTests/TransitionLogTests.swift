@@ -8,7 +8,7 @@ import Testing
 import WatchProtocol
 import Watches
 
-@testable import NodeRuntime
+@testable import ReplicaRuntime
 
 @Suite struct `Transition log` {
     private let trail = TransitionLog(process: 0x10)

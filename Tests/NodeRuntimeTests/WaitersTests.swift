@@ -5,7 +5,8 @@ import Primitives
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import ReplicaRuntime
 
 @Suite struct WaitersTests {
     private let waiters = Waiters()

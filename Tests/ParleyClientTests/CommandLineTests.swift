@@ -1,6 +1,6 @@
 import ArgumentParser
 import CLISupport
-import NodeRuntime
+import NodeSettings
 import ParleyClient
 import Primitives
 import Synchronization

@@ -1,6 +1,6 @@
 import ArgumentParser
 import CLISupport
-import NodeRuntime
+import NodeSettings
 import Testing
 
 @testable import parley

@@ -2,13 +2,13 @@ import Testing
 
 /// Keeps the event loop from growing back into one class that holds everything.
 @Suite struct EventLoopTests {
-    private static let files = Repository.sources.filter { $0.isSwift && $0.path.contains("/NodeRuntime/") }
+    private static let files = Repository.sources.filter { $0.isSwift && $0.path.hasPrefix("Sources/Node/") }
 
     /// The stored properties that a top-level class declares, one per line.
     private static func storedProperties(ofClassAt index: Int, in lines: [Substring]) -> [Substring] {
         lines[index...].prefix { $0 != "}" }.filter { line in
             let modifiers: [Substring] = [
-                "private", "private(set)", "fileprivate", "unowned", "weak", "lazy",
+                "package", "private", "private(set)", "fileprivate", "unowned", "weak", "lazy",
             ]
             let keyword = line.split(separator: " ").first { !modifiers.contains($0) }
             let isComputed = line.contains(" {") && !line.contains(" = ")
@@ -28,10 +28,25 @@ import Testing
         #expect((1...6).contains(parts.count))
     }
 
-    @Test(arguments: ["dns", "consul", "etcd", "relay", "namespace", "backup"])
+    @Test(arguments: [
+        "dns", "consul", "etcd", "relay", "namespace", "backup", "gossip", "doctor", "discovery",
+    ])
     func `NodeLoop names no feature`(feature: String) throws {
         let file: SourceFile = try #require(Self.files.first { $0.name == "NodeLoop.swift" })
         expectNone(file.lines.filter { $0.lowercased().firstRange(of: feature) != nil }.map { String($0) })
+    }
+
+    @Test func `no initializer has more than 7 parameters`() {
+        var counts: [(place: String, count: Int)] = []
+        for file in Self.files {
+            let lines = Array(file.lines)
+            for (index, line) in lines.enumerated() where line.code.contains(" init(") {
+                let signature = lines[index...].joined().prefix { $0 != "{" }
+                counts.append(("\(file.path):\(index + 1)", signature.count { $0 == ":" }))
+            }
+        }
+        #expect(counts.count > 100, "the initializers were not found")
+        expectNone(counts.filter { $0.count > 7 }.map(\.place))
     }
 
     @Test func `NodeLoop has at most 25 stored properties, and a component at most 30`() {
@@ -39,10 +54,10 @@ import Testing
         for file in Self.files {
             let lines = Array(file.lines)
             for (index, line) in lines.enumerated()
-            where line.hasPrefix("final class ")
+            where line.indentation == 0 && line.contains("final class ")
                 && (line.contains(": EnvironmentAccess") || line.contains(": LoopComponent"))
             {
-                let name = line.dropFirst("final class ".count).prefix { $0 != ":" }
+                let name = line.prefix { $0 != ":" }.split(separator: " ").last ?? ""
                 counts[String(name)] = Self.storedProperties(ofClassAt: index, in: lines).count
             }
         }

@@ -107,15 +107,103 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         )
     ],
     [
+        "NodeSettings": (
+            ["BackupStorage", "DNS", "Links", "Platform", "Primitives", "Store", "TLS", "WAL"], ["Glibc"]
+        )
+    ],
+    [
+        "NodeStorage": (
+            [
+                "API", "Admission", "BackupStorage", "Consensus", "Cryptography", "Diagnostics", "DiskIO",
+                "NodeCore", "NodeSettings", "Platform", "Primitives", "Replication", "Store", "Telemetry",
+                "WAL", "Workers",
+            ], ["Glibc"]
+        )
+    ],
+    [
+        "PeerAuthentication": (
+            [
+                "Cryptography", "Curl", "HTTP", "JSON", "Links", "NodeSettings", "Platform", "Primitives",
+                "Store", "TLS",
+            ], ["Glibc", "Synchronization"]
+        )
+    ],
+    [
+        "ClusterDiscovery": (
+            [
+                "Curl", "DiskIO", "JSON", "NodeSettings", "NodeStorage", "PeerAuthentication", "Platform",
+                "Primitives", "Store",
+            ], ["Synchronization"]
+        )
+    ],
+    [
+        "NodeServices": (
+            [
+                "API", "Admission", "Clocks", "ClusterDiscovery", "Cryptography", "Curl", "Diagnostics",
+                "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "Links", "NodeCore",
+                "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform",
+                "Primitives", "Replication", "Store", "TLS", "Telemetry", "WatchProtocol", "Wire", "Workers",
+            ], ["Glibc", "Synchronization"]
+        )
+    ],
+    [
+        "ReplicaRuntime": (
+            [
+                "API", "Admission", "BackupStorage", "Clocks", "Consensus", "ConsulAPI", "DNS", "Diagnostics",
+                "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore",
+                "NodeServices", "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport",
+                "Platform", "Primitives", "Replication", "Store", "TLS", "Telemetry", "WAL", "WatchProtocol",
+                "Watches", "Wire", "Workers",
+            ], ["Synchronization"]
+        )
+    ],
+    [
+        "NamespaceRuntime": (
+            [
+                "Admission", "Consensus", "DiskIO", "HTTP", "NodeCore", "NodeServices", "NodeSettings",
+                "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
+                "ReplicaRuntime", "Replication", "Store", "WAL",
+            ], []
+        )
+    ],
+    [
+        "RootRuntime": (
+            [
+                "API", "Admission", "Clocks", "ClusterDiscovery", "Consensus", "Cryptography", "Diagnostics",
+                "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
+                "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
+                "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol", "Watches",
+            ], []
+        )
+    ],
+    [
+        "NamespaceHosting": (
+            [
+                "API", "Admission", "Consensus", "Diagnostics", "DiskIO", "FaultInjection", "Gossip", "HTTP",
+                "HTTPServer", "JSON", "NamespaceRuntime", "NodeCore", "NodeServices", "NodeSettings",
+                "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
+                "ReplicaRuntime", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol", "Workers",
+            ], []
+        )
+    ],
+    [
+        "APIPorts": (
+            [
+                "API", "Admission", "Consensus", "ConsulAPI", "Cryptography", "DNS", "EtcdAPI", "GRPC",
+                "HTTP", "HTTPServer", "JSON", "NamespaceHosting", "NamespaceRuntime", "NodeCore",
+                "NodeServices", "NodeSettings", "Platform", "Primitives", "ReplicaRuntime", "Replication",
+                "RootRuntime", "Store", "Telemetry",
+            ], []
+        )
+    ],
+    [
         "NodeRuntime": (
             [
-                "DNS", "Workers", "DiskIO", "BackupStorage",
-                "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
-                "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
-                "Watches", "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Cryptography",
-                "ConsulAPI",
-                "GRPC", "EtcdAPI", "Admission",
-            ], ["Glibc", "Synchronization"]
+                "API", "APIPorts", "Admission", "ClusterDiscovery", "Consensus", "Curl", "DiskIO", "HTTP",
+                "HTTPServer", "NamespaceHosting", "NodeCore", "NodeServices", "NodeSettings", "NodeStorage",
+                "PeerAuthentication", "PeerTransport", "Platform", "Primitives", "ReplicaRuntime",
+                "Replication", "RootRuntime", "Store", "TLS", "WAL", "Wire",
+            ], []
         )
     ],
     [
@@ -127,7 +215,8 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "parley": (
             [
-                "Primitives", "JSON", "Links", "Platform", "Telemetry", "TLS", "NodeRuntime",
+                "Primitives", "JSON", "Links", "Platform", "ClusterDiscovery", "NodeRuntime", "NodeSettings",
+                "NodeStorage", "PeerAuthentication", "Telemetry", "TLS",
                 "ParleyClient", "CLISupport",
                 "Commands", "ArgumentParser", "Logging",
             ], ["Glibc"]
@@ -145,26 +234,21 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
 
 /// The only files of a target that may import a given module.
 private let onlyIn: [String: [String: Set<String>]] = [
-    // File system access, and a thread that blocks on it.
-    "NodeRuntime": [
-        "Glibc": [
-            "SecretReloader.swift",
-            "ClusterKeys.swift",
-            "AuditFile.swift", "BackupInput.swift",
-        ],
-        // Authorization runs on the node's thread, using data that another thread has read.
-        "Synchronization": [
-            "ConnectionAdmission.swift", "SecretReloader.swift", "AuditFile.swift", "InjectedDiskDelay.swift",
-            "DigestJob.swift",
-            "Discovery.swift", "PeerKeyring.swift",
-        ],
-        // Used for probes. Peer traffic goes through PeerTransport, which is given the credentials.
-        "Curl": [
-            "PeerCredentials.swift", "PeerProbe.swift", "RunNode.swift",
-            "SecretClient.swift", "ProbeThread.swift",
-            "SecretExchange.swift",
-        ],
+    // File system access, state that another thread reads, and probes. Peer traffic uses PeerTransport.
+    "NodeSettings": ["Glibc": ["ClusterKeys.swift"]],
+    "NodeStorage": ["Glibc": ["BackupInput.swift"]],
+    "PeerAuthentication": [
+        "Glibc": ["SecretReloader.swift"], "Synchronization": ["PeerKeyring.swift", "SecretReloader.swift"],
+        "Curl": ["PeerCredentials.swift", "SecretClient.swift", "SecretExchange.swift"],
     ],
+    "ClusterDiscovery": ["Synchronization": ["Discovery.swift"], "Curl": ["PeerProbe.swift"]],
+    "NodeServices": [
+        "Glibc": ["AuditFile.swift"],
+        "Synchronization": ["AuditFile.swift", "ConnectionAdmission.swift", "InjectedDiskDelay.swift"],
+        "Curl": ["ProbeThread.swift", "SharedServices.swift"],
+    ],
+    "ReplicaRuntime": ["Synchronization": ["DigestJob.swift"]],
+    "NodeRuntime": ["Curl": ["RunNode.swift"]],
     "BackupStorage": [
         "Glibc": ["BackupDirectory.swift", "S3Credentials.swift"], "Curl": ["S3Client.swift"],
         "Synchronization": ["BackupDirectory.swift", "S3Bucket.swift"],

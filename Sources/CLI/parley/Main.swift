@@ -1,7 +1,7 @@
 import ArgumentParser
 import CLISupport
 import Commands
-import NodeRuntime
+import PeerAuthentication
 import Platform
 import Primitives
 

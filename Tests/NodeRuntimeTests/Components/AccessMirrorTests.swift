@@ -4,7 +4,8 @@ import Primitives
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NamespaceRuntime
+@testable import ReplicaRuntime
 
 /// Plays the root replica's side of the link.
 @Suite final class AccessMirrorTests {

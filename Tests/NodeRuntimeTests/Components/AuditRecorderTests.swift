@@ -3,7 +3,8 @@ import HTTP
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import ReplicaRuntime
 
 @Suite struct AuditRecorderTests {
     private let harness: ComponentHarness

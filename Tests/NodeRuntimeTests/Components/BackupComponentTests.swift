@@ -8,7 +8,10 @@ import Store
 import Testing
 import Workers
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import NodeSettings
+@testable import NodeStorage
+@testable import ReplicaRuntime
 
 @Suite struct BackupCoordinatorTests {
     private let harness: ComponentHarness

@@ -13,7 +13,11 @@ import Store
 import Testing
 import WAL
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import NodeSettings
+@testable import PeerAuthentication
+@testable import ReplicaRuntime
+@testable import RootRuntime
 
 /// Records what would be sent to clients. Each request has a connection of its own.
 final class FakeTransport: ClientTransport, ConnectionAccounting {

@@ -8,7 +8,8 @@ import Replication
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import ReplicaRuntime
+@testable import RootRuntime
 
 @Suite struct DiagnosticsEndpointTests {
     private func makeEndpoint(_ harness: ComponentHarness, stats: [any DiagnosticCheck] = [])

@@ -7,7 +7,10 @@ import Primitives
 import Testing
 import Wire
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import NodeSettings
+@testable import ReplicaRuntime
+@testable import RootRuntime
 
 @Suite struct FaultInjectionTests {
     private let harness: ComponentHarness

@@ -8,7 +8,8 @@ import Store
 import Testing
 import Workers
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import ReplicaRuntime
 
 @Suite struct LongReadSchedulerTests {
     private let node: ComponentHarness

@@ -6,7 +6,9 @@ import Store
 import Testing
 import Wire
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import ReplicaRuntime
+@testable import RootRuntime
 
 @Suite struct MessagingTests {
     private let harness: ComponentHarness

@@ -11,6 +11,11 @@ import WAL
 import Workers
 
 @testable import NodeRuntime
+@testable import NodeServices
+@testable import NodeSettings
+@testable import PeerAuthentication
+@testable import ReplicaRuntime
+@testable import RootRuntime
 
 /// A single node with a real server and log, whose turns the test runs on its own thread.
 private final class RunningNode {

@@ -1,7 +1,7 @@
 import HTTPServer
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
 
 @Suite struct RequestHandleTests {
     private let connection = ConnectionID(slot: 3, generation: 1)

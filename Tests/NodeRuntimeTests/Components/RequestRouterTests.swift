@@ -9,7 +9,8 @@ import Replication
 import Store
 import Testing
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import ReplicaRuntime
 
 @Suite struct RequestRouterTests {
     private let harness: ComponentHarness

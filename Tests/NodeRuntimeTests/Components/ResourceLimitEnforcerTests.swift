@@ -7,7 +7,8 @@ import Store
 import Testing
 import Workers
 
-@testable import NodeRuntime
+@testable import NodeServices
+@testable import ReplicaRuntime
 
 @Suite struct ResourceLimitEnforcerTests {
     private final class Probe {

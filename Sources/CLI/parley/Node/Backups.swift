@@ -2,7 +2,8 @@ import ArgumentParser
 import CLISupport
 import Commands
 import Glibc
-import NodeRuntime
+import NodeSettings
+import NodeStorage
 import ParleyClient
 import Platform
 import Primitives

@@ -1,6 +1,6 @@
 import ArgumentParser
 import CLISupport
-import NodeRuntime
+import NodeSettings
 import Primitives
 
 /// The options of `parley serve` for DNS.

@@ -4,7 +4,8 @@ import Commands
 import Glibc
 import JSON
 import Logging
-import NodeRuntime
+import NodeSettings
+import NodeStorage
 import ParleyClient
 import Platform
 import Primitives

@@ -1,7 +1,8 @@
 import ArgumentParser
 import CLISupport
 import Commands
-import NodeRuntime
+import NodeSettings
+import NodeStorage
 import ParleyClient
 import Platform
 import Primitives

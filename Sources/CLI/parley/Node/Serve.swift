@@ -1,8 +1,11 @@
 public import ArgumentParser
 import CLISupport
+import ClusterDiscovery
 import Glibc
 public import Logging
 import NodeRuntime
+import NodeSettings
+import NodeStorage
 import Platform
 import Primitives
 public import Telemetry

@@ -4,7 +4,7 @@ import CLISupport
 import Glibc
 import Links
 import Logging
-import NodeRuntime
+import NodeSettings
 import ParleyClient
 import Platform
 import Primitives

@@ -1,0 +1,192 @@
+import API
+import Admission
+import ConsulAPI
+import HTTP
+import HTTPServer
+import NamespaceHosting
+import NamespaceRuntime
+import NodeServices
+import NodeSettings
+import Platform
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// The connection of one call.
+final class ConsulConnection: ConsulChannel {
+    let id: ConnectionID
+    private unowned let listener: ConsulListener
+
+    fileprivate init(_ id: ConnectionID, _ listener: ConsulListener) {
+        self.id = id
+        self.listener = listener
+    }
+
+    func beginLongPoll() { listener.socket.server.beginLongPoll(on: id) }
+    func finish(_ call: ConsulCall, _ response: Response?) { listener.finish(call, response, on: self) }
+}
+
+extension ConsulCall {
+    var connection: ConsulConnection? { channel as? ConsulConnection }
+}
+
+/// Connects one Consul port to the replica that it serves: passes calls through admission, and wakes
+/// blocking queries.
+final class ConsulListener: EnvironmentAccess {
+    let environment: NodeEnvironment
+    fileprivate let socket: APISocket
+    private let root: RootReplica
+    private let host: NamespaceHost
+    private let port: PortBinding
+    private let datacenter: String
+    private let worker: ReadWorker
+    private let api: HTTPAPI
+    /// Nil while this node has no replica of the port's namespace.
+    private var binding: (replica: ConsulReplicaAdapter, server: ConsulServer)?
+    private var inbound: [Inbound] = []
+    private var calls: [ConnectionID: ConsulCall] = [:]
+    /// When the blocked queries are next checked for lost permissions and a lost leader.
+    private var nextCheck = Instant.zero
+    private var deliveredIndex = LogIndex.zero
+
+    init(_ socket: APISocket, namespaces: NamespaceComponents, worker: ReadWorker) {
+        (root, host, environment) = (namespaces.root, namespaces.host, namespaces.root.environment)
+        port = PortBinding(socket, apiName: "Consul", minLevel: .consulAPI, namespaces: namespaces)
+        datacenter = environment.configuration.consulDatacenter
+        (self.socket, self.worker, api) = (socket, worker, root.responder.api)
+        if socket.settings.namespace == nil { bind(root.handle, namespace: nil) }
+    }
+
+    var blockedCount: Int { binding?.server.blockedCount ?? 0 }
+
+    private func bind(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
+        let replica = ConsulReplicaAdapter(
+            handle, namespace: namespace, root: root, socket: socket, worker: worker)
+        port.bind(to: replica)
+        binding = (replica, ConsulServer(backend: replica, admission: port.admission, datacenter: datacenter))
+    }
+
+    private func followNamespace(_ name: String) {
+        let replica = host.servingReplica(ofNamespace: name)
+        guard replica !== binding?.replica.namespace else { return }
+        close()
+        if let replica { bind(replica.handle, namespace: replica) }
+    }
+
+    func close() {
+        for call in Array(calls.values) { call.fail(.unavailable("the replica on this node has stopped")) }
+        binding = nil
+        port.bind(to: nil)
+    }
+
+    // MARK: Event loop
+
+    var deadline: Instant {
+        guard inbound.isEmpty, binding?.replica.needsTurn != true else { return .zero }
+        let blocked = blockedCount > 0 ? min(nextCheck, binding?.server.deadline ?? .never) : .never
+        return min(socket.server.deadline, blocked, port.admission.deadline)
+    }
+
+    /// Returns false if the event belongs to another port.
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
+        guard socket.server.owns(event.token) else { return false }
+        socket.server.handle(event, at: now, on: poller, into: &inbound)
+        return true
+    }
+
+    func dispatch(on poller: borrowing Poller) {
+        if let name = socket.settings.namespace { followNamespace(name) }
+        if binding?.replica.needsTurn == true { binding?.replica.wake() }
+        socket.server.decrypt(into: &inbound)
+        if socket.server.deadline <= now { socket.server.expire(at: now, on: poller, into: &inbound) }
+        var position = 0
+        // A response may append the next pipelined request.
+        while position < inbound.count {
+            let event = inbound[position]
+            if case .request(let id, let request) = event { begin(request, on: id) }
+            if case .closed(let id) = event, let call = calls[id] { call.cancel() }
+            position += 1
+        }
+        inbound.removeAll(keepingCapacity: true)
+        binding?.replica.needsTurn = false
+    }
+
+    /// Runs after the turns of all replicas.
+    func finishTurn(on poller: borrowing Poller) {
+        port.retryDelayed()
+        if let (replica, server) = binding, server.blockedCount > 0 {
+            if environment.isDraining { server.failBlocked(ConsulError(.shuttingDown)) }
+            if nextCheck <= now || port.takeReview() { checkBlocked(replica, server) }
+            if deliveredIndex != replica.core.keyspace.appliedIndex || server.deadline <= now {
+                server.deliver()
+                if replica.core.keyspace.isHistoryComplete {
+                    deliveredIndex = replica.core.keyspace.appliedIndex
+                }
+            }
+        }
+        socket.server.flush(at: now, on: poller, into: &inbound)
+    }
+
+    private func checkBlocked(_ replica: ConsulReplicaAdapter, _ server: ConsulServer) {
+        nextCheck = now + .seconds(1)
+        if replica.namespace != nil { replica.wake() }
+        if let outage = replica.handle.staleness.outage(maxLag: nil),
+            replica.namespace?.isQuiescent != true
+        {
+            server.failBlocked(.unavailable("\(ConsulError.noLeader.message): \(outage.detail)"))
+        }
+        server.reauthorize()
+    }
+
+    // MARK: Calls
+
+    private func begin(_ request: Request, on id: ConnectionID) {
+        let client: ClientInfo = ClientInfo(socket.server.connectionInfo(of: id))
+        let call = ConsulCall(request, from: client, on: ConsulConnection(id, self), datacenter: datacenter)
+        calls[id] = call
+        do throws(Problem) {
+            _ = try api.allowedOrigin(of: request)
+        } catch { return call.fail(ConsulError(error.code.status, error.detail)) }
+        port.admit(call, from: self)
+    }
+
+    fileprivate func finish(_ call: ConsulCall, _ response: Response?, on connection: ConsulConnection) {
+        calls[connection.id] = nil
+        if var response {
+            // The user may well have the missing permission in another namespace.
+            if response.status == 403, call.caller != nil, let name = socket.settings.namespace {
+                response.body += " (in the namespace '\(name)')".utf8
+            }
+            socket.server.respond(to: connection.id, response, at: now, into: &inbound)
+        }
+        let denial: ProblemCode? =
+            switch response?.status {
+            case 403: call.caller == nil ? .unauthenticated : .permissionDenied
+            case 429: .rateLimited
+            default: nil
+            }
+        call.conclude(isDenied: denial != nil) {
+            if let response {
+                root.services.metrics.recordConsulRequest(to: call.route, status: response.status)
+            }
+        } audit: {
+            let path: [UInt8] = PercentEncoding.decode(call.request.path[...]) ?? call.request.path
+            port.audit(call, call.request.method, path: path, status: response?.status, denial: denial)
+        }
+    }
+}
+
+extension ConsulListener: Frontend {
+    var traits: FrontendTraits { FrontendTraits() }
+
+    func obstacle(to call: ConsulCall) -> Obstacle? { port.obstacle(for: call.exposure) }
+    func isOpen(_ call: ConsulCall) -> Bool { !call.isFinished }
+
+    func assignConnection(of call: ConsulCall, to account: Int) -> Bool {
+        if let connection = call.connection { socket.server.assign(connection.id, to: account) }
+        return false
+    }
+
+    func serve(_ call: ConsulCall) { binding?.server.begin(call) }
+    func refuse(_ call: ConsulCall, _ refusal: Refusal) { call.refuse(refusal) }
+}

@@ -1,0 +1,100 @@
+import API
+import Consensus
+import ConsulAPI
+import HTTPServer
+import NamespaceHosting
+import NamespaceRuntime
+import NodeCore
+import NodeServices
+import NodeSettings
+import Platform
+import Primitives
+import ReplicaRuntime
+import Replication
+import Store
+
+/// Gives the Consul API access to a replica.
+final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
+    private let root: RootReplica
+    private let socket: APISocket
+
+    init(
+        _ handle: ReplicaHandle, namespace: NamespaceReplica?, root: RootReplica, socket: APISocket,
+        worker: ReadWorker
+    ) {
+        (self.root, self.socket) = (root, socket)
+        super.init(handle, namespace: namespace, worker: worker)
+    }
+
+    var now: Instant { root.now }
+    var responseBudget: Int { handle.buffers.limit - socket.server.bufferedOutput }
+
+    var members: [ConsulMember] {
+        let (raft, list) = (core.raft, core.keyspace.memberList)
+        return memberList.members.filter { !list.hasRemoved($0.id) }.map { known in
+            let authority = String(known.url.split(separator: "/").dropFirst().first ?? "")
+            let (host, port) = SocketAddress.split(authority) ?? (authority, 0)
+            var member = ConsulMember(name: known.name, host: host, port: port)
+            (member.isLeader, member.isVoter) = (
+                known.id == raft.leader, raft.configuration.isVoter(known.id)
+            )
+            return member
+        }
+    }
+
+    var leaderContact: (isKnown: Bool, age: Int64) {
+        (
+            core.leaderHint != nil,
+            wall.milliseconds - handle.staleness.bookmarkTime.milliseconds
+        )
+    }
+
+    func row(_ key: [UInt8]) -> Row? {
+        // `inout`, because reading the property would copy the node.
+        func read(_ node: inout Node) -> Row? { try? node.replica.keyspace.row(key).get() }
+        return read(&core.node)
+    }
+
+    func propose(
+        _ action: any Action, by caller: ResolvedPrincipal?,
+        then: @escaping (Result<Outcome, ConsulError>) -> Void
+    ) {
+        func submit() {
+            wake()
+            handle.submitter.submit(.act(action), by: caller, deadline: now + Self.timeout) {
+                result in
+                then(result.mapError { ConsulError($0.code) })
+            }
+        }
+        // Writes of keys skip the slow casts below.
+        guard type(of: action) != ApplyKeyOperations.self else { return submit() }
+        if let refusal = configuration.checkNetworks.refusal(of: action, on: configuration.name) {
+            return then(.failure(ConsulError(403, refusal)))
+        }
+        guard let heartbeat = action as? UpdateCheck else { return submit() }
+        wake()
+        handle.heartbeats.confirm(heartbeat, by: caller, deadline: now + Self.timeout) {
+            result in
+            switch result {
+            case .confirmed(let outcome): then(.success(outcome))
+            case .needsWrite: submit()
+            case .failed(let code): then(.failure(ConsulError(code)))
+            }
+        }
+    }
+
+    func readIndex(then: @escaping (ConsulError?) -> Void) {
+        readIndex(before: now + Self.timeout) { then($0.map(ConsulError.init)) }
+    }
+}
+
+extension ConsulError {
+    init(_ code: ProblemCode) {
+        switch code {
+        case .noLeader, .notLeader, .noQuorum: self = .noLeader
+        case .overloaded, .rateLimited: self = .rateLimited
+        case .storageFull, .memoryFull: self.init(507, code.entry.cause)
+        default: self = .unavailable("\(code.name): \(code.entry.cause)")
+        }
+    }
+}

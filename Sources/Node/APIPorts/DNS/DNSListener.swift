@@ -1,0 +1,107 @@
+import DNS
+package import NamespaceHosting
+package import NodeSettings
+package import Platform
+import Primitives
+import ReplicaRuntime
+import RootRuntime
+
+/// Receives DNS queries over UDP and TCP, and answers them within a time budget for each turn.
+package final class DNSListener: EnvironmentAccess, EventSource {
+    /// The poller tokens of the UDP socket, the TCP listener and its connections.
+    private static let tokens: Range<UInt64> = (0x35 << 56)..<(0x36 << 56)
+    private static let maxQueued = 256
+    private static let turnBudget = Instant.TimeAmount.milliseconds(1)
+    /// How long a query waits for a quiescent namespace to wake, and how often it is retried.
+    private static let maxWait = Instant.TimeAmount.seconds(1)
+    private static let retryInterval = Instant.TimeAmount.milliseconds(10)
+
+    private enum Client {
+        case udp(UDPResponder.ReturnPath)
+        case tcp(UInt64)
+    }
+
+    private struct Pending {
+        let query: DNSQuery, client: Client, receivedAt: Instant
+    }
+
+    let environment: NodeEnvironment
+    private let directory: DNSDirectory
+    private let metrics: NodeMetrics
+    private let udp: UDPResponder
+    private let connections: DNSConnections
+    private var zone: ServiceZone
+    private var buffer = [UInt8](repeating: 0, count: DNSQuery.maxDatagramBytes)
+    private var queue: [Pending] = []
+    private var waiting: [Pending] = []
+    private var nextRetry = Instant.never
+
+    package init(
+        _ port: DNSPort, namespaces: NamespaceComponents,
+        on poller: borrowing Poller
+    ) throws {
+        let udp = try UDPResponder(on: port.listen)
+        try poller.add(udp.socket.descriptor, token: Self.tokens.lowerBound, for: .read)
+        connections = try DNSConnections(on: port.listen, token: Self.tokens.lowerBound + 1, poller: poller)
+        self.udp = udp
+        environment = namespaces.root.environment
+        metrics = namespaces.root.services.metrics
+        directory = DNSDirectory(port, namespaces: namespaces)
+        zone = ServiceZone(domains: port.domains, seed: Entropy.seed())
+        report(.notice("serving DNS at \(port.listen)"))
+    }
+
+    var deadline: Instant { queue.isEmpty ? min(nextRetry, connections.deadline) : .zero }
+
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
+        guard Self.tokens.contains(event.token) else { return false }
+        // The sockets stay readable, so the excess waits in the kernel.
+        guard queue.count < Self.maxQueued else { return true }
+        if event.token == Self.tokens.lowerBound {
+            receiveDatagrams()
+        } else if let query = connections.handle(event, at: now, on: poller) {
+            queue.append(Pending(query: query, client: .tcp(event.token), receivedAt: now))
+        }
+        return true
+    }
+
+    /// Leaves half of the queue to TCP.
+    private func receiveDatagrams() {
+        for _ in 0..<max(0, Self.maxQueued / 2 - queue.count) {
+            guard let (count, path) = udp.receive(into: &buffer) else { return }
+            guard let query = DNSQuery(buffer[..<count], isOverTCP: false) else { continue }
+            queue.append(Pending(query: query, client: .udp(path), receivedAt: now))
+        }
+    }
+
+    func dispatch(on poller: borrowing Poller) {
+        if connections.deadline <= now { connections.expire(at: now, on: poller) }
+        if nextRetry <= now { (queue, waiting, nextRetry) = (queue + waiting, [], .never) }
+        guard !queue.isEmpty else { return }
+        let end = Clock.now() + Self.turnBudget
+        var count = 0
+        repeat {
+            answer(queue[count], on: poller)
+            count += 1
+        } while count < queue.count && Clock.now() < end
+        queue.removeFirst(count)
+    }
+
+    private func answer(_ pending: Pending, on poller: borrowing Poller) {
+        var isWaking = false
+        let response = zone.respond(to: pending.query) { service, namespace in
+            directory.lookUp(service, in: namespace, isWaking: &isWaking)
+        }
+        if isWaking, now < pending.receivedAt + Self.maxWait, waiting.count < Self.maxQueued {
+            waiting.append(pending)
+            nextRetry = min(nextRetry, now + Self.retryInterval)
+            return
+        }
+        metrics.record(response.code)
+        let bytes = response.encoded(for: pending.query)
+        switch pending.client {
+        case .udp(let path): udp.send(bytes, along: path)
+        case .tcp(let token): connections.send(bytes, to: token, at: now, on: poller)
+        }
+    }
+}

@@ -1,0 +1,79 @@
+// The two transports of an etcd call.
+import EtcdAPI
+import GRPC
+import HTTP
+import HTTPServer
+import NodeServices
+
+extension EtcdCall {
+    var connection: ConnectionID? {
+        (channel as? GRPCChannel)?.connection ?? (channel as? GatewayChannel)?.connection
+    }
+}
+
+final class GRPCChannel: CallChannel {
+    let connection: ConnectionID
+    private let stream: GRPCStream
+
+    init(_ stream: GRPCStream, on connection: ConnectionID) {
+        self.stream = stream
+        self.connection = connection
+    }
+
+    var unsentBytes: Int { stream.unsentBytes }
+
+    func send(_ message: [UInt8]) { stream.send(message) }
+
+    func finish(_ error: EtcdError?) {
+        stream.finish(GRPCStatus(code: error?.code.rawValue ?? 0, message: error?.message ?? ""))
+    }
+}
+
+/// A request to the JSON gateway. A stream's response begins with its first message, so that an earlier error
+/// can have its own status.
+final class GatewayChannel: CallChannel {
+    let connection: ConnectionID
+    private unowned let transport: EtcdTransport
+    private let isStream: Bool
+    private var response: Response
+    private var hasBegun = false
+    /// The lines that did not fit in the connection's buffer yet.
+    private var backlog: [[UInt8]] = []
+    private(set) var backlogBytes = 0
+    /// The stream's last bytes, once the call has finished.
+    private var ending: [UInt8]?
+
+    init(_ transport: EtcdTransport, _ connection: ConnectionID, isStream: Bool, allowedOrigin: String?) {
+        (self.transport, self.connection, self.isStream) = (transport, connection, isStream)
+        response = Response(status: 200, contentType: "application/json", body: [])
+        if let allowedOrigin { response.addField("Access-Control-Allow-Origin", allowedOrigin) }
+    }
+
+    var unsentBytes: Int { backlogBytes + transport.socket.server.outputCount(of: connection) }
+
+    func send(_ message: [UInt8]) {
+        guard isStream else { return response.body = message }
+        if !hasBegun { hasBegun = transport.beginStream(response, on: connection) }
+        backlog.append(GatewayFormat.line(message))
+        backlogBytes += backlog.last?.count ?? 0
+        writeBacklog()
+    }
+
+    func finish(_ error: EtcdError?) {
+        guard hasBegun else {
+            if let error {
+                (response.status, response.body) = (error.code.http.status, GatewayFormat.body(of: error))
+            }
+            return transport.respond(response, on: connection)
+        }
+        ending = error.map(GatewayFormat.lastLine) ?? []
+        writeBacklog()
+    }
+
+    func writeBacklog() {
+        let written = backlog.prefix { transport.write($0, on: connection) }
+        backlogBytes -= written.reduce(0) { $0 + $1.count }
+        backlog.removeFirst(written.count)
+        if backlog.isEmpty, let last = ending.take() { transport.endStream(last, on: connection) }
+    }
+}

@@ -1,0 +1,94 @@
+import API
+import Admission
+import Cryptography
+import EtcdAPI
+import NamespaceHosting
+import Platform
+import Primitives
+import ReplicaRuntime
+import RootRuntime
+import Store
+
+/// Exchanges the passwords of etcd clients for tokens, and hashes new ones.
+final class EtcdLogins: EtcdAuthority, EnvironmentAccess {
+    private static let tokenMilliseconds: Int64 = 12 * 3_600_000
+
+    let environment: NodeEnvironment
+    private let root: RootReplica
+    /// The last token issued to each user. Clients log in for every stream, and each new token is a log entry
+    /// and counts against the user's limit, so a token is reused for half of its lifetime.
+    private var issued: [String: (id: String, text: String)] = [:]
+
+    init(root: RootReplica) {
+        environment = root.environment
+        self.root = root
+    }
+
+    func logIn(
+        _ user: String, _ password: Redacted, for call: EtcdCall,
+        then: @escaping (Result<String, EtcdError>) -> Void
+    ) {
+        root.catchUp { [self] failure in
+            if let failure { return then(.failure(EtcdError(failure))) }
+            let access = root.core.keyspace.access
+            guard access.isEnabled else { return then(.failure(.authNotEnabled)) }
+            let version = access.users[user]?.passwordVersion
+            if version != nil { call.principal = Principal(user: user) }
+            root.passwords.verify(password, of: user, from: call.client.address) { [self] verdict in
+                switch verdict {
+                case .correct: break
+                case .wrong: return then(.failure(.wrongPassword))
+                case .unchecked(let error):
+                    return then(.failure(EtcdError((error as? Problem)?.code ?? .overloaded)))
+                }
+                let access = root.core.keyspace.access
+                guard access.users[user]?.passwordVersion == version else {
+                    return then(.failure(.wrongPassword))
+                }
+                let caller = ResolvedPrincipal(
+                    Principal(user: user), in: access, at: root.services.permissions.authTime)
+                issueToken(for: caller, call, then: then)
+            }
+        }
+    }
+
+    private func issueToken(
+        for caller: ResolvedPrincipal, _ call: EtcdCall, then: @escaping (Result<String, EtcdError>) -> Void
+    ) {
+        let (user, tokens) = (caller.principal.user, root.core.keyspace.access.tokens)
+        if let last = issued[user], let expiry = tokens[last.id]?.expiresAt,
+            expiry.milliseconds - wall.milliseconds > Self.tokenMilliseconds / 2
+        {
+            return then(.success(last.text))
+        }
+        call.audit()
+        issued = issued.filter { tokens[$0.value.id] != nil }
+        let (id, secret) = (hexadecimal(Crypto.random(8)), hexadecimal(Crypto.random(24)))
+        var action = CreateToken { $0.user = user }
+        (action.token.id, action.token.digest) = (id, Redacted(Crypto.digest(Array(secret.utf8))))
+        (action.token.name, action.token.timeToLive, action.token.isLogin) = (
+            "etcd login", Self.tokenMilliseconds, true
+        )
+        root.needsTurn = true
+        root.services.submitter.submit(.act(action), by: caller, deadline: now + .seconds(5)) {
+            [self] result in
+            switch result {
+            case .failure(let problem): then(.failure(EtcdError(problem.code)))
+            case .success(.rejected(let rejection)): then(.failure(EtcdError(rejection)))
+            case .success:
+                let text = TokenFormat.text(id: id, secret: secret)
+                issued[user] = (id, text)
+                then(.success(text))
+            }
+        }
+    }
+
+    func hash(_ password: Redacted, then: @escaping (Result<Redacted, EtcdError>) -> Void) {
+        let ticket = root.core.pending.insert(.hashing { then($0.mapError { EtcdError($0.code) }) })
+        if root.process.passwordQueue.post(PasswordJob(ticket: ticket, password: password, storedHash: nil)) {
+            return
+        }
+        _ = root.core.pending.remove(ticket)
+        then(.failure(.tooManyRequests))
+    }
+}

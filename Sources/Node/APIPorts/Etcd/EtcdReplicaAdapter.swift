@@ -1,0 +1,100 @@
+import API
+import Consensus
+import EtcdAPI
+import NamespaceRuntime
+import NodeCore
+import NodeSettings
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// Gives the etcd services access to the root replica, or to a namespace's.
+final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
+    private let unsentBytes: () -> Int
+    private var transfers: [(target: NodeID, deadline: Instant, completion: (EtcdError?) -> Void)] = []
+
+    init(
+        _ handle: ReplicaHandle, namespace: NamespaceReplica?, worker: ReadWorker,
+        unsentBytes: @escaping () -> Int
+    ) {
+        self.unsentBytes = unsentBytes
+        super.init(handle, namespace: namespace, worker: worker)
+    }
+
+    var isNamespace: Bool { namespace != nil }
+    var responseBudget: Int { handle.buffers.limit - unsentBytes() }
+
+    var header: ResponseHeader {
+        var header = ResponseHeader(revision: core.keyspace.revision)
+        (header.cluster, header.member) = (
+            environment.memberList.cluster.rawValue, environment.memberList.localID.rawValue
+        )
+        header.term = core.raft.term.rawValue
+        return header
+    }
+
+    var status: ReplicaStatus {
+        let (raft, list) = (core.raft, core.keyspace.memberList)
+        var status = ReplicaStatus()
+        status.members = memberList.members.filter { !list.hasRemoved($0.id) }.map {
+            .init(id: $0.id, name: $0.name, peerURL: $0.url, isLearner: !raft.configuration.isVoter($0.id))
+        }
+        (status.leader, status.commitIndex) = (raft.leader, raft.commit)
+        status.isOutOfSpace = handle.isOutOfSpace
+        return status
+    }
+
+    func propose(
+        _ operation: Operation, by caller: ResolvedPrincipal?,
+        then: @escaping (Result<Outcome, EtcdError>) -> Void
+    ) {
+        var operation = operation
+        if !isNamespace, operation.action is ChangeMembers {
+            handle.quorum.addUnreachableMembers(to: &operation)
+            guard handle.quorum.quorumRisk(in: operation) == nil else {
+                return then(.failure(.unhealthy))
+            }
+        }
+        wake()
+        handle.submitter.submit(operation, by: caller, deadline: now + Self.timeout) { result in
+            then(result.mapError { EtcdError($0.code) })
+        }
+    }
+
+    func readIndex(then: @escaping (EtcdError?) -> Void) {
+        readIndex(before: now + Self.timeout) { then($0.map(EtcdError.init)) }
+    }
+
+    func millisecondsLeft(onTimer timer: UInt64) -> Int64? {
+        namespace?.wake()
+        return core.timeLeft()(timer)
+    }
+
+    func transferLeadership(to member: NodeID, then: @escaping (EtcdError?) -> Void) {
+        guard transfers.count < 16 else { return then(.tooManyRequests) }
+        wake()
+        core.step(.transferLeadership(to: member))
+        transfers.append((member, now + Self.timeout, then))
+    }
+
+    /// Completes the leader transfers that have succeeded or timed out.
+    func finishTransfers(at now: Instant) {
+        guard !transfers.isEmpty else { return }
+        let leader = core.raft.leader
+        let finished = transfers.filter { $0.target == leader || $0.deadline <= now }
+        transfers.removeAll { $0.target == leader || $0.deadline <= now }
+        for transfer in finished { transfer.completion(transfer.target == leader ? nil : .timedOut) }
+    }
+}
+
+extension EtcdError {
+    init(_ code: ProblemCode) {
+        switch code {
+        case .noLeader, .notLeader: self = .noLeader
+        case .overloaded, .rateLimited: self = .tooManyRequests
+        case .storageFull, .memoryFull: self = .noSpace
+        case .shuttingDown: self = .stopped
+        default: self = .timedOut
+        }
+    }
+}

@@ -1,0 +1,271 @@
+import API
+import Admission
+import EtcdAPI
+import GRPC
+import HTTP
+import HTTPServer
+import NodeServices
+import NodeSettings
+import Platform
+import Primitives
+import ReplicaRuntime
+
+/// What an ``EtcdTransport`` passes its calls and other requests to.
+protocol EtcdTransportDelegate: AnyObject {
+    /// Whether a new gRPC connection is useful. If not, it is closed, so that the client picks another node.
+    var acceptsConnections: Bool { get }
+    func begin(_ call: EtcdCall)
+    /// Serves a request that is no call, such as `/health`. Returns false if the path is unknown.
+    func serve(_ request: Request, from client: ClientInfo, respond: @escaping (Response) -> Void) -> Bool
+}
+
+/// Turns the connections of an etcd port into calls, over gRPC and over the JSON gateway.
+final class EtcdTransport: EnvironmentAccess {
+    private final class Session {
+        let id: ConnectionID, client: ClientInfo, grpc: GRPCConnection
+        var isActive = false
+
+        init(_ id: ConnectionID, _ client: ClientInfo, _ grpc: GRPCConnection) {
+            (self.id, self.client, self.grpc) = (id, client, grpc)
+        }
+    }
+
+    /// A session's frames wait while the socket's buffer has this much.
+    private static let maxBufferedFrames = 128 << 10
+    private static let keptHeaders: [StaticString] = ["token", "authorization", "hasleader"]
+
+    let environment: NodeEnvironment
+    let socket: APISocket
+    private let api: HTTPAPI
+    private let budget: GRPCBudget
+    private var inbound: [Inbound] = []
+    private var sessions: [ConnectionID: Session] = [:]
+    /// The sessions that may have output or events.
+    private var active: [Session] = []
+    private var gatewayCalls: [ConnectionID: (call: EtcdCall, channel: GatewayChannel)] = [:]
+    /// The gateway streams that wait for their connection's buffer to drain.
+    private var blocked: Set<ConnectionID> = []
+    private var frames: [UInt8] = []
+
+    init(environment: NodeEnvironment, socket: APISocket, api: HTTPAPI) {
+        (self.environment, self.socket, self.api) = (environment, socket, api)
+        budget = GRPCBudget(maxPartialBytes: environment.memoryBudget.share(of: 64 << 20))
+    }
+
+    var unsentBytes: Int {
+        blocked.reduce(budget.unsentBytes + socket.server.bufferedOutput) {
+            $0 + (gatewayCalls[$1]?.channel.backlogBytes ?? 0)
+        }
+    }
+
+    // MARK: Event loop
+
+    var deadline: Instant { inbound.isEmpty && active.isEmpty ? socket.server.deadline : .zero }
+
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
+        guard socket.server.owns(event.token) else { return false }
+        socket.server.handle(event, at: now, on: poller, into: &inbound)
+        return true
+    }
+
+    func dispatch(to delegate: some EtcdTransportDelegate, on poller: borrowing Poller) {
+        socket.server.decrypt(into: &inbound)
+        if socket.server.deadline <= now { socket.server.expire(at: now, on: poller, into: &inbound) }
+        for (id, bytes) in socket.server.takeTunnelInput() {
+            guard let session = sessions[id] ?? openSession(id, if: delegate.acceptsConnections) else {
+                continue
+            }
+            session.grpc.receive(bytes)
+            for event in session.grpc.takeEvents() { handle(event, of: session, delegate) }
+        }
+        var index = 0
+        // A response may append the next pipelined request.
+        while index < inbound.count {
+            let event = inbound[index]
+            index += 1
+            switch event {
+            case .request(let id, let request): route(request, on: id, delegate)
+            case .closed(let id): forget(id)
+            case .drained(let id):
+                if let session = sessions[id] { activate(session) }
+                if blocked.remove(id) != nil { gatewayCalls[id]?.channel.writeBacklog() }
+            }
+        }
+        inbound.removeAll(keepingCapacity: true)
+    }
+
+    func flush(on poller: borrowing Poller) {
+        while let session = active.popLast() {
+            let room = Self.maxBufferedFrames - socket.server.outputCount(of: session.id)
+            let hasMore = session.grpc.takeOutput(into: &frames, limit: room)
+            let hasEnded = session.grpc.hasEnded
+            socket.server.writeTunnel(session.id, frames, isLast: hasEnded, at: now)
+            frames.removeAll(keepingCapacity: true)
+            session.isActive = false
+            if hasMore { socket.server.reportDrain(of: session.id) }
+            if hasEnded { forget(session.id) } else { cancelCalls(of: session) }
+        }
+        socket.server.flush(at: now, on: poller, into: &inbound)
+    }
+
+    func resetStalledStreams() {
+        for session in sessions.values { session.grpc.resetStalledStreams(at: now) }
+    }
+
+    /// Asks the gRPC clients to send their next calls elsewhere.
+    func beginShutdown() { for session in sessions.values { session.grpc.beginShutdown() } }
+
+    func closeAll() {
+        for id in Array(sessions.keys) + gatewayCalls.keys {
+            socket.server.close(id)
+            forget(id)
+        }
+    }
+
+    private func forget(_ id: ConnectionID) {
+        blocked.remove(id)
+        gatewayCalls.removeValue(forKey: id)?.call.cancel()
+        guard let session = sessions.removeValue(forKey: id) else { return }
+        session.grpc.close()
+        cancelCalls(of: session)
+    }
+
+    // MARK: gRPC
+
+    private func openSession(_ id: ConnectionID, if isAccepted: Bool) -> Session? {
+        guard isAccepted else {
+            socket.server.close(id)
+            return nil
+        }
+        let grpc = GRPCConnection(budget: budget, keptHeaders: Self.keptHeaders)
+        let session = Session(id, ClientInfo(socket.server.connectionInfo(of: id)), grpc)
+        grpc.onActivity = { [unowned self, unowned session] in activate(session) }
+        sessions[id] = session
+        socket.server.enableKeepalive(on: id, timeout: .seconds(120))
+        return session
+    }
+
+    private func activate(_ session: Session) {
+        if !session.isActive { active.append(session) }
+        session.isActive = true
+    }
+
+    private func cancelCalls(of session: Session) {
+        for case .cancelled(let call as EtcdCall) in session.grpc.takeEvents() { call.cancel() }
+    }
+
+    private func handle(
+        _ event: GRPCConnection.Event, of session: Session, _ delegate: some EtcdTransportDelegate
+    ) {
+        switch event {
+        case .opened(let stream):
+            guard stream.isOpen else { return }
+            guard let method = EtcdMethod.at(grpcPath: stream.path) else {
+                return stream.finish(
+                    GRPCStatus(
+                        code: 12, message: "unknown method \(String(decoding: stream.path, as: UTF8.self))"))
+            }
+            let call = EtcdCall(
+                method, .protobuf, from: session.client, on: GRPCChannel(stream, on: session.id))
+            for (index, value) in stream.metadata {
+                if index == 2 {
+                    call.requiresLeader = value.elementsEqual("true".utf8)
+                } else {
+                    call.token = value
+                }
+            }
+            (stream.context, stream.expectsMessage) = (call, !method.streamsRequests)
+            if method.streamsRequests { delegate.begin(call) }
+        case .message(let stream, let message):
+            guard let call = stream.context as? EtcdCall,
+                call.method.streamsRequests || call.messageCount == 0
+            else { return }
+            stream.expectsMessage = false
+            call.receive(message)
+            if !call.method.streamsRequests { delegate.begin(call) }
+        case .halfClosed(let stream):
+            guard let call = stream.context as? EtcdCall else { return }
+            call.halfClose()
+            if !call.method.streamsRequests, call.messageCount == 0 { delegate.begin(call) }
+        case .cancelled(let context): (context as? EtcdCall)?.cancel()
+        }
+    }
+
+    // MARK: JSON gateway
+
+    private func route(_ request: Request, on id: ConnectionID, _ delegate: some EtcdTransportDelegate) {
+        let origin: String?
+        do throws(Problem) {
+            origin = try api.allowedOrigin(of: request)
+        } catch { return respond(Self.text(error.code.status, error.detail), on: id) }
+        guard let method = EtcdMethod.at(gatewayPath: request.path) else {
+            let client = ClientInfo(socket.server.connectionInfo(of: id))
+            if delegate.serve(request, from: client, respond: { [weak self] in self?.respond($0, on: id) }) {
+                return
+            }
+            return respond(Self.text(404, "Not Found"), on: id)
+        }
+        guard request.method == .post else {
+            return respond(Self.response(toOther: request.method, origin), on: id)
+        }
+        let channel = GatewayChannel(self, id, isStream: method.streamsResponses, allowedOrigin: origin)
+        let call = EtcdCall(
+            method, .json, from: ClientInfo(socket.server.connectionInfo(of: id)), on: channel)
+        gatewayCalls[id] = (call, channel)
+        call.token = request.field("authorization").map(Array.init)
+        call.requiresLeader = request.fieldText("grpc-metadata-hasleader") == "true"
+        if [.lock, .campaign, .observe, .watch].contains(method) {
+            socket.server.beginLongPoll(on: id)
+        }
+        do throws(EtcdError) {
+            for message in method.streamsRequests
+                ? try GatewayFormat.messages(in: request.body) : [request.body]
+            {
+                call.receive(message)
+            }
+        } catch { return call.finish(error) }
+        call.halfClose()
+        if !call.isFinished { delegate.begin(call) }
+    }
+
+    static func text(_ status: Int, _ text: String) -> Response {
+        var response = Response(
+            status: status, contentType: "text/plain; charset=utf-8", body: Array("\(text)\n".utf8))
+        response.addField("X-Content-Type-Options", "nosniff" as StaticString)
+        return response
+    }
+
+    private static func response(toOther method: Method, _ allowedOrigin: String?) -> Response {
+        var response = method == .options ? Response(status: 200) : text(405, "Method Not Allowed")
+        response.addField("Allow", "POST, OPTIONS" as StaticString)
+        guard let allowedOrigin else { return response }
+        response.addField("Access-Control-Allow-Origin", allowedOrigin)
+        response.addField("Access-Control-Allow-Methods", "POST, OPTIONS" as StaticString)
+        response.addField(
+            "Access-Control-Allow-Headers", "accept, content-type, authorization" as StaticString)
+        return response
+    }
+
+    func respond(_ response: Response, on id: ConnectionID) {
+        gatewayCalls[id] = nil
+        socket.server.respond(to: id, response, at: now, into: &inbound)
+    }
+
+    func beginStream(_ head: Response, on id: ConnectionID) -> Bool {
+        socket.server.enableKeepalive(on: id, timeout: .seconds(120))
+        socket.server.limitUnsent(id, to: ResponseBuffers.largeOutputInKernel)
+        return socket.server.beginStream(id, head, at: now)
+    }
+
+    func write(_ line: [UInt8], on id: ConnectionID) -> Bool {
+        if socket.server.write(id, line, at: now) { return true }
+        blocked.insert(id)
+        socket.server.reportDrain(of: id)
+        return false
+    }
+
+    func endStream(_ last: [UInt8], on id: ConnectionID) {
+        gatewayCalls[id] = nil
+        socket.server.endStream(id, last, at: now, into: &inbound)
+    }
+}

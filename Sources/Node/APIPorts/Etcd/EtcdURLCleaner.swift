@@ -1,0 +1,42 @@
+import NamespaceHosting
+import NamespaceRuntime
+import NodeSettings
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// Removes the URLs of this node's former etcd ports from the member lists, where clients would find them.
+final class EtcdURLCleaner: EnvironmentAccess {
+    private static let interval = Instant.TimeAmount.seconds(5)
+
+    let environment: NodeEnvironment
+    private let root: ReplicaHandle
+    private let host: NamespaceHost
+    /// The namespaces that have a port; nil stands for the default one.
+    private let served: Set<String?>
+    private var nextRun = Instant.zero
+
+    init(root: ReplicaHandle, host: NamespaceHost, ports: [APIPort]) {
+        (environment, self.root, self.host) = (root.environment, root, host)
+        served = Set(ports.map(\.namespace))
+    }
+
+    func runIfDue() {
+        guard nextRun <= now else { return }
+        nextRun = now + Self.interval
+        if !served.contains(nil) { removeURL(from: root) {} }
+        for replica in host.replicas
+        where replica.servesRequests
+            && !served.contains(replica.configuration.namespace)
+        {
+            removeURL(from: replica.handle) { replica.recordActivity() }
+        }
+    }
+
+    private func removeURL(from replica: ReplicaHandle, wake: () -> Void) {
+        let (core, member) = (replica.core, replica.environment.memberList.localID)
+        guard core.keyspace.etcdURL(of: member) != nil, !core.isRemoved else { return }
+        wake()
+        replica.submitter.submitInternal(.act(AnyAction(PublishEtcdURL { $0.member = member })))
+    }
+}

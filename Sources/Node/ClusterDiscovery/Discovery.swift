@@ -1,0 +1,137 @@
+import DiskIO
+package import NodeSettings
+import NodeStorage
+package import PeerAuthentication
+package import Platform
+package import Primitives
+import Store
+import Synchronization
+
+/// Asks a running cluster to add this node and fills its data directory: the client side of `--join`.
+public typealias JoinHandler = @Sendable (_ urls: [String], _ replacing: String?) throws -> Void
+
+/// Looks for the cluster of a node whose data directory is empty, and prepares the directory accordingly.
+package final class Discovery: Sendable {
+    /// How long a node that can't bootstrap looks for its cluster.
+    private static let timeout = Instant.TimeAmount.seconds(60)
+    /// How long a peer that contacted this node is remembered. A leader sends a request with every heartbeat,
+    /// so a longer silence means that it is gone.
+    private static let callerLifetime = Instant.TimeAmount.seconds(3)
+    private static let maxCallers = 4
+
+    package let planner: StartPlanner
+    package let keyring: PeerKeyring
+    /// Identifies this process in its responses.
+    package let process = hexadecimal(Entropy.seed(), digits: 16)
+
+    private let configuration: NodeConfiguration
+    private let admit: JoinHandler
+    private let report: @Sendable (NodeLogEvent) -> Void
+    private let callers = Mutex<[(seed: Seed, calledAt: Instant)]>([])
+
+    package init(
+        _ configuration: NodeConfiguration, _ keyring: PeerKeyring, admit: @escaping JoinHandler,
+        report: @escaping @Sendable (NodeLogEvent) -> Void
+    ) throws(StartError) {
+        planner = try StartPlanner(configuration)
+        self.keyring = keyring
+        (self.configuration, self.admit, self.report) = (configuration, admit, report)
+    }
+
+    /// Records the URL of a peer that has sent messages to this node. That URL may be the only way to find
+    /// the cluster when the flags name only former members.
+    package func recordCaller(at url: String?, of cluster: ClusterID) {
+        guard let url = url.flatMap({ ClusterMember.normalised(url: $0) }) else { return }
+        callers.withLock { callers in
+            callers.removeAll { $0.seed.url == url }
+            callers.append((Seed(url: url, source: .caller(cluster)), Clock.now()))
+            callers = callers.suffix(Self.maxCallers)
+        }
+    }
+
+    /// Blocks until the node can open its data directory.
+    package func prepareDirectory() throws {
+        var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
+        let start = Clock.now()
+        // Before bootstrapping alone, wait for heartbeats from a leader, in case this node is an existing
+        // member that has lost its disk.
+        if planner.bootstrapsAlone { CurrentThread.sleep(for: min(configuration.heartbeat * 5, .seconds(2))) }
+        var nextWarning = start + .seconds(3)
+        while true {
+            var failure: String
+            switch planner.plan(callers: recentCallers, probe: { probe.view(at: $0) }) {
+            case .asConfigured: return
+            case .join(let urls, let replaced): return try admit(urls, replaced)
+            case .wait(let reason): failure = reason
+            case .rejoin(let id, let url):
+                do throws(StartError) {
+                    return try rejoin(as: id, from: url, &probe)
+                } catch {
+                    failure = error.message
+                }
+            }
+            failure = "the data directory is empty and no cluster can be joined: \(failure)"
+            guard Clock.now() < start + Self.timeout else { throw ClusterUnavailable(description: failure) }
+            if Clock.now() >= nextWarning {
+                nextWarning = Clock.now() + .seconds(20)
+                report(.warning(failure))
+            }
+            CurrentThread.sleep(for: .milliseconds(200))
+        }
+    }
+
+    /// Searches for a running cluster while this node waits to bootstrap with no data. Calls `found` if such
+    /// a cluster does not list this node under the ID derived from its flags. Stops early when `stop`
+    /// receives a value.
+    package func watch(until stop: Mailbox<Void>, found: () -> Void) {
+        var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
+        var received: [Void] = []
+        // Wait a second before probing. If the peers still know this node under its initial ID, they confirm
+        // that within the second, which ends the search. Peers of an earlier release can't be probed.
+        stop.wait(until: Clock.now() + .seconds(1), into: &received)
+        while received.isEmpty {
+            let plan = planner.plan(callers: recentCallers) { url in
+                // Check for a stop request before each probe. A probe can take seconds, and the node's
+                // shutdown waits for this thread.
+                if received.isEmpty { stop.drain(into: &received) }
+                return received.isEmpty ? probe.view(at: url) : .unreachable("the search has ended")
+            }
+            guard received.isEmpty else { return }
+            if plan != .asConfigured { return found() }
+            stop.wait(until: Clock.now() + .milliseconds(500), into: &received)
+        }
+    }
+
+    private var recentCallers: [Seed] {
+        let now = Clock.now()
+        return callers.withLock { $0.filter { now - $0.calledAt < Self.callerLifetime }.map(\.seed) }
+    }
+
+    private func rejoin(as id: NodeID, from url: String, _ probe: inout PeerProbe) throws(StartError) {
+        report(.notice("the cluster lists this node as a member: copying the state from \(url)"))
+        let file = configuration.dataDirectory + "/joining.parley"
+        defer { try? Files.remove(file) }
+        var nextReport = Clock.now() + .seconds(5)
+        func progress(_ work: String, _ bytes: Int, _ total: Int?) {
+            guard Clock.now() >= nextReport else { return }
+            nextReport = Clock.now() + .seconds(5)
+            report(
+                .notice("rejoining: \(work) \(bytes >> 20) MiB" + (total.map { " of \($0 >> 20) MiB" } ?? ""))
+            )
+        }
+        do {
+            try PosixDisk().createDirectory(configuration.dataDirectory)
+        } catch {
+            throw .failure("\(error)")
+        }
+        try probe.saveCheckpoint(from: url, to: file, progress: progress)
+        _ = try joinCluster(configuration, as: id.rawValue, with: file, hasVote: false, progress: progress)
+        try? Files.remove(configuration.dataDirectory + "/joining")
+    }
+}
+
+/// A node that needs an existing cluster in order to start could not reach one.
+public struct ClusterUnavailable: Error, CustomStringConvertible {
+    /// A one-line description of the attempts.
+    public let description: String
+}

@@ -1,0 +1,89 @@
+import NodeSettings
+import PeerTransport
+import Platform
+import Primitives
+import ReplicaRuntime
+package import RootRuntime
+
+/// Wires the components that host, place and relay namespaces to those of the root replica.
+package final class NamespaceComponents {
+    package let root: RootReplica
+    package let host: NamespaceHost
+    let router: NamespaceRouter
+    let relay: RelayService
+    package let ports: PortMonitor
+    private let startup: StartupMonitor
+    private let stopChecks: StopCheckHandler
+    private let balancer: LeaderBalancer
+    private let controller: PlacementController
+    private let reporter: NodeReporter
+    private let sizeLimits: SizeLimitController
+    private let monitor: NamespaceMonitor
+
+    package init(_ components: RootComponents) {
+        let replica: ReplicaComponents = components.replica
+        root = RootReplica(components)
+        host = NamespaceHost(root: root, peerSlots: components.peerSlots)
+        relay = RelayService(root: root, host: host)
+        router = NamespaceRouter(root: root, rootRouter: components, host: host, relay: relay)
+        controller = PlacementController(root: root, host: host)
+        reporter = NodeReporter(root: root, host: host)
+        ports = PortMonitor(root: root, host: host)
+        sizeLimits = SizeLimitController(root: root, host: host)
+        monitor = NamespaceMonitor(root: root, host: host, relay: relay, ports: ports, sizeLimits: sizeLimits)
+        let survey: ReplicaSurvey = ReplicaSurvey(root: root, host: host, network: replica.network)
+        startup = StartupMonitor(root: root, survey: survey, connections: replica.cluster.peerConnections)
+        stopChecks = StopCheckHandler(root: root, survey: survey)
+        balancer = LeaderBalancer(root: root, host: host, survey: survey)
+
+        components.peerRouter.next = survey
+        components.queries.checkStop = { [unowned stopChecks] in stopChecks.serve($0, $1, on: $2) }
+        replica.operations.statusReporter.startupChecks = { [unowned startup] in startup.checks }
+        startup.onReady = balancer.begin
+        host.onCatalogueChanged = { [unowned router, unowned controller, unowned sizeLimits] in
+            router.retrySoon()
+            controller.catalogueChanged()
+            sizeLimits.catalogueChanged()
+        }
+        host.onHoldDetached = { [unowned relay] in relay.continueHold($0, of: $1, in: $2, on: $3) }
+        components.stateObserver.onCatalogueChanged = { [unowned host] in host.catalogueChanged() }
+        components.inputRouter.onAddresses = {
+            [unowned host, inline = components.process.inlineTransport] found, peer in
+            inline.perform(.setAddresses(peer: peer, authority: found.authority, addresses: found.all))
+            host.setAddresses(found, of: peer)
+        }
+        replica.drain.areDependentsDrained = { [unowned host, unowned relay] in
+            host.isDrained && relay.isIdle
+        }
+        components.collector.namespaceChecks = { [unowned monitor] in monitor.checks() }
+        replica.operations.exporter.namespaceCounts = { [unowned monitor] in monitor.counts }
+        replica.operations.resources.namespaceBytes = { [unowned monitor] in monitor.memoryBytes }
+    }
+
+    var deadline: Instant {
+        let routing: Instant = min(min(host.deadline, router.deadline), relay.deadline)
+        let placement: Instant = min(controller.deadline, balancer.deadline)
+        return min(min(routing, placement), min(startup.deadline, stopChecks.deadline))
+    }
+
+    /// Runs after the root replica's turn.
+    func finishTurn(on poller: borrowing Poller) {
+        host.followRoot(on: poller)
+        startup.advance()
+        host.synchronizeWithRoot()
+        stopChecks.advance()
+        balancer.advance()
+        controller.advance()
+        reporter.advance()
+        sizeLimits.advance()
+        ports.advance()
+        router.retryParked()
+        host.runReplicas()
+        relay.finishTurn(on: poller)
+    }
+
+    func close() {
+        host.close()
+        relay.client.stop()
+    }
+}

@@ -1,0 +1,48 @@
+import NamespaceRuntime
+import NodeServices
+import Platform
+import Primitives
+package import ReplicaRuntime
+import RootRuntime
+
+/// Passes the native port's requests to their namespaces, and runs the turns of the replicas and the relay.
+package final class NamespaceDriver: EventSource {
+    private let namespaces: NamespaceComponents
+    private let http: HTTPTransport
+    private let rootScheduler: TurnScheduler
+    private let rootWatches: WatchManager
+
+    package init(_ namespaces: NamespaceComponents, rootScheduler: TurnScheduler) {
+        self.namespaces = namespaces
+        http = namespaces.root.transport
+        self.rootScheduler = rootScheduler
+        rootWatches = namespaces.root.watches
+    }
+
+    var deadline: Instant { namespaces.deadline }
+
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
+        guard event.token == PollerToken.relay else { return namespaces.host.handle(event) }
+        namespaces.relay.client.drainReports()
+        return true
+    }
+
+    func dispatch(on poller: borrowing Poller) {
+        http.forEachEvent { event in
+            switch event {
+            case .request(let handle, let request): namespaces.router.route(request, on: handle)
+            case .closed(let handle):
+                rootScheduler.requestClosed(handle)
+                namespaces.router.replica(serving: handle)?.requestClosed(handle)
+                namespaces.relay.requestClosed(handle)
+            case .drained(let handle):
+                rootWatches.reportUnsent(on: handle)
+                namespaces.router.replica(serving: handle)?.requestDrained(handle)
+                namespaces.relay.requestDrained(handle)
+            }
+        }
+    }
+
+    func finishTurn(on poller: borrowing Poller) { namespaces.finishTurn(on: poller) }
+    func close() { namespaces.close() }
+}

@@ -1,0 +1,412 @@
+import Consensus
+import HTTP
+package import NamespaceRuntime
+import NodeCore
+import NodeServices
+import NodeSettings
+import NodeStorage
+package import Platform
+package import Primitives
+import ReplicaRuntime
+import RootRuntime
+package import Store
+import Workers
+
+/// Opens, runs and closes the namespace replicas that the catalogue assigns to this node.
+package final class NamespaceHost: EnvironmentAccess {
+    /// The interval at which replicas adopt changed URLs, and failed ones are opened again.
+    private static let reconcileInterval = Instant.TimeAmount.seconds(1)
+    /// Creating a data directory blocks the event loop, so consecutive ones are this far apart.
+    private static let openInterval = Instant.TimeAmount.milliseconds(20)
+    /// The interval at which a replica that waits for the root replica checks again.
+    private static let waitInterval = Instant.TimeAmount.milliseconds(100)
+    private static let reopenDelay = Instant.TimeAmount.seconds(5)
+    /// The delay before a replica that failed while joining copies its data again.
+    private static let rejoinDelay: Instant.TimeAmount = .seconds(30)
+
+    let environment: NodeEnvironment
+    package let finalBackups: FinalBackupQueue
+    private let root: RootReplica
+    private let peerSlots: PeerSlots
+    private let gateway: RootGateway
+    private let admission: ReplicaAdmission
+    private var shares: BudgetShares = BudgetShares()
+    /// The replicas that are being rebuilt, and whose damaged files are still kept.
+    private var rebuilding: Set<ReplicaDirectory> = []
+    private var nextPressureTurn: Instant = .zero
+    /// The namespaces by name, as of the root replica's last turn.
+    package private(set) var catalogue: [String: Namespace] = [:]
+    /// The entries of the catalogue that have a replica on this node.
+    private var assigned: [ReplicaDirectory: Namespace] = [:]
+    package private(set) var replicas: [NamespaceReplica] = [] {
+        didSet {
+            byGroup = Dictionary(replicas.map { ($0.directory.group, $0) }) { first, _ in first }
+            assert(byGroup.count == replicas.count, "a node runs at most one replica of a group")
+            sleepsUntil = replicas.map { _ in .zero }
+            for (index, replica) in replicas.enumerated() {
+                replica.onWake = { [unowned self] in sleepsUntil[index] = .zero }
+            }
+        }
+    }
+    /// For each quiescent replica its next turn, and zero for the others. Visiting hundreds of idle replicas
+    /// in every turn would cost more than their heartbeats.
+    private var sleepsUntil: [Instant] = []
+    private var byGroup: [GroupID: NamespaceReplica] = [:]
+    /// The closed replicas whose workers have not ended yet.
+    private var closing: [NamespaceReplica] = []
+    /// Why replicas that are assigned to this node have failed or could not be opened.
+    private(set) var failures: [ReplicaDirectory: String] = [:]
+    private var retryTimes: [ReplicaDirectory: Instant] = [:]
+    @exclusivity(unchecked) private var nextReconcile = Instant.zero
+    @exclusivity(unchecked) private var isCatalogueStale = true
+    private var needsTrim = false
+    private var untrimmed: Set<GroupID> = []
+    /// Called when the catalogue has been read again.
+    var onCatalogueChanged: () -> Void = {}
+    /// Called for the hold of a directly connected client, when its replica moves to another node.
+    var onHoldDetached: (HoldDescriptor, Request, Namespace, RequestHandle) -> Void = { _, _, _, _ in }
+
+    init(root: RootReplica, peerSlots: PeerSlots) {
+        environment = root.environment
+        self.root = root
+        self.peerSlots = peerSlots
+        gateway = RootGateway(root: root)
+        finalBackups = FinalBackupQueue(environment: root.environment)
+        admission = ReplicaAdmission(environment: root.environment, process: root.process)
+    }
+
+    private var maintenance: WorkerPool { root.process.shared.workers.maintenance }
+
+    package func replica(of group: GroupID) -> NamespaceReplica? { byGroup[group] }
+
+    /// Returns the directory of this node's replica of a namespace; nil if the node has none.
+    func directory(of namespace: Namespace) -> ReplicaDirectory? {
+        namespace.replica(on: memberList.localID).map {
+            ReplicaDirectory(group: namespace.group, replica: $0.id, in: configuration.dataDirectory)
+        }
+    }
+
+    /// Returns the replica that a port for this namespace serves; nil if this node has none.
+    package func servingReplica(ofNamespace name: String) -> NamespaceReplica? {
+        catalogue[name].flatMap { replica(of: $0.group) }.flatMap { $0.servesRequests ? $0 : nil }
+    }
+
+    func catalogueChanged() { isCatalogueStale = true }
+
+    func setAddresses(_ addresses: ResolvedAddresses, of node: NodeID) {
+        root.addresses[node] = addresses
+        if !replicas.isEmpty { nextReconcile = .zero }
+    }
+
+    // MARK: Event loop
+
+    /// Opens the replicas that have data, before the first turn. They do not wait for the root group.
+    package func prepare(on poller: borrowing Poller) {
+        ReplicaDirectory.removeLeftovers(in: configuration.dataDirectory, on: maintenance)
+        reconcile(on: poller)
+    }
+
+    var deadline: Instant {
+        var deadline = root.needsTurn || gateway.hasRequests ? .zero : nextReconcile
+        for (index, until) in sleepsUntil.enumerated() {
+            deadline = min(deadline, until == .zero ? replicas[index].deadline : until)
+        }
+        return deadline
+    }
+
+    /// Returns false if the event belongs to no replica's mailbox.
+    func handle(_ event: Poller.Ready) -> Bool {
+        guard PollerToken.replicas.contains(event.token) else { return false }
+        replica(of: GroupID(event.token - PollerToken.replicas.lowerBound))?.drainMailbox()
+        return true
+    }
+
+    /// Follows the catalogue. Called after the root replica's turn.
+    func followRoot(on poller: borrowing Poller) {
+        root.needsTurn = false
+        if isCatalogueStale || nextReconcile <= now { reconcile(on: poller) }
+        guard !replicas.isEmpty else { return }
+        if environment.isStopping { for replica in replicas { replica.drain() } }
+        if !account.ledger.conditions.isEmpty, now >= nextPressureTurn {
+            // Quiescent replicas must free space too, and notice when a shortage ends.
+            nextPressureTurn = now + ResourceMonitor.idleCheckInterval
+            for replica in replicas { replica.wake() }
+        }
+    }
+
+    /// Exchanges the snapshot and the queued messages between the root replica and the others.
+    func synchronizeWithRoot() {
+        gateway.publish(to: replicas)
+        if gateway.hasRequests { gateway.handleRequests(of: byGroup) }
+    }
+
+    /// Runs the turns of the replicas that have input or are due.
+    func runReplicas() {
+        let now = now
+        for index in replicas.indices where sleepsUntil[index] <= now && replicas[index].deadline <= now {
+            let replica = replicas[index]
+            if replica.hasHolds, !replica.acceptsClients { detachHolds(of: replica) }
+            replica.finishTurn()
+            sleepsUntil[index] = replica.isQuiescent ? replica.deadline : .zero
+            // Opening a replica leaves freed buffers behind.
+            if replica.isQuiescent, untrimmed.remove(replica.directory.group) != nil { needsTrim = true }
+            checkHealth(of: replica)
+            // While the node shuts down, a drained replica stays open, because its peers need its vote.
+            if replica.isDrained, !environment.isStopping { nextReconcile = .zero }
+        }
+    }
+
+    /// Stops a replica that has failed or does not fit. It acknowledges nothing that is not durable, so it
+    /// can hand over its leadership and its clients while the node serves the others.
+    private func checkHealth(of replica: NamespaceReplica) {
+        if let obstacle = admission.obstacle(toJoining: replica.account.condition), replica.isJoining {
+            replica.environment.failure = obstacle
+        }
+        guard let failure = replica.environment.failure else { return }
+        if replica.environment.hasLostState {
+            environment.failure = "namespace \(replica.namespace.name): \(failure)"
+        }
+        guard !replica.environment.isStopping else { return }
+        failures[replica.directory] = failure
+        replica.report(.warning("closing this node's replica: \(failure)"))
+        detachHolds(of: replica)
+        replica.drain()
+    }
+
+    /// A node that stops ends the holds of its own clients instead.
+    private func detachHolds(of replica: NamespaceReplica) {
+        guard !environment.isStopping else { return }
+        for (hold, request, handle) in replica.detachHolds() {
+            onHoldDetached(hold, request, replica.namespace, handle)
+        }
+    }
+
+    var isDrained: Bool { replicas.allSatisfy(\.isDrained) }
+
+    func close() {
+        for replica in replicas { replica.close() }
+        for replica in replicas + closing { join(replica) }
+        (replicas, closing) = ([], [])
+        backUpUnusedDirectories()
+    }
+
+    private func join(_ replica: NamespaceReplica) {
+        replica.join()
+        finalBackups.replicaClosed(in: replica.directory, replica.backups.source)
+        // A restore of the namespace needs the catalogue up to the same time.
+        root.backups.flush()
+    }
+
+    private func backUpUnusedDirectories() {
+        for directory in ReplicaDirectory.all(in: configuration.dataDirectory) where !isInUse(directory) {
+            finalBackups.request(directory, catalogue: catalogue.values)
+        }
+    }
+
+    // MARK: Reconciliation
+
+    private func reconcile(on poller: borrowing Poller) {
+        let hasChanged = isCatalogueStale
+        if hasChanged {
+            let namespaces = root.core.keyspace.namespaces()
+            let previous = catalogue
+            catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
+            if catalogue != previous { root.persistCommitIndex() }
+            assigned = [:]
+            shares = BudgetShares()
+            for namespace in namespaces {
+                shares.addGroup(of: namespace.baseName, on: namespace.replicas.map(\.node))
+                if let directory = directory(of: namespace) { assigned[directory] = namespace }
+            }
+            account.divisor = shares.rootDivisor
+            isCatalogueStale = false
+            onCatalogueChanged()
+        }
+        nextReconcile = .never
+        guard !environment.isStopping else { return }
+        // The catalogue of a node that is out of service may be wrong, or belong to another cluster.
+        let isTrusted = root.core.outOfService == nil && !root.core.isRemoved
+        let isIdle =
+            replicas.count == assigned.count && !needsTrim && !hasChanged && !sleepsUntil.contains(.zero)
+        if !assigned.isEmpty { nextReconcile = now + Self.reconcileInterval * (isIdle ? 10 : 1) }
+        let assigned = isTrusted ? assigned : [:]
+        root.invalidateSnapshot()
+        gateway.publish(to: replicas)
+        let hasClosed = updateReplicas(assigned, on: poller)
+        failures = failures.filter { assigned[$0.key] != nil }
+        retryTimes = retryTimes.filter { now < $0.value }
+        if !isTrusted { backUpUnusedDirectories() }
+        let hasBackedUp: Bool = finalBackups.advance(isDiskFull: account.ledger.diskLevel == .critical)
+        if isTrusted, hasChanged || hasClosed || hasBackedUp { deleteObsoleteDirectories() }
+        nextReconcile = min(nextReconcile, finalBackups.deadline)
+        // The closed replicas have been released by now.
+        if needsTrim { needsTrim = !root.process.shared.memory.trim() }
+        openMissing(assigned, on: poller)
+        environment.replicaCount = 1 + replicas.count
+        root.invalidateSnapshot()
+        admission.limitClients(beside: replicas + closing)
+        peerSlots.setNamespaceLinks(replicas.reduce(0) { $0 + $1.memberList.peers.count })
+    }
+
+    /// Passes the catalogue to the open replicas, and closes those that are not needed. Returns whether any
+    /// was closed.
+    private func updateReplicas(_ assigned: [ReplicaDirectory: Namespace], on poller: borrowing Poller)
+        -> Bool
+    {
+        for replica in replicas {
+            if let namespace = assigned[replica.directory] {
+                replica.update(namespace)
+                replica.account.divisor = divisor(of: namespace)
+                if rebuilding.contains(replica.directory), replica.acceptsClients,
+                    !replica.core.raft.abstains
+                {
+                    rebuilding.remove(replica.directory)
+                    replica.directory.deleteDamagedCopy(on: maintenance)
+                    replica.report(.notice("this node's replica has been rebuilt"))
+                }
+            } else {
+                detachHolds(of: replica)
+                replica.drain()
+            }
+            guard replica.isDrained else { continue }
+            // A worker that copies a backup may keep the mailbox open for much longer.
+            poller.remove(number: replica.mailbox.wakeup.descriptor.number)
+            replica.close()
+            gateway.closeLink(of: replica.directory.group)
+            untrimmed.remove(replica.directory.group)
+            rebuilding.remove(replica.directory)
+            closing.append(replica)
+        }
+        if replicas.contains(where: \.isDrained) { replicas.removeAll(where: \.isDrained) }
+        let closed = closing.filter { $0.hasClosed() }
+        for replica in closed { join(replica) }
+        for replica in closed where replica.environment.failure != nil {
+            retryTimes[replica.directory] = now + (replica.isJoining ? Self.rejoinDelay : Self.reopenDelay)
+            // An incomplete copy only takes space from the other replicas.
+            guard replica.isJoining else { continue }
+            try? replica.directory.delete(of: memberList.cluster, on: maintenance)
+            finalBackups.forget(replica.directory)
+        }
+        closing.removeAll { replica in closed.contains { $0 === replica } }
+        if !closed.isEmpty { needsTrim = true }
+        if !closing.isEmpty { nextReconcile = now + Self.openInterval }
+        return !closed.isEmpty
+    }
+
+    private func divisor(of namespace: Namespace) -> Int {
+        shares.divisor(of: namespace.baseName, on: namespace.replicas.map(\.node))
+    }
+
+    private func isInUse(_ directory: ReplicaDirectory) -> Bool {
+        (replicas + closing).contains { $0.directory == directory }
+    }
+
+    private func deleteObsoleteDirectories() {
+        let lastGroup = root.core.keyspace.lastGroupID
+        for directory in ReplicaDirectory.all(in: configuration.dataDirectory)
+        where assigned[directory] == nil {
+            guard directory.isObsolete(in: catalogue.values, lastGroup: lastGroup),
+                !isInUse(directory)
+            else { continue }
+            finalBackups.request(directory, catalogue: catalogue.values)
+            guard !finalBackups.isHolding(directory) else { continue }
+            do {
+                try directory.delete(of: memberList.cluster, on: maintenance)
+                finalBackups.forget(directory)
+                report(.notice("deleted \(directory.path): its namespace was deleted or has moved"))
+            } catch {
+                report(.warning("can't delete \(directory.path), which is no longer used: \(error)"))
+            }
+        }
+    }
+
+    private func openMissing(_ assigned: [ReplicaDirectory: Namespace], on poller: borrowing Poller) {
+        var hasCreated = false
+        for (directory, namespace) in assigned.filter({ byGroup[$0.key.group] == nil }).sorted(by: {
+            $0.key.group < $1.key.group
+        }) {
+            guard retryTimes[directory] == nil, !isInUse(directory)
+            else { continue }
+            // A sole replica has no peer that could reveal that the node's data is an old copy. The root
+            // replica abstains until its own peers have ruled that out. It would also run its checks and
+            // backups at once, although the namespace may have been deleted.
+            let isInDoubt: Bool =
+                root.core.raft.abstains || !root.freshness.isUsable
+                || root.freshness.obsoleteGroups.contains(directory.group)
+            if namespace.replicas.count == 1, isInDoubt {
+                nextReconcile = min(nextReconcile, now + Self.waitInterval)
+                continue
+            }
+            if !directory.exists {
+                // Wait for the current catalogue. An old one could say that the group has yet to bootstrap.
+                guard root.core.currentAsOf != nil, !hasCreated else {
+                    nextReconcile = min(
+                        nextReconcile, now + (hasCreated ? Self.openInterval : Self.waitInterval))
+                    continue
+                }
+                guard namespace.voters.map(\.id) != [directory.replica] else {
+                    fail(
+                        directory, namespace,
+                        "its data directory is missing, and no other replica has the data")
+                    continue
+                }
+                hasCreated = true
+            }
+            open(directory, namespace, on: poller)
+        }
+    }
+
+    private func open(_ directory: ReplicaDirectory, _ namespace: Namespace, on poller: borrowing Poller) {
+        assert(!isInUse(directory), "two replicas would write to one directory")
+        let obstacle: String? = admission.obstacle(
+            toOpening: directory, beside: replicas + closing,
+            isJoining: namespace.isJoining(directory.replica))
+        if let obstacle { return fail(directory, namespace, obstacle) }
+        do {
+            let replica = try NamespaceReplica(
+                namespace, in: directory, node: configuration, shared: root.process.shared,
+                root: gateway.makeLink(for: directory.group), divisor: divisor(of: namespace),
+                report: environment.report)
+            do {
+                let token = PollerToken.replicas.lowerBound + directory.group.rawValue
+                try poller.add(replica.mailbox.wakeup.descriptor, token: token, for: .read)
+            } catch {
+                replica.close()
+                replica.join()
+                throw error
+            }
+            replicas.append(replica)
+            finalBackups.replicaOpened(in: directory, replica.backups.source)
+            untrimmed.insert(directory.group)
+            failures[directory] = nil
+            if directory.hasDamagedCopy { rebuilding.insert(directory) }
+            report(.notice("namespace \(namespace.name): this node has a replica in \(directory.path)"))
+        } catch {
+            fail(directory, namespace, (error as? StartError)?.message ?? "\(error)")
+            if (error as? RestoreError)?.isDamage == true { rebuild(directory, namespace) }
+        }
+    }
+
+    /// Lets a damaged replica start empty, as after a lost disk, if the other voters are a majority.
+    private func rebuild(_ directory: ReplicaDirectory, _ namespace: Namespace) {
+        let others: Int = namespace.voters.count { $0.id != directory.replica }
+        guard namespace.isReady, others * 2 > namespace.voters.count else { return }
+        let isRepeated: Bool = directory.hasDamagedCopy
+        do {
+            try directory.setAside(on: maintenance)
+            if !isRepeated { retryTimes[directory] = nil }
+            report(
+                .warning(
+                    "namespace \(namespace.name): rebuilding this node's replica from its peers; until then "
+                        + "its files are kept in \(directory.damagedPath)"))
+        } catch {
+            report(.warning("can't move the damaged \(directory.path) aside: \(error)"))
+        }
+    }
+
+    private func fail(_ directory: ReplicaDirectory, _ namespace: Namespace, _ reason: String) {
+        retryTimes[directory] = now + Self.reopenDelay
+        guard failures.updateValue(reason, forKey: directory) != reason else { return }
+        report(.warning("namespace \(namespace.name): can't open this node's replica: \(reason)"))
+    }
+}

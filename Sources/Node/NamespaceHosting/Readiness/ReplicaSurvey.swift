@@ -1,0 +1,146 @@
+import API
+import Consensus
+import HTTP
+import NamespaceRuntime
+import NodeCore
+import NodeServices
+import NodeSettings
+import NodeStorage
+import PeerTransport
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// Asks peers for the states of their replicas, and responds to the same query from them.
+final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
+    static let path: String = "/peer/replicas"
+    /// The same query from a node that is not ready yet.
+    static let startupPath: String = path + "/startup"
+    /// The request numbers of these queries, below those of ``DiagnosticsEndpoint``.
+    private static let queryNumbers: Range<UInt64> = (1 << 60)..<(1 << 61)
+    /// After this time, a query without a result is given up.
+    static let timeout: Instant.TimeAmount = .seconds(3)
+    /// A replica lags if its leader has not confirmed it for this many election timeouts.
+    private static let maxLagInTimeouts: Int = 4
+    /// libcurl's text for a revoked, expired or untrusted certificate.
+    private static let certificateError: String = "SSL certificate problem"
+
+    let environment: NodeEnvironment
+    private let root: RootReplica
+    private let host: NamespaceHost
+    private let network: NetworkComponents
+    private var nextNumber: UInt64 = ReplicaSurvey.queryNumbers.lowerBound
+    private var inFlight: [NodeID: (number: UInt64, sentAt: Instant)] = [:]
+    /// The result of the last query to each peer.
+    private(set) var results: [NodeID: (observation: NodeObservation, sentAt: Instant)] = [:]
+    /// The peers that run, but belong to no quorum: they have another history or an invalid certificate.
+    private(set) var excludedPeers: Set<NodeID> = []
+    /// Whether this node reports itself as ready.
+    var isReady: Bool = false
+
+    init(root: RootReplica, host: NamespaceHost, network: NetworkComponents) {
+        environment = root.environment
+        self.root = root
+        self.host = host
+        self.network = network
+    }
+
+    var rootLayout: GroupLayout {
+        GroupLayout(
+            root.core.raft.configuration, members: root.core.keyspace.memberList)
+    }
+
+    /// Returns the bootstrapped groups in which a node votes, or is about to.
+    func layouts(including node: NodeID) -> [GroupLayout] {
+        let hosted: [Namespace] = namespaces(on: node).filter(\.isReady).sorted { $0.group < $1.group }
+        return ([rootLayout] + hosted.map { GroupLayout($0) }).filter { $0.nodes.contains(node) }
+    }
+
+    func namespaces(on node: NodeID) -> [Namespace] {
+        host.catalogue.values.filter { $0.replica(on: node) != nil }
+    }
+
+    var localReport: ReplicaReport {
+        var report: ReplicaReport = ReplicaReport()
+        report.replicas =
+            [status(of: root.core, .first)] + host.replicas.map { status(of: $0.core, $0.directory.group) }
+        report.failedLinks = root.core.node.links.filter(\.isFailing).map(\.id)
+        report.isReady = isReady
+        return report
+    }
+
+    func status(of core: ReplicaCore, _ group: GroupID) -> ReplicaHealth {
+        var status: ReplicaHealth = ReplicaHealth(
+            group: group, node: core.node, eligibility: core.eligibility,
+            maxLag: configuration.electionTimeout * Self.maxLagInTimeouts, at: now)
+        if core.environment.isStopping { status.state = .unavailable }
+        return status
+    }
+
+    /// Sends a query, unless one is in flight.
+    func query(_ peer: NodeID, at path: String) {
+        if let query = inFlight[peer] {
+            guard now - query.sentAt >= Self.timeout else { return }
+            record(.down, of: peer, number: query.number)
+        }
+        nextNumber += 1
+        inFlight[peer] = (nextNumber, now)
+        let body: [UInt8] = network.validator.queryBody(from: memberList.localID, to: peer)
+        guard let member = memberList.member(peer), !root.isPartitioned(from: peer),
+            root.services.peerChannel.post(
+                .send(
+                    peer: peer, batch: nextNumber, url: member.url + path + network.validator.historyQuery,
+                    body: body))
+        else { return record(.down, of: peer, number: nextNumber) }
+    }
+
+    /// Handles a transport report if it belongs to a query, and returns whether it did.
+    func handleReport(_ event: PeerReport) -> Bool {
+        switch event {
+        case .responded(let peer, let number, let status, let body) where Self.queryNumbers.contains(number):
+            excludedPeers.remove(peer)
+            if network.validator.isHistoryRejected(status, body, by: peer) { excludedPeers.insert(peer) }
+            if status == ProblemCode.misdirectedHost.status { root.locator.relocate(peer) }
+            let report: ReplicaReport? = status == 200 ? try? ReplicaReport(decoding: body) : nil
+            let failure: NodeObservation = PeerRouter.isUnknownRoute(status, body) ? .unsupported : .down
+            record(report.map { .report($0) } ?? failure, of: peer, number: number)
+        case .failed(let peer, let number, let reason, _) where Self.queryNumbers.contains(number):
+            if reason.contains(Self.certificateError) { excludedPeers.insert(peer) }
+            root.locator.relocate(peer)
+            record(.down, of: peer, number: number)
+        default: return false
+        }
+        return true
+    }
+
+    private func record(_ observation: NodeObservation, of peer: NodeID, number: UInt64) {
+        guard let query = inFlight[peer], query.number == number else { return }
+        inFlight[peer] = nil
+        results[peer] = (observation, query.sentAt)
+    }
+
+    func route(_ request: Request, on handle: RequestHandle) -> Bool {
+        guard request.method == .post, request.path.starts(with: Self.path.utf8) else { return false }
+        respond(to: request, on: handle)
+        return true
+    }
+
+    private func respond(to request: Request, on handle: RequestHandle) {
+        guard let peer = network.validator.sender(in: request), !root.isPartitioned(from: peer) else {
+            return root.responder.rejectPeer(
+                handle, .misdirectedHost, "the request is for another node")
+        }
+        guard !network.validator.rejectsHistory(of: request, from: peer, on: handle) else { return }
+        var report: ReplicaReport = localReport
+        report.callerGroups = namespaces(on: peer).map(\.group)
+        if request.path.elementsEqual(Self.startupPath.utf8), memberList.member(peer) != nil {
+            // The peer waits for a request from this node, and for the heartbeats of quiescent groups.
+            network.peerSender.greet(peer)
+            for replica in report.callerGroups.compactMap(host.replica) where replica.isQuiescent {
+                replica.recordActivity()
+            }
+        }
+        root.transport.respond(
+            to: handle, Response(status: 200, contentType: "application/octet-stream", body: report.encode()))
+    }
+}

@@ -1,0 +1,113 @@
+import API
+import HTTP
+import NamespaceRuntime
+import NodeServices
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// Passes one request to a replica on another node, and its response back to the client.
+final class ForwardedRequest: RelayedWork {
+    private unowned let service: RelayService
+    /// The request without its body.
+    private var request: Request
+    private let namespace: Namespace
+    private let handle: RequestHandle
+    private let call: RelayCall
+    private let isLongLived: Bool
+    private var writer: StreamWriter
+    private var isEndless = false
+    private var unacknowledged = 0
+    private var nextSilenceCheck: Instant
+
+    init(_ request: Request, to namespace: Namespace, on handle: RequestHandle, service: RelayService) {
+        let transport = service.services.transport
+        (self.request, self.namespace, self.handle, self.service) = (request, namespace, handle, service)
+        self.request.body = []
+        var sent = request
+        // The response to the relaying POST must have the body that its head announces.
+        if sent.method == .head { sent.method = .get }
+        call = RelayCall(
+            sent, to: namespace, from: transport.connectionInfo(of: handle), through: service.client)
+        isLongLived = service.services.responder.api.isLongLived(request)
+        writer = StreamWriter(transport: transport, handle: handle)
+        nextSilenceCheck = service.now + LongPollManager.maxSilence
+    }
+
+    func start() {
+        if isLongLived { writer.transport.watch(handle) }
+        call.start { [self] in handle($0) }
+    }
+
+    private func handle(_ event: RelayCall.Event) {
+        guard case .part(let head, let length, let body, let isLast) = event else {
+            guard case .failed(let problem) = event, !writer.hasBegun else { return service.abort(handle) }
+            return service.reject(request, problem, on: handle)
+        }
+        if var head {
+            let hold = head.fieldText(HoldDescriptor.header.description).flatMap {
+                HoldDescriptor(encoded: $0)
+            }
+            head.removeField(HoldDescriptor.header)
+            if namespace.sharding.count == 1 {
+                head.setField(
+                    HTTPAPI.replicasHeader, service.memberList.baseURLs(of: namespace).joined(separator: ", ")
+                )
+            }
+            if isLast {
+                head.body = body
+                return service.respond(head, on: handle)
+            }
+            isEndless = length == nil && !request.path.elementsEqual("/kv".utf8)
+            guard writer.begin(head, length: length, isFinite: !isEndless) else {
+                service.finish(handle)
+                return clientClosed()
+            }
+            if request.method == .head { return end([]) }
+            if let hold {
+                let relayed = RelayedHold(hold, of: request, in: namespace, writer: writer, service: service)
+                return service.add(relayed, on: handle).adopt(call, body: body)
+            }
+        }
+        if isLast { return end(body) }
+        writer.write(body)
+        unacknowledged += body.count
+        resume()
+    }
+
+    private func end(_ last: [UInt8]) {
+        call.cancel()
+        service.finish(handle)
+        writer.transport.watch(handle, false)
+        writer.end(last)
+    }
+
+    func resume() {
+        guard writer.isReady() else { return }
+        call.acknowledge(unacknowledged)
+        unacknowledged = 0
+    }
+
+    /// Gives up the place of a waiting client that has vanished, so that it is granted nothing.
+    func checkTimeouts() {
+        guard isLongLived, !writer.hasBegun, !request.method.isSafe, nextSilenceCheck <= service.now else {
+            return
+        }
+        nextSilenceCheck = service.now + .seconds(1)
+        guard writer.transport.silence(of: handle) > LongPollManager.maxSilence else { return }
+        call.cancel()
+        service.abort(handle)
+    }
+
+    func clientClosed() {
+        // The replica may have begun a hold whose response has not arrived yet.
+        call.cancel(clientClosed: isLongLived && !request.method.isSafe)
+    }
+
+    func endIfLongLived() {
+        guard isEndless || isLongLived && !writer.hasBegun else { return }
+        call.cancel()
+        if writer.hasBegun { return service.abort(handle) }
+        service.reject(request, Problem(request.method.isSafe ? .shuttingDown : .outcomeUnknown), on: handle)
+    }
+}

@@ -1,0 +1,215 @@
+import API
+import Admission
+import Gossip
+import HTTP
+import HTTPServer
+import JSON
+import NodeServices
+import PeerAuthentication
+import PeerTransport
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// One request to a namespace's replicas. It tries another replica only if the last one has certainly not
+/// executed the request, or if repeating the request is harmless.
+final class RelayCall {
+    enum Event {
+        /// The next part of the response. Only the first has a head.
+        case part(head: Response?, length: Int?, body: [UInt8], isLast: Bool)
+        case failed(Problem)
+    }
+
+    /// For how long replicas that can't be reached are tried again. `ParleyClient` divides its 5 s among
+    /// three endpoints, and should get the cause before it gives up on one.
+    private static let retryDuration = Instant.TimeAmount.milliseconds(1_200)
+    /// A replica that takes longer than this to reject a request has already waited for a leader.
+    private static let quickRejection = Instant.TimeAmount.milliseconds(500)
+    /// How much longer than its timeout a request may take, to transfer and render large bodies.
+    private static let grace = Instant.TimeAmount.seconds(5)
+
+    private unowned let client: RelayClient
+    private let name: String
+    private var content: RelayMessage.Content
+    private var handler: ((Event) -> Void)?
+    /// Whether the response's head may wait for an event, and whether the call may last indefinitely.
+    private let waits: Bool, isLongLived: Bool
+    private let startedAt: Instant, retryUntil: Instant, deadline: Instant
+    /// The current transfer. Between two rounds of attempts it has no node.
+    private var number: UInt64 = 0
+    private(set) var node: NodeID?
+    private var (sentAt, wasAlive, hasHead) = (Instant.zero, false, false)
+    private var untried: [NodeID] = []
+    private var failures: [String] = []
+    /// The last 503 response of a replica, which the client gets if no other replica serves the request.
+    private var rejection: Event?
+    /// Whether an earlier attempt may have applied the write, so that no error may claim the opposite.
+    private var isUncertain = false
+
+    init(
+        _ request: Request, to namespace: Namespace, from info: ConnectionInfo, hold: HoldDescriptor? = nil,
+        through client: RelayClient
+    ) {
+        let api = client.root.responder.api
+        (self.client, name, startedAt) = (client, namespace.name, client.now)
+        content = .init(
+            request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
+            hold: hold)
+        let timeout = api.timeout(of: request)
+        retryUntil = startedAt + min(Self.retryDuration, timeout - .milliseconds(200))
+        let wait = api.longestWait(of: request)
+        (waits, isLongLived) = (wait > .zero, api.isLongLived(request) || api.isWatch(request))
+        deadline = startedAt + timeout + wait + Self.grace
+    }
+
+    /// Sends the request. The handler may be called before this returns.
+    func start(_ handler: @escaping (Event) -> Void) {
+        let hasRoom: Bool = client.hasRoom(forLongLived: isLongLived) {
+            CallClass.isRenewal(
+                client.root.responder.api.operation(of: content.request),
+                size: content.request.body.count, in: nil)
+        }
+        // An existing hold must not be lost to other clients' requests.
+        guard content.hold != nil || hasRoom else {
+            return handler(
+                .failed(Problem(.overloaded, "this node relays \(client.callCount) requests already")))
+        }
+        self.handler = handler
+        beginRound()
+    }
+
+    var isUrgent: Bool { !hasHead && (node == nil || !waits) }
+
+    func acknowledge(_ count: Int) { if count > 0, handler != nil { client.acknowledge(count, of: number) } }
+
+    /// Ends the call without an event. The replica releases a hold only if `clientClosed` is set.
+    func cancel(clientClosed: Bool = false) {
+        guard handler != nil else { return }
+        handler = nil
+        client.end(number, isRunning: node != nil, notifying: clientClosed ? node : nil)
+    }
+
+    /// Passes the remaining events to another handler.
+    func redirect(to handler: @escaping (Event) -> Void) { self.handler = handler }
+
+    /// Makes later calls prefer another replica.
+    func avoidReplica() { if let node { client.avoid(node, for: content.group) } }
+
+    // MARK: Attempts
+
+    private func beginRound() {
+        guard let namespace = client.host.catalogue[name], namespace.group == content.group else {
+            let problem = HTTPAPI.problem(NamespaceRejection.notFound(name))
+            return finish(
+                .failed(isUncertain ? Problem(.outcomeUnknown, problem.detail) : problem), isRunning: false)
+        }
+        (untried, failures) = (client.candidates(of: namespace).reversed(), [])
+        tryNext(isRunning: false)
+    }
+
+    private func tryNext(isRunning: Bool) {
+        client.end(number, isRunning: isRunning)
+        (number, node) = (client.register(self), nil)
+        while let next = untried.popLast() {
+            if let reason = client.send(content, to: next, as: number) {
+                failures.append("\(client.name(of: next)): \(reason)")
+                continue
+            }
+            (node, sentAt, wasAlive) = (next, client.now, client.gossipState(of: next) == .alive)
+            return
+        }
+        if let rejection, !isUncertain { return finish(rejection, isRunning: false) }
+        guard isUncertain || retryUntil <= client.now else { return }
+        let causes = failures.isEmpty ? "" : " (\(failures.joined(separator: "; ")))"
+        finish(
+            .failed(
+                Problem(
+                    isUncertain ? .outcomeUnknown : .namespaceUnavailable,
+                    "no replica of '\(name)' can be reached\(causes)")), isRunning: false)
+    }
+
+    private func finish(_ event: Event, isRunning: Bool) {
+        client.end(number, isRunning: isRunning)
+        handler.take()?(event)
+    }
+
+    /// Handles an attempt that has ended without a complete response.
+    private func fail(_ reason: String, mayHaveExecuted: Bool, isRunning: Bool) {
+        guard let node else { return }
+        avoidReplica()
+        let cause = "\(client.name(of: node)): \(reason)"
+        let isSafe = content.request.method.isSafe
+        let mayRepeat = !mayHaveExecuted || isSafe || content.request.field("idempotency-key") != nil
+        if !hasHead, mayRepeat, client.now < deadline {
+            failures.append(cause)
+            if mayHaveExecuted, !isSafe { isUncertain = true }
+            return tryNext(isRunning: isRunning)
+        }
+        let detail = "the replica of '\(name)' did not finish its response (\(cause))"
+        finish(
+            .failed(Problem(isSafe ? .namespaceUnavailable : .outcomeUnknown, detail)), isRunning: isRunning)
+    }
+
+    func receive(_ report: RelayReport) {
+        var head: Response?
+        if let (status, lines) = report.head {
+            var response = Response(status: status, fieldLines: lines)
+            guard response.fieldText(RelayMessage.servedHeader.description) != nil else {
+                if status == 403, let node {
+                    client.root.gate.keyring.compare(with: client.name(of: node))
+                }
+                let detail = status == 503 ? (try? JSONValue(parsing: report.body))?["detail"]?.string : nil
+                let reason = detail ?? "it rejected the request with \(status)"
+                return fail(reason, mayHaveExecuted: false, isRunning: report.end == nil)
+            }
+            response.removeField(RelayMessage.servedHeader)
+            head = response
+        }
+        if case .failure(let error)? = report.end, head != nil || !hasHead {
+            if !error.reached, let node { client.recordConnectFailure(of: node) }
+            return fail(error.reason, mayHaveExecuted: error.reached, isRunning: false)
+        }
+        let isLast = if case .success? = report.end { true } else { false }
+        let length = isLast ? nil : report.head.flatMap { Self.contentLength(in: $0.lines) }
+        let event = Event.part(head: head, length: length, body: report.body, isLast: isLast)
+        // These rejections come before the idempotency key is looked up, so they say nothing of the first
+        // attempt.
+        if isUncertain, let status = head?.status, [401, 403, 429, 507].contains(status) {
+            let detail =
+                "one replica of '\(name)' did not respond, and the next rejected the request with \(status)"
+            return finish(.failed(Problem(.outcomeUnknown, detail)), isRunning: report.end == nil)
+        }
+        if head?.status == 503 {
+            avoidReplica()
+            if isLast, isUncertain || client.now - startedAt < Self.quickRejection {
+                rejection = event
+                return tryNext(isRunning: false)
+            }
+        }
+        (hasHead, content.request.body) = (true, [])
+        if isLast { return finish(event, isRunning: false) }
+        handler?(event)
+        if case .failure(let error)? = report.end, handler != nil {
+            fail(error.reason, mayHaveExecuted: true, isRunning: false)
+        }
+    }
+
+    func checkTimeouts() {
+        guard handler != nil else { return }
+        guard let node else { return beginRound() }
+        // A frozen or vanished node does not close its connections. Where gossip never works, its verdict
+        // means nothing.
+        if client.gossipState(of: node) == .alive { wasAlive = true }
+        let state = wasAlive ? client.gossipState(of: node) : .alive
+        let isOverdue = !hasHead && !waits && client.now - sentAt > Self.quickRejection
+        if state == .dead || state == .suspect && isOverdue || !hasHead && deadline <= client.now {
+            fail("it does not respond", mayHaveExecuted: true, isRunning: true)
+        }
+    }
+
+    private static func contentLength(in lines: [UInt8]) -> Int? {
+        let name = "Content-Length: ".utf8
+        let line = lines.split(separator: UInt8(ascii: "\n")).first { $0.starts(with: name) }
+        return line.flatMap { Int(String(decoding: $0.dropFirst(name.count).dropLast(), as: UTF8.self)) }
+    }
+}

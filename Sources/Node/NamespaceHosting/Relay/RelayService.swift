@@ -1,0 +1,118 @@
+import API
+import HTTP
+import NodeServices
+import Platform
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// A client request that this node serves with the help of other replicas.
+protocol RelayedWork: AnyObject {
+    /// Continues after the client has read its output, or after a pause.
+    func resume()
+    func checkTimeouts()
+    func clientClosed()
+    /// Ends a request that would not end by itself, because the node is stopping.
+    func endIfLongLived()
+}
+
+/// Serves the requests for which this node has no replica, and those that span shards.
+final class RelayService: EnvironmentAccess {
+    private static let urgentInterval = Instant.TimeAmount.milliseconds(50)
+    private static let idleInterval = Instant.TimeAmount.milliseconds(200)
+
+    let environment: NodeEnvironment
+    let client: RelayClient
+    private var work: [RequestHandle: any RelayedWork] = [:]
+    /// The requests to resume in the next turn.
+    private var paused: Set<RequestHandle> = []
+    @exclusivity(unchecked) private var nextCheck = Instant.never
+
+    init(root: RootReplica, host: NamespaceHost) {
+        (environment, client) = (root.environment, RelayClient(root: root, host: host))
+    }
+
+    var services: RequestServices { client.root.services }
+    var isIdle: Bool { work.isEmpty }
+
+    // MARK: Requests
+
+    func forward(_ request: Request, to namespace: Namespace, on handle: RequestHandle) {
+        add(ForwardedRequest(request, to: namespace, on: handle, service: self), on: handle).start()
+    }
+
+    func merge(_ merger: any ShardMerger, for request: Request, shards: [Namespace], on handle: RequestHandle)
+    {
+        add(MergedRequest(merger, for: request, shards: shards, on: handle, service: self), on: handle)
+            .resume()
+    }
+
+    /// Continues a hold at another replica, on a stream that has already begun.
+    func continueHold(
+        _ hold: HoldDescriptor, of request: Request, in namespace: Namespace, on handle: RequestHandle
+    ) {
+        let writer = StreamWriter(transport: services.transport, handle: handle, hasBegun: true)
+        add(RelayedHold(hold, of: request, in: namespace, writer: writer, service: self), on: handle).attach()
+    }
+
+    @discardableResult func add<Work: RelayedWork>(_ item: Work, on handle: RequestHandle) -> Work {
+        work[handle] = item
+        nextCheck = min(nextCheck, now + Self.urgentInterval)
+        return item
+    }
+
+    func pause(_ handle: RequestHandle) { paused.insert(handle) }
+    func finish(_ handle: RequestHandle) { work[handle] = nil }
+
+    func respond(_ response: Response, on handle: RequestHandle) {
+        finish(handle)
+        services.transport.watch(handle, false)
+        services.transport.respond(to: handle, response)
+    }
+
+    func reject(_ request: Request, _ problem: Problem, on handle: RequestHandle) {
+        let api = services.responder.api
+        var response = api.problem(problem, traits: api.traits(of: request), context: .init(revision: .zero))
+        response.removeField("Parley-Revision")
+        respond(response, on: handle)
+    }
+
+    /// Breaks off a response, which tells the client that it is incomplete.
+    func abort(_ handle: RequestHandle) {
+        finish(handle)
+        services.transport.close(handle)
+    }
+
+    // MARK: Event loop
+
+    var deadline: Instant { paused.isEmpty && !client.hasCommands ? nextCheck : .zero }
+
+    func requestClosed(_ handle: RequestHandle) {
+        if !work.isEmpty { work.removeValue(forKey: handle)?.clientClosed() }
+    }
+
+    func requestDrained(_ handle: RequestHandle) { if !work.isEmpty { work[handle]?.resume() } }
+
+    func finishTurn(on poller: borrowing Poller) {
+        guard nextCheck != .never else { return }
+        if !paused.isEmpty {
+            let handles = paused
+            paused = []
+            for handle in handles { work[handle]?.resume() }
+        }
+        if nextCheck <= now {
+            for (handle, item) in work {
+                if !services.transport.isWaiting(handle) {
+                    requestClosed(handle)
+                } else if environment.isDraining {
+                    item.endIfLongLived()
+                } else {
+                    item.checkTimeouts()
+                }
+            }
+            nextCheck = now + (client.checkTimeouts() ? Self.urgentInterval : Self.idleInterval)
+            if work.isEmpty, client.isIdle { nextCheck = .never }
+        }
+        client.flush(on: poller)
+    }
+}

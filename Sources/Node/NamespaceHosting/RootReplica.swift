@@ -1,0 +1,112 @@
+package import API
+import Gossip
+import NamespaceRuntime
+import NodeCore
+import NodeServices
+import NodeSettings
+import Primitives
+package import ReplicaRuntime
+package import RootRuntime
+import Store
+
+/// What the hosting of namespaces, the relay and the ports need from the root replica.
+package final class RootReplica: EnvironmentAccess {
+
+    /// How long a request waits for the root group before it proceeds with this node's copy of it.
+    static let catchUpTimeout = Instant.TimeAmount.seconds(1)
+
+    package let environment: NodeEnvironment
+    package let services: RequestServices
+    package let process: ProcessResources
+    package let passwords: PasswordVerifier
+    package let backups: BackupCoordinator
+    let locator: any PeerLocator
+    package let status: StatusReporter
+    let usedMemory: () -> Int
+    package let handle: ReplicaHandle
+    package let core: ReplicaCore
+    package let responder: Responder
+    let watches: WatchManager
+    var addresses: [NodeID: ResolvedAddresses] = [:]
+    /// Whether the root replica has input that only its next turn will process.
+    @exclusivity(unchecked) package var needsTurn = false
+    /// Whether namespaces may be served with this node's copy of the catalogue and the permissions.
+    var freshness: CatalogueFreshness = CatalogueFreshness(at: .zero) {
+        didSet { cachedSnapshot = nil }
+    }
+    /// Whether the node has started far enough for clients to reach it, also through a load balancer.
+    var servesClients: Bool = false {
+        didSet {
+            core.node.setServesClients(servesClients)
+            cachedSnapshot = nil
+        }
+    }
+    private var cachedSnapshot: RootSnapshot?
+
+    init(_ components: RootComponents) {
+        let replica: ReplicaComponents = components.replica
+        environment = components.environment
+        process = components.process
+        passwords = components.passwords
+        locator = components.locator
+        services = replica.services
+        core = services.core
+        responder = services.responder
+        handle = ReplicaHandle(replica)
+        watches = replica.hostedReplica.watches
+        backups = replica.operations.backups
+        status = replica.operations.statusReporter
+        usedMemory = { [resources = replica.operations.resources] in resources.usedMemory }
+        services.admissionHost.onInput = { [weak self] in self?.needsTurn = true }
+    }
+
+    var gate: ConnectionAdmission { process.shared.gate }
+    var transport: HTTPTransport { process.http }
+    var level: FormatLevel { core.keyspace.agreedLevel }
+    package var accessVersion: UInt64 { core.keyspace.access.version }
+
+    /// Returns the same object until the permissions, the level or the node's startup state change.
+    func snapshot() -> RootSnapshot {
+        if let cachedSnapshot, cachedSnapshot.access.version == accessVersion, cachedSnapshot.level == level {
+            return cachedSnapshot
+        }
+        let snapshot: RootSnapshot = RootSnapshot(
+            of: core, addresses: addresses, freshness: freshness, servesClients: servesClients)
+        cachedSnapshot = snapshot
+        return snapshot
+    }
+
+    /// Makes the next snapshot include the current members, their addresses and the number of replicas.
+    func invalidateSnapshot() { cachedSnapshot = nil }
+
+    /// The members that are alive according to gossip, including this node.
+    var liveNodes: Set<NodeID> { Set(process.shared.datagrams.membership.liveMembers + [memberList.localID]) }
+
+    /// Whether an injected fault blocks a request to a node or its response.
+    func isPartitioned(from node: NodeID) -> Bool {
+        process.shared.isPartitioned(memberList.localID, from: node)
+    }
+
+    func submit(_ action: some Action) { submit(erased: AnyAction(action)) }
+
+    func submit(erased action: AnyAction) {
+        services.submitter.submitInternal(.act(action))
+        needsTurn = true
+    }
+
+    /// On the leader, makes all nodes write their commit index to disk, which they otherwise do only with the
+    /// next entry. A node that restarts without a quorum knows the catalogue only up to that index.
+    func persistCommitIndex() {
+        guard core.isLeader else { return }
+        services.submitter.submitInternal(.agree(core.keyspace.agreedLevel))
+        needsTurn = true
+    }
+
+    /// Calls `completion` once this node has applied everything that the root group has committed, or with
+    /// the reason why that can't be confirmed.
+    package func catchUp(then completion: @escaping (ProblemCode?) -> Void) {
+        let token = core.pending.insert(.continuation(completion))
+        core.step(.read(token: token, deadline: now + Self.catchUpTimeout))
+        needsTurn = true
+    }
+}

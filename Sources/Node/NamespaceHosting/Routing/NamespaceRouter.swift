@@ -1,0 +1,326 @@
+import API
+import Admission
+import HTTP
+import NamespaceRuntime
+import NodeCore
+import NodeServices
+import NodeSettings
+import NodeStorage
+import Primitives
+import ReplicaRuntime
+import RootRuntime
+import Store
+
+/// Passes each request to the replica that it addresses: the root replica, a namespace's replica on this
+/// node, or one on another node.
+final class NamespaceRouter: EnvironmentAccess {
+    private static let peerPaths = ["/peer/messages", "/peer/snapshots/", VoteEligibilityCheck.path]
+
+    let environment: NodeEnvironment
+    private let root: RootReplica
+    private let rootRouter: RootComponents
+    private let host: NamespaceHost
+    private let relay: RelayService
+    private let responder: NamespaceResponder
+    private var parked: ParkedRequests
+    /// The group that served the last namespace request in each connection slot.
+    private var groups: [GroupID?] = []
+
+    init(root: RootReplica, rootRouter: RootComponents, host: NamespaceHost, relay: RelayService) {
+        (environment, self.root, self.rootRouter, self.host) = (root.environment, root, rootRouter, host)
+        (self.relay, responder) = (relay, NamespaceResponder(root: root))
+        parked = ParkedRequests(byteLimit: environment.memoryBudget.share(of: 64 << 20))
+    }
+
+    func route(_ request: Request, on handle: RequestHandle) {
+        if let path = NamespacePath(request.path) { return routeClient(request, path, on: handle) }
+        guard request.hasPathPrefix("/peer/") else { return rootRouter.route(request, on: handle) }
+        if let group = request.fieldText("parley-group") {
+            return routePeer(request, group: UInt64(group).map { GroupID($0) }, on: handle)
+        }
+        if request.path.elementsEqual(RelayMessage.path.utf8) { return routeRelayed(request, on: handle) }
+        rootRouter.route(request, on: handle)
+    }
+
+    /// The replica that may have state for a connection's request.
+    func replica(serving handle: RequestHandle) -> NamespaceReplica? {
+        handle.slot < groups.count ? groups[Int(handle.slot)].flatMap(host.replica) : nil
+    }
+
+    private func pass(_ request: Request, to replica: NamespaceReplica, on handle: RequestHandle) {
+        while groups.count <= handle.slot { groups.append(nil) }
+        groups[Int(handle.slot)] = replica.directory.group
+        replica.route(request, on: handle)
+    }
+
+    // MARK: Peers
+
+    private func routePeer(_ request: Request, group: GroupID?, on handle: RequestHandle) {
+        let (gate, connection) = (root.gate, root.transport.connectionInfo(of: handle))
+        guard Self.peerPaths.contains(where: { request.path.starts(with: $0.utf8) }),
+            !gate.hasOnlyRestoreProof(request, from: connection)
+        else { return root.responder.rejectUnprovenPeer(on: handle) }
+        if let replica = group.flatMap(host.replica) { return pass(request, to: replica, on: handle) }
+        guard gate.rejection(of: request, from: connection) == nil else {
+            return rootRouter.route(request, on: handle)
+        }
+        root.responder.rejectPeer(
+            handle, .namespaceUnavailable, "this node has no replica of the Raft group")
+    }
+
+    private func routeRelayed(_ request: Request, on handle: RequestHandle) {
+        let (gate, http) = (root.gate, root.transport)
+        // The message names the client's certificate, so it must come from a node.
+        guard gate.rejection(of: request, from: http.connectionInfo(of: handle)) == nil,
+            gate.admitsRelay(request, from: http.connectionInfo(of: handle))
+        else { return root.responder.rejectUnprovenPeer(on: handle) }
+        guard request.method == .post, let message = try? RelayMessage(decoding: request.body) else {
+            return root.responder.rejectPeer(
+                handle, .badRequest, "the body is not a relayed request")
+        }
+        guard message.cluster == memberList.cluster, message.recipient == memberList.localID else {
+            return root.responder.rejectPeer(
+                handle, .misdirectedHost, "the request is for another node")
+        }
+        http.recordRelayMessage(message.id, level: root.core.keyspace.agreedLevel)
+        guard let content = message.content else {
+            http.closeRelayed(message.id)
+            return http.respond(to: handle, Response(status: 204))
+        }
+        guard let replica = host.replica(of: content.group), replica.servesRequests, nodeProblem == nil,
+            RouteScope(content.request.method, content.request.path[...]) == .namespace
+        else {
+            let failure = host.catalogue.values.first { $0.group == content.group }.flatMap(self.failure(of:))
+            let detail = failure.map { "its replica does not work: \($0)" } ?? nodeProblem?.detail
+            return root.responder.rejectPeer(
+                handle, .namespaceUnavailable, detail ?? "it has no replica")
+        }
+        // Another replica can serve the request sooner.
+        guard root.freshness.isUsable else {
+            return root.responder.rejectPeer(
+                handle, .namespaceUnavailable, "it has not caught up after its start")
+        }
+        http.setOrigin(
+            RelayOrigin(id: message.id, handle: handle, client: content.client, hold: content.hold))
+        let pending = NamespaceRequest(
+            content.request, on: handle, name: replica.namespace.name, scope: .namespace)
+        (pending.relayedTo, pending.hasShard) = (content.group, true)
+        pending.accessVersion = max(content.accessVersion, root.accessVersion)
+        serveOrPark(pending)
+    }
+
+    // MARK: Clients
+
+    private func routeClient(_ original: Request, _ path: NamespacePath, on handle: RequestHandle) {
+        var request = original
+        request.path = Array(path.rest)
+        var name = String(decoding: PercentEncoding.decode(path.name) ?? [], as: UTF8.self)
+        if let shard = path.shard { name += "." + String(decoding: shard, as: UTF8.self) }
+        let scope = RouteScope(request.method, path.rest)
+        let isDefault = name == Namespace.defaultName && !request.hasPathPrefix("/peer/")
+        if scope == .cluster || isDefault { return rootRouter.route(request, on: handle) }
+        serveOrPark(NamespaceRequest(request, on: handle, name: name, scope: scope))
+    }
+
+    var deadline: Instant { parked.deadline { host.replica(of: $0)?.isReady(accessVersion: $1) ?? true } }
+
+    func retrySoon() { parked.retrySoon() }
+
+    func retryParked() {
+        guard deadline <= now else { return }
+        for pending in parked.removeAll() where root.transport.isWaiting(pending.handle) {
+            serveOrPark(pending)
+        }
+    }
+
+    private func serveOrPark(_ pending: NamespaceRequest) {
+        guard !serve(pending), !parked.add(pending, at: now) else { return }
+        reject(pending, Problem(.overloaded, "too many requests wait for a namespace"))
+    }
+
+    /// Serves, relays or rejects a request. Returns false if it must wait.
+    private func serve(_ pending: NamespaceRequest) -> Bool {
+        if let problem = nodeProblem ?? scopeProblem(of: pending) { return reject(pending, problem) }
+        guard root.freshness.isUsable || pending.scope == .replica else {
+            return expire(pending, "is not served until \(configuration.name) has caught up after its start")
+        }
+        guard let namespace = host.catalogue[pending.name] ?? firstShard(of: pending) else {
+            return serveUnknown(pending)
+        }
+        if namespace.sharding.count > 1, !pending.hasShard {
+            return chooseShard(for: pending, namespace.sharding)
+        }
+        let replica = host.replica(of: namespace.group)
+        if let replica, pending.scope == .replica || replica.servesRequests,
+            pending.relayedTo ?? namespace.group == namespace.group
+        {
+            return serve(pending, by: replica)
+        }
+        guard pending.relayedTo == nil else {
+            return reject(
+                pending, Problem(.namespaceUnavailable, "the replica has left \(configuration.name)"))
+        }
+        guard namespace.isReady else { return waitForCreation(of: namespace, pending) }
+        return serveElsewhere(pending, namespace)
+    }
+
+    private func serve(_ pending: NamespaceRequest, by replica: NamespaceReplica) -> Bool {
+        // Scraping the metrics must not keep a group awake.
+        guard !pending.request.path.elementsEqual("/metrics".utf8) else {
+            pass(pending.request, to: replica, on: pending.handle)
+            return true
+        }
+        replica.recordActivity()
+        // The replica authorizes requests with its copy of the permissions, so a token that is known to be
+        // revoked must not reach it first.
+        let version = pending.scope == .replica ? nil : pending.accessVersion ?? root.accessVersion
+        guard replica.isReady(accessVersion: version) else {
+            pending.accessVersion = version
+            parked.wait(for: replica.directory.group, accessVersion: version ?? 0)
+            return expire(
+                pending,
+                replica.isWaking
+                    ? "was idle, and has not heard from its leader since"
+                    : "has not adopted a change of users or permissions; it may have no quorum")
+        }
+        pass(pending.request, to: replica, on: pending.handle)
+        return true
+    }
+
+    /// Returns why this node's replica of a namespace does not work; nil if it does, or there is none.
+    private func failure(of namespace: Namespace) -> String? {
+        host.directory(of: namespace).flatMap { host.failures[$0] }
+            ?? host.replica(of: namespace.group)?.core.outOfService?.reason
+    }
+
+    private func serveElsewhere(_ pending: NamespaceRequest, _ namespace: Namespace) -> Bool {
+        assert(pending.relayedTo == nil, "a request is relayed at most once")
+        if namespace.voters.allSatisfy({ $0.node == memberList.localID }) {
+            if let failure = failure(of: namespace) {
+                let detail = "the only replica of '\(pending.name)' does not work: \(failure)"
+                return reject(pending, Problem(.namespaceUnavailable, detail))
+            }
+            if namespace.replicas.count == 1 { return expire(pending, "has no running replica yet") }
+        }
+        if pending.scope == .replica || root.responder.api.prefersRedirect(pending.request) {
+            let nodes = relay.client.candidates(of: namespace).filter { $0 != memberList.localID }
+            let urls = nodes.compactMap { memberList.member($0)?.baseURL(of: namespace.name) }
+            // A probe concerns this node's replica, if it is to have one.
+            guard !urls.isEmpty, pending.scope != .replica || host.directory(of: namespace) == nil else {
+                return expire(pending, "has no running replica on this node")
+            }
+            responder.redirect(pending.request, to: urls, on: pending.handle)
+        } else {
+            responder.admitForRelay(pending.request, on: pending.handle) { [relay] request in
+                relay.forward(request, to: namespace, on: pending.handle)
+            }
+        }
+        return true
+    }
+
+    // MARK: Shards
+
+    private func firstShard(of pending: NamespaceRequest) -> Namespace? {
+        pending.hasShard ? nil : host.catalogue[pending.name + ".0"]
+    }
+
+    private func chooseShard(for pending: NamespaceRequest, _ sharding: Sharding) -> Bool {
+        let router = ShardRouter(pending.name, sharding, api: root.responder.api)
+        let isShard = host.catalogue[pending.name] != nil
+        // A probe is public, and has nothing to parse.
+        if pending.scope == .replica, isShard {
+            pending.hasShard = true
+            return serve(pending)
+        }
+        let quick = router.quickRoute(pending.request)
+        if case .shard(let index, _)? = quick {
+            select(index, of: sharding, for: pending)
+            return serve(pending)
+        }
+        let base = Namespace.split(pending.name).namespace
+        let shards = (0..<sharding.count).compactMap { host.catalogue[sharding.name(ofShard: $0, in: base)] }
+        if let unready = shards.first(where: { !$0.isReady }), !isShard {
+            return waitForCreation(of: unready, pending)
+        }
+        // Parse the body, and multiply the request, only for a known user.
+        responder.admit(pending.request, .denialsOnly, on: pending.handle) { [self] _ in
+            switch quick ?? router.route(pending.request) {
+            case .shard(let index, let request):
+                pending.request = request
+                select(index, of: sharding, for: pending)
+                serveOrPark(pending)
+            case .merged(let merger):
+                responder.admit(pending.request, .relaying(defersRenewals: false), on: pending.handle) {
+                    [relay] request in
+                    relay.merge(merger, for: request, shards: shards, on: pending.handle)
+                }
+            case .response(var response):
+                root.responder.api.complete(&response, context: root.core.responseContext())
+                responder.send(response, to: pending.request, on: pending.handle)
+            case .rejected(let problem): responder.send(problem, to: pending.request, on: pending.handle)
+            }
+        }
+        return true
+    }
+
+    private func select(_ shard: Int, of sharding: Sharding, for pending: NamespaceRequest) {
+        assert((0..<sharding.count).contains(shard), "the namespace has no such shard")
+        pending.name = sharding.name(ofShard: shard, in: Namespace.split(pending.name).namespace)
+        pending.hasShard = true
+    }
+
+    // MARK: Errors
+
+    private var nodeProblem: Problem? {
+        if environment.isStopping { return Problem(.shuttingDown) }
+        return root.core.outOfService.map { Problem(.outOfService, $0.message(node: configuration.name)) }
+    }
+
+    private func scopeProblem(of pending: NamespaceRequest) -> Problem? {
+        guard pending.scope == .unsupported else { return nil }
+        return Problem(
+            .noSuchRoute,
+            "this route belongs to the whole cluster, not to a namespace: omit /ns/NAME, --ns and PARLEY_NS")
+    }
+
+    private func serveUnknown(_ pending: NamespaceRequest) -> Bool {
+        switch pending.lookup {
+        case .notStarted:
+            pending.lookup = .running
+            root.catchUp { [weak self] failure in
+                pending.lookup = .finished(failure)
+                self?.retrySoon()
+            }
+            return false
+        case .running: return false
+        case .finished(nil):
+            return reject(pending, HTTPAPI.problem(NamespaceRejection.notFound(pending.name)))
+        case .finished(let failure?):
+            return reject(
+                pending,
+                Problem(failure, "this node knows no such namespace, and can't confirm that with a leader"))
+        }
+    }
+
+    private func waitForCreation(of namespace: Namespace, _ pending: NamespaceRequest) -> Bool {
+        let nodes = namespace.replicas.map(\.nodeName).joined(separator: ", ")
+        return expire(pending, "is still being created, which needs all of \(nodes)")
+    }
+
+    /// Rejects a request whose timeout has passed, and returns whether it did.
+    private func expire(_ pending: NamespaceRequest, _ reason: @autoclosure () -> String) -> Bool {
+        // Leave the client time to receive the error before its own timeout.
+        let timeout =
+            root.responder.api.timeout(of: pending.request) - ParkedRequests.retryInterval * 2
+        let deadline = pending.deadline ?? now + timeout
+        pending.deadline = deadline
+        return deadline <= now
+            && reject(pending, Problem(.namespaceUnavailable, "the namespace '\(pending.name)' \(reason())"))
+    }
+
+    /// Returns true, because the request is finished.
+    @discardableResult private func reject(_ pending: NamespaceRequest, _ problem: Problem) -> Bool {
+        responder.reject(pending.request, problem, on: pending.handle)
+        return true
+    }
+}

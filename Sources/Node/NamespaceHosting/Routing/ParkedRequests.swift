@@ -1,0 +1,65 @@
+import API
+import HTTP
+import NodeServices
+import Primitives
+
+/// A client request for a namespace. Its path no longer has the prefix.
+final class NamespaceRequest {
+    enum Lookup { case notStarted, running, finished(ProblemCode?) }
+
+    var request: Request
+    /// The name of the namespace, and once the request has been routed, that of its shard.
+    var name: String
+    let handle: RequestHandle, scope: RouteScope
+    var hasShard = false
+    /// The group that another node has relayed the request to. Such a request is never relayed again.
+    var relayedTo: GroupID?
+    /// The version of the permissions that the replica must have.
+    var accessVersion: UInt64?
+    var deadline: Instant?
+    /// The state of the check whether an unknown namespace has just been created through another node.
+    var lookup = Lookup.notStarted
+
+    init(_ request: Request, on handle: RequestHandle, name: String, scope: RouteScope) {
+        (self.request, self.handle, self.name, self.scope) = (request, handle, name, scope)
+    }
+}
+
+/// The requests that wait for a namespace to become available, at most one per connection.
+struct ParkedRequests {
+    static let retryInterval = Instant.TimeAmount.milliseconds(50)
+
+    private let byteLimit: Int
+    private var requests: [NamespaceRequest] = []
+    private var bytes = 0
+    private var nextRetry = Instant.never
+    /// For each local replica that a request waits for, the oldest version of the permissions that is needed.
+    private var awaited: [GroupID: UInt64] = [:]
+
+    init(byteLimit: Int) { self.byteLimit = byteLimit }
+
+    /// Returns false if there is no room.
+    mutating func add(_ pending: NamespaceRequest, at now: Instant) -> Bool {
+        assert(!requests.isEmpty || bytes == 0, "bytes are counted for no request")
+        guard requests.isEmpty || bytes + pending.request.body.count <= byteLimit else { return false }
+        nextRetry = min(nextRetry, now + Self.retryInterval)
+        requests.append(pending)
+        bytes += pending.request.body.count
+        return true
+    }
+
+    mutating func wait(for group: GroupID, accessVersion: UInt64) {
+        awaited[group] = min(accessVersion, awaited[group] ?? .max)
+    }
+
+    mutating func retrySoon() { if !requests.isEmpty { nextRetry = .zero } }
+
+    func deadline(isReady: (GroupID, _ accessVersion: UInt64) -> Bool) -> Instant {
+        !requests.isEmpty && awaited.contains(where: isReady) ? .zero : nextRetry
+    }
+
+    mutating func removeAll() -> [NamespaceRequest] {
+        defer { self = ParkedRequests(byteLimit: byteLimit) }
+        return requests
+    }
+}

@@ -1,0 +1,145 @@
+import Admission
+import Consensus
+import NodeServices
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// Keeps a namespace's copy of users and permissions up to date, and has the root replica check passwords.
+final class AccessMirror: LoopComponent, AccessAuthority {
+    /// How long a follower leaves an update to the leader, whose node may not have the change yet.
+    private static let followerDelay = Instant.TimeAmount.milliseconds(200)
+    private static let retryInterval = Instant.TimeAmount.milliseconds(500)
+    /// How long a request that is about to be denied waits for the copy to be updated.
+    private static let updateTimeout = Instant.TimeAmount.seconds(1)
+
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let submitter: CommandSubmitter
+    private let root: RootLink
+    private let namespace: String
+    private let passwords: PasswordCache
+    /// When the next update may be proposed, and the versions of both states when that was decided.
+    private var next: (time: Instant, root: UInt64, copy: UInt64)?
+    /// The work that waits until the copy has reached a version of the root group's state, oldest first.
+    private var waiting: [(version: UInt64, deadline: Instant, resume: () -> Void)] = []
+    /// The requests that the root replica has not replied to, by ID.
+    private var catchUps: [UInt64: () -> Void] = [:]
+    private var passwordChecks: [UInt64: (PasswordVerdict) -> Void] = [:]
+    private var lastID: UInt64 = 0
+    /// They are handled in this replica's own turn.
+    private var replies: [RootReply] = []
+
+    init(services: RequestServices, root: RootLink, namespace: String) {
+        (environment, core, submitter) = (services.environment, services.core, services.submitter)
+        (self.root, self.namespace) = (root, namespace)
+        passwords = services.shared.passwords
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in deadline }
+        scheduler.on(.timers) { [self] in if deadline <= now { advance() } }
+    }
+
+    /// Drops the waiting work, which refers to the replica's other components.
+    func cancel() {
+        waiting = []
+        catchUps = [:]
+        passwordChecks = [:]
+        replies = []
+    }
+
+    func receive(_ reply: RootReply) { replies.append(reply) }
+
+    /// Whether the copy includes every change that this node knows of.
+    private var isCurrent: Bool { includes(root.snapshot.access.version) }
+    func includes(_ rootVersion: UInt64) -> Bool {
+        if isPlanted(.mirrorKeepsTokens),
+            core.keyspace.access.tokens.count
+                > root.snapshot.access.tokens.count
+        {
+            return true
+        }
+        return core.keyspace.access.mirrors(rootVersion)
+    }
+    var hasResults: Bool { !replies.isEmpty }
+
+    /// A quiescent group has no client, so it updates its copy when the next request wakes it.
+    private var canPropose: Bool {
+        core.leaderHint != nil && !core.raft.isQuiescent
+            && core.keyspace.agreedLevel >= .namespaces
+    }
+
+    private var deadline: Instant {
+        let access = core.keyspace.access
+        if hasResults || waiting.first.map({ access.mirrors($0.version) }) == true { return .zero }
+        let timeout = waiting.first?.deadline ?? .never
+        guard !isCurrent, canPropose else { return timeout }
+        guard let next, next.root == root.snapshot.access.version, next.copy == access.version else {
+            return .zero
+        }
+        return min(timeout, next.time)
+    }
+
+    private func advance() {
+        for reply in exchange(&replies, with: []) { handle(reply) }
+        let access = core.keyspace.access
+        let due = waiting.prefix { access.mirrors($0.version) || $0.deadline <= now }
+        waiting.removeFirst(due.count)
+        for entry in due { entry.resume() }
+        if !isCurrent, canPropose { proposeUpdate(to: access) }
+    }
+
+    private func handle(_ reply: RootReply) {
+        switch reply {
+        case .caughtUp(let id, let version):
+            guard let resume = catchUps.removeValue(forKey: id) else {
+                return assertionFailure("a second reply")
+            }
+            waiting.append((version, now + Self.updateTimeout, resume))
+        case .verdict(let id, let verdict):
+            guard let resume = passwordChecks.removeValue(forKey: id) else {
+                return assertionFailure("a second reply")
+            }
+            resume(verdict)
+        }
+    }
+
+    private func proposeUpdate(to copy: Access) {
+        let isLeader = core.isLeader
+        // A changed copy means that the last proposal is settled. A changed root state alone does not.
+        var time = next.flatMap { $0.copy == copy.version ? $0.time : nil }
+        time = time ?? (isLeader ? now : now + Self.followerDelay)
+        if let due = time, due <= now {
+            let action = MirrorAccess(from: root.snapshot.access, to: copy, in: namespace)
+            submitter.submitInternal(.act(AnyAction(action)))
+            time = now + Self.retryInterval
+        }
+        next = time.map { ($0, root.snapshot.access.version, copy.version) }
+    }
+
+    // MARK: AccessAuthority
+
+    func catchUp(then completion: @escaping () -> Void) {
+        lastID += 1
+        catchUps[lastID] = completion
+        root.send(.catchUp(id: lastID))
+    }
+
+    func isVerified(_ password: Redacted, of user: String) -> Bool {
+        // The copy has only the version of each hash.
+        let original: AccessUser? = root.snapshot.access.users[user]
+        return original?.passwordVersion == core.keyspace.access.users[user]?.passwordVersion
+            && passwords.isVerified(user, password, original?.password, at: now)
+    }
+
+    func verify(
+        _ password: Redacted, of user: String, from address: String,
+        then completion: @escaping (PasswordVerdict) -> Void
+    ) {
+        lastID += 1
+        passwordChecks[lastID] = completion
+        let version: UInt64? = core.keyspace.access.users[user]?.passwordVersion
+        root.send(.verifyPassword(id: lastID, password, user: user, version: version, address: address))
+    }
+}

@@ -1,0 +1,318 @@
+import Consensus
+import DiskIO
+package import HTTP
+import NodeCore
+package import NodeServices
+package import NodeSettings
+package import NodeStorage
+package import Platform
+package import Primitives
+package import ReplicaRuntime
+import Replication
+package import Store
+import WAL
+
+/// One replica of a namespace. It takes its turns within the event loop's turn.
+package final class NamespaceReplica: EnvironmentAccess {
+    /// The longest time between turns. Some components do periodic work without a deadline.
+    private static let maxSleep = Instant.TimeAmount.milliseconds(500)
+    private static let openingPhases = TurnPhase.allCases.prefix { $0 != .timers }
+    private static let closingPhases = TurnPhase.allCases.drop { $0 != .timers }
+
+    package let environment: NodeEnvironment
+    package let directory: ReplicaDirectory
+    package let handle: ReplicaHandle
+    package let core: ReplicaCore
+    package let mailbox: Mailbox<ReplicaInput>
+    private let components: ReplicaComponents
+    private let mirror: AccessMirror
+    private let root: RootLink
+    private let clock: LoopClock
+    private let scheduler = TurnScheduler()
+    private let locator: ReplicaLocator
+    private let placement: PlacementFollower
+    private let workers: ReplicaWorkers
+    /// Holds the lock on the directory.
+    private let lock: DataDirectory<PosixDisk>
+    private var isClosed: Bool = false
+    private var isInTurn = false
+    private var nextTurn = Instant.zero
+    /// Whether the deadline depends on what clients read, which changes outside this replica's turns.
+    private var hasOutput = false
+    /// Whether the group is quiescent, or this replica has not heard from its leader since.
+    package private(set) var isWaking = false
+    /// The requests that may become holds, by connection slot. A hold that outlives this replica needs its
+    /// credentials.
+    private var holdRequests: [UInt32: Request] = [:]
+    /// Called when a turn begins.
+    package var onWake: () -> Void = {}
+    private var detachedHolds: Set<RequestHandle> = []
+
+    /// Opens the replica's data directory, or creates it, and starts its workers.
+    package init(
+        _ namespace: Namespace, in directory: ReplicaDirectory, node: NodeConfiguration,
+        shared: SharedServices, root: RootLink, divisor: Int,
+        report: @escaping @Sendable (NodeLogEvent) -> Void
+    ) throws {
+        let configuration = node.forReplica(of: namespace.name, in: directory)
+        let cluster = Namespace.clusterID(of: namespace.group, in: root.snapshot.memberList.cluster)
+        var settings = RestoreSettings(
+            configuration, cluster: cluster, localID: directory.replica, voters: namespace.founders)
+        (settings.newDisk, settings.hasPeers) = (Entropy.seed(), namespace.replicas.count > 1)
+        settings.options.maxBytesInFlight = node.memory.share(
+            of: settings.options.maxBytesInFlight, divisor: divisor)
+        settings.replicaLimits.quiescenceDelay = configuration.heartbeat * 50
+        try Files.createDirectory(ReplicaDirectory.parent(in: node.dataDirectory))
+        try Files.syncDirectory(node.dataDirectory)
+        let seed = Entropy.seed()
+        var restored = try restore(settings, disk: PosixDisk(), seed: seed, now: Clock.now())
+        let replica = restored.takeReplica()
+        let members = MemberList(
+            cluster: cluster, localID: directory.replica, members: Self.members(of: namespace, replica))
+        let environment = NodeEnvironment(
+            configuration: configuration, memberList: members,
+            policy: .namespace, ledger: shared.ledger,
+            report: Self.logger(for: namespace.name, report))
+        environment.account.divisor = divisor
+        for note in restored.notes { environment.report(.warning(note)) }
+        let eligibility = VoteEligibility(
+            localID: members.localID, peers: members.peers.map(\.id), voterState: restored.voterState,
+            newDisk: restored.newDisk, at: environment.now)
+        let queues = try ReplicaQueues()
+        let locator = try ReplicaLocator(
+            environment: environment, namespace: namespace, root: root, shared: shared,
+            reports: queues.mailbox)
+        var isOpen: Bool = false
+        defer { if !isOpen { locator.stop() } }
+        let core = ReplicaCore(
+            environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
+        if namespace.isReady { core.assumeBootstrapped() }
+
+        let resources: ReplicaResources = ReplicaResources(
+            queues: queues, peerChannel: locator, directory: restored.directory)
+        let services: RequestServices = RequestServices(core: core, shared: shared, resources: resources)
+        let network: NetworkComponents = NetworkComponents(services: services, resources: resources)
+        network.formatLevels.rootLevel = { root.snapshot.level }
+        let components: ReplicaComponents = ReplicaComponents(
+            services: services, network: network, resources: resources, locator: locator, scheduler: scheduler
+        )
+        let mirror = AccessMirror(services: services, root: root, namespace: namespace.baseName)
+        let placement = PlacementFollower(
+            services: services, root: root, namespace: namespace)
+        services.admissionHost.authority = mirror
+        components.operations.backups.startsWhenCurrent = namespace.isReady
+        mirror.register(with: scheduler)
+        placement.register(with: scheduler)
+        try components.prepare()
+
+        let store = restored.checkpoints
+        let lock = restored.directory
+        workers = ReplicaWorkers(
+            log: restored.log, on: shared.workers.namespaceLogs, store: store, services: services)
+        self.core = core
+        handle = ReplicaHandle(components)
+        clock = shared.clock
+        (self.environment, self.directory, self.components) = (environment, directory, components)
+        (self.mirror, self.root, self.locator, self.placement) = (mirror, root, locator, placement)
+        mailbox = queues.mailbox
+        self.lock = lock
+        isOpen = true
+    }
+
+    /// Returns the group's members according to its own state and the catalogue, either of which may be
+    /// behind.
+    private static func members(of namespace: Namespace, _ replica: borrowing Replica) -> [ClusterMember] {
+        var members = replica.members
+        for assigned in namespace.replicas where !members.contains(where: { $0.id == assigned.id }) {
+            guard !replica.hasRemoved(assigned.id) else { continue }
+            members.append(ClusterMember(id: assigned.id, name: assigned.nodeName, url: ""))
+        }
+        return members.sorted { $0.id < $1.id }
+    }
+
+    /// Names the namespace in log messages, and drops the events that describe the node as a whole.
+    private static func logger(
+        for name: String, _ report: @escaping @Sendable (NodeLogEvent) -> Void
+    ) -> @Sendable (NodeLogEvent) -> Void {
+        { event in
+            switch event {
+            case .warning(let text): report(.warning("namespace \(name): \(text)"))
+            case .notice(let text), .transition(let text): report(.notice("namespace \(name): \(text)"))
+            case .request: report(event)
+            case .listening, .member, .leader, .level, .stopping: break
+            }
+        }
+    }
+
+    package var backups: BackupCoordinator { components.operations.backups }
+    package var doctor: Doctor { components.services.doctor }
+    package var peerConnectionCount: Int { components.cluster.peerConnections.count }
+    package var namespace: Namespace { placement.namespace }
+
+    /// Whether clients should use this replica. One that is joining or has left has no current data.
+    package var acceptsClients: Bool {
+        let isVoter = core.raft.configuration.isVoter(memberList.localID)
+        let isRebuilding: Bool =
+            core.currentAsOf == nil && core.eligibility.bootstrap?.isReplaced == true
+        return isVoter && !isRebuilding && !core.isRemoved && !environment.isStopping
+            && core.outOfService == nil && !root.snapshot.freshness.obsoleteGroups.contains(directory.group)
+    }
+
+    /// Whether the replica is still copying its data, so that its group does not depend on it.
+    package var isJoining: Bool {
+        namespace.isJoining(directory.replica)
+            && !core.raft.configuration.isVoter(directory.replica)
+    }
+
+    package var servesRequests: Bool { acceptsClients && placement.namespace.isReady }
+    package var isQuiescent: Bool { core.raft.isQuiescent }
+    package var memoryBytes: Int { core.node.replica.memoryUsage.total }
+
+    /// Whether the replica knows how fresh its state is, and has this version of the permissions.
+    package func isReady(accessVersion: UInt64?) -> Bool {
+        !isWaking && accessVersion.map { root.snapshot.freshness.isUsable && mirror.includes($0) } ?? true
+    }
+
+    /// Keeps the group from quiescing, or wakes it.
+    package func recordActivity() {
+        wake()
+        core.node.wake(at: now, wall: logTime)
+    }
+
+    package func submit(_ action: some Action) {
+        wake()
+        handle.submitter.submitInternal(.act(AnyAction(action)))
+    }
+
+    /// Asks the group's leader for a leader transfer to this replica.
+    package func requestLeadership(from leader: NodeID) {
+        components.network.peerSender.send(.transfer(to: directory.replica), to: leader)
+    }
+
+    package func receive(_ snapshot: RootSnapshot) { root.snapshot = snapshot }
+
+    package func receive(_ reply: RootReply) {
+        guard !isClosed else { return }
+        mirror.receive(reply)
+        onWake()
+    }
+
+    package func update(_ namespace: Namespace) {
+        assert(namespace.group == directory.group, "a replica never changes its group")
+        if namespace != placement.namespace { recordActivity() }
+        if namespace.version != placement.namespace.version { components.operations.backups.flush() }
+        placement.namespace = namespace
+        locator.update(namespace)
+    }
+
+    // MARK: Turns
+
+    package var deadline: Instant {
+        if isInTurn || mirror.hasResults { return .zero }
+        return hasOutput ? min(nextTurn, scheduler.nextDeadline) : nextTurn
+    }
+
+    /// Begins a turn, if none has begun. Every input to the components must follow this call.
+    package func wake() {
+        guard !isInTurn else { return }
+        onWake()
+        isInTurn = true
+        environment.now = max(now, clock.now)
+        environment.replicaCount = root.snapshot.replicaCount
+        components.services.clocks.updateWallTime()
+        core.node.setServesClients(root.snapshot.servesClients)
+        for phase in Self.openingPhases { scheduler.run(phase) }
+    }
+
+    package func finishTurn() {
+        assert(!isClosed, "a closed replica has no workers")
+        wake()
+        let replica = components.hostedReplica
+        core.node.setHasClients(
+            hasOutput || !replica.isIdle || !replica.holds.isEmpty || environment.isStopping
+                || !placement.namespace.isSettled || replica.health.isActive)
+        for phase in Self.closingPhases { scheduler.run(phase) }
+        core.sharedAllowance?.finishTurn(&core.node)
+        (isInTurn, isWaking) = (false, core.isUnconfirmed)
+        hasOutput =
+            components.hostedReplica.hasOutput || !components.services.buffers.isEmpty
+            || !components.operations.downloads.isEmpty
+        nextTurn = min(scheduler.nextDeadline, now + Self.maxSleep * (isQuiescent ? 20 : 1))
+    }
+
+    package func drainMailbox() {
+        wake()
+        components.inputRouter.drainMailbox()
+    }
+
+    package func route(_ request: Request, on handle: RequestHandle) {
+        wake()
+        if !request.hasPathPrefix("/kv/"), !request.hasPathPrefix("/peer/") {
+            holdRequests[handle.slot] = request
+            holdRequests[handle.slot]?.body = []
+        }
+        components.requestRouter.route(request, on: handle)
+    }
+
+    /// Gives up the holds if the replica is moving away, and returns those that this node must relay.
+    package func detachHolds() -> [(HoldDescriptor, Request, RequestHandle)] {
+        wake()
+        return components.hostedReplica.holds.detachAll().compactMap { handle, hold in
+            detachedHolds.insert(handle)
+            return holdRequests[handle.slot].map { (hold, $0, handle) }
+        }
+    }
+
+    package var hasHolds: Bool { !components.hostedReplica.holds.isEmpty }
+
+    package func requestClosed(_ handle: RequestHandle) {
+        wake()
+        holdRequests[handle.slot] = nil
+        scheduler.requestClosed(handle)
+    }
+
+    package func requestDrained(_ handle: RequestHandle) {
+        wake()
+        components.hostedReplica.watches.reportUnsent(on: handle)
+    }
+
+    // MARK: Stopping
+
+    /// Transfers leadership, ends streams and finishes the requests in flight.
+    package func drain() {
+        guard !environment.isStopping else { return }
+        recordActivity()
+        components.drain.begin()
+    }
+
+    package var isDrained: Bool { components.drain.isDrained }
+
+    /// Asks the workers to stop, and disconnects the clients that still wait for a response.
+    package func close() {
+        let transport = components.services.transport
+        for (handle, _) in components.services.inFlight.all
+        where transport.isWaiting(handle) && !detachedHolds.contains(handle) {
+            transport.close(handle)
+        }
+        assert(!isClosed, "the replica is already closed")
+        isClosed = true
+        onWake = {}
+        mirror.cancel()
+        account.close()
+        locator.stop()
+        workers.requestStop()
+    }
+
+    package func hasClosed() -> Bool { workers.haveEnded() }
+
+    /// Waits for the workers after ``close()``.
+    package func join() {
+        assert(isClosed, "the replica still needs its workers")
+        workers.stop()
+    }
+}
+
+extension Namespace {
+    /// Returns whether the group runs without this replica's vote, according to the catalogue.
+    package func isJoining(_ replica: NodeID) -> Bool { isReady && !voters.contains { $0.id == replica } }
+}

@@ -1,0 +1,118 @@
+import NodeServices
+import NodeSettings
+import Platform
+import Primitives
+import ReplicaRuntime
+import RootRuntime
+
+/// The node's thread: one epoll loop that drives the root replica's components and the event sources.
+///
+/// Each iteration (a "turn") reads all pending input, processes it, and then writes, syncs and sends once per
+/// destination.
+final class NodeLoop: EnvironmentAccess {
+    let environment: NodeEnvironment
+    let components: RootComponents
+    private let root: RootDriver
+    private let features: NodeFeatures
+    private var sources: [any EventSource] = []
+    private let http: HTTPTransport
+    private let scheduler = TurnScheduler()
+    private var poller: Poller
+    private let signals: SignalSource
+    private var runsSince = Instant.zero
+    private var ready: [Poller.Ready] = []
+
+    init(
+        core: ReplicaCore, resources: ReplicaResources, process: ProcessResources, poller: consuming Poller,
+        signals: consuming SignalSource
+    ) {
+        environment = core.environment
+        http = process.http
+        self.poller = poller
+        self.signals = signals
+        components = RootComponents(core: core, resources: resources, process: process, scheduler: scheduler)
+        root = RootDriver(components)
+        features = NodeFeatures(components: components, scheduler: scheduler)
+    }
+
+    /// Runs until the node has stopped, or failed.
+    func run() throws(StartError) {
+        defer { while let source = sources.popLast() { source.close() } }
+        try prepare()
+        while true {
+            turn()
+            if let failure = environment.failure { throw .failure(failure) }
+            if root.hasEnded { return }
+        }
+    }
+
+    /// Does the work that remains after the replicas' workers have ended, unless a signal interrupts it.
+    func finishShutdown() {
+        // As during the drain, a repeated signal counts only after a while.
+        let interruptibleAt: Instant = now + DrainCoordinator.transferTimeout
+        features.finishShutdown {
+            signals.next().map { $0 != .hangUp && now >= interruptibleAt } ?? false
+        }
+    }
+
+    /// Initializes the components from the restored state, before the first event loop iteration.
+    func prepare() throws(StartError) {
+        try root.prepare(on: poller)
+        try features.start(into: &sources, on: poller)
+        // Timers that expired while the data was loading do not count as event loop delay.
+        runsSince = Clock.now()
+    }
+
+    func turn() {
+        waitForEvents()
+        readEvents()
+        scheduler.run(.wake)
+        scheduler.run(.observe)
+        http.expire(on: poller)
+        scheduler.run(.admission)
+        for source in sources { source.dispatch(on: poller) }
+        scheduler.run(.timers)
+        scheduler.run(.replicate)
+        scheduler.run(.beforeEffects)
+        scheduler.run(.effects)
+        scheduler.run(.afterEffects)
+        scheduler.run(.deliver)
+        for source in sources { source.finishTurn(on: poller) }
+        scheduler.run(.flush)
+        http.flush(on: poller)
+        scheduler.run(.idle)
+    }
+
+    private func waitForEvents() {
+        var due = min(http.deadline, root.deadline)
+        if due > .zero {
+            due = min(due, scheduler.nextDeadline)
+            for source in sources { due = min(due, source.deadline) }
+        }
+        poller.wait(until: due, into: &ready)
+        // Measure the event loop delay from the latest of these times, because a deadline may already have
+        // been in the past when it was set.
+        let since = max(due, runsSince, now)
+        http.clock.beginTurn()
+        root.beginTurn(at: http.clock.now, delay: due > .zero ? http.clock.now - since : .zero)
+    }
+
+    private func readEvents() {
+        for event in ready {
+            if http.handle(event, on: poller) || root.handle(event) { continue }
+            if event.token == PollerToken.signals {
+                handleSignals()
+            } else {
+                for source in sources where source.handle(event, on: poller) { break }
+            }
+        }
+        root.handleTimeouts()
+        http.decrypt()
+    }
+
+    private func handleSignals() {
+        while let signal = signals.next() {
+            if signal == .hangUp { root.reloadFiles() } else { root.requestStop() }
+        }
+    }
+}

@@ -1,0 +1,307 @@
+import API
+import Admission
+public import ClusterDiscovery
+import Curl
+import DiskIO
+import HTTP
+import HTTPServer
+import NodeCore
+import NodeServices
+public import NodeSettings
+import NodeStorage
+import PeerAuthentication
+import PeerTransport
+import Platform
+import Primitives
+import ReplicaRuntime
+import RootRuntime
+import TLS
+import WAL
+
+/// How ``runNode(_:admit:onEvent:)`` ended.
+public enum NodeExit: Sendable {
+    /// The node was asked to stop and has shut down gracefully.
+    case stopped
+    /// The node was asked to stop while a thread was still preparing its data directory.
+    case interrupted
+}
+
+/// Runs one node until it has shut down after SIGTERM or SIGINT, or until it fails.
+///
+/// `report` is called on the node's own thread and must not block. Throws a ``StartError``,
+/// ``ClusterUnavailable``, or any error from `admit`.
+public func runNode(
+    _ configuration: NodeConfiguration, admit: @escaping JoinHandler,
+    onEvent report: @escaping @Sendable (NodeLogEvent) -> Void
+) throws -> NodeExit {
+    SignalSource.ignoreBrokenPipes()
+    SignalSource.ignoreChildren()
+    Memory.configureAllocator()
+    let keyring = try withStartError {
+        try PeerKeyring(name: configuration.name, keys: configuration.clusterKeys)
+    }
+    let discovery = try Discovery(configuration, keyring, admit: admit, report: report)
+    var isRestart = false
+    while true {
+        if let exit = try start(configuration, discovery, isRestart: isRestart, report) { return exit }
+        report(
+            .notice(
+                """
+                a cluster is running already, and this node has no data: restarting as a member of that \
+                cluster
+                """
+            ))
+        try withStartError { try DataDirectory.disown(configuration.dataDirectory, on: PosixDisk()) }
+        isRestart = true
+    }
+}
+
+/// Starts the node and runs it until it exits. Returns nil if the node is still empty and must restart to
+/// enter a cluster that it found.
+private func start(
+    _ configuration: NodeConfiguration, _ discovery: Discovery, isRestart: Bool,
+    _ report: @escaping @Sendable (NodeLogEvent) -> Void
+) throws -> NodeExit? {
+    let signals = try withStartError { try SignalSource([.terminate, .interrupt, .hangUp]) }
+    let admission = ConnectionAdmission(configuration, discovery.keyring)
+    let secrets = try configuration.tls.map(readSecrets)
+    let handshakes = try withStartError {
+        try secrets.map { try HandshakeWorker($0) { report(.warning($0)) } }
+    }
+    let hasPeers = configuration.members.count > 1 || !configuration.joinURLs.isEmpty
+    for warning in secrets?.warnings(hasPeers: hasPeers) ?? [] { report(.warning(warning)) }
+    defer { handshakes?.stop() }
+    var server = try withStartError {
+        try makeServer(configuration, httpLimits(configuration.memory), admission, handshakes, report)
+    }
+    let maxConnections = server.maxConnections
+    let etcd = try withStartError {
+        try APISocket.open(.etcd, configuration, maxConnections: maxConnections, secrets, report)
+    }
+    let consul = try withStartError {
+        try APISocket.open(.consul, configuration, maxConnections: maxConnections, secrets, report)
+    }
+    let socket = try withStartError { try UDPSocket(on: configuration.listen) }
+    var poller = try withStartError { try Poller() }
+    try withStartError { try server.register(with: poller) }
+    var inbound: [Inbound] = []
+    if try owner(of: configuration, on: PosixDisk()) != nil {
+        if !configuration.joinURLs.isEmpty {
+            report(.notice("the data directory belongs to a member already: --join is ignored"))
+        }
+    } else if isRestart || !discovery.planner.bootstrapsWithPeers {
+        var listener = StartupListener(configuration, discovery, admission)
+        guard let held = try listener.run(&server, &poller) else { return .interrupted }
+        inbound = held
+    }
+    try withStartError {
+        try poller.add(signals.descriptor, token: PollerToken.signals, for: .read)
+        try poller.add(socket.descriptor, token: PollerToken.datagrams, for: .read)
+    }
+    let seed = Entropy.seed()
+    let opened = try openDataDirectory(
+        configuration, disk: PosixDisk.waitingForDescriptors, seed: seed, now: Clock.now())
+    let memberList = opened.memberList
+    let restored = opened.restored
+    // Release the memory used during recovery.
+    Memory.trim()
+    for note in restored.notes { report(.warning(note)) }
+    let (level, url) = (restored.directory.level, memberList.localMember.url)
+    for warning in configuration.warnings(dataLevel: level, memberURL: url) { report(.warning(warning)) }
+    let resources = StartupResources(
+        signals: signals, server: server, socket: socket, poller: poller, inbound: inbound, etcd: etcd,
+        consul: consul)
+    do {
+        return try run(
+            configuration, memberList, admission, secrets, resources, restored, discovery, seed: seed, report)
+    } catch {
+        throw error as? StartError ?? .failure("\(error)")
+    }
+}
+
+/// Reports any failure as a ``StartError``.
+private func withStartError<Result: ~Copyable>(_ body: () throws -> Result) throws(StartError) -> Result {
+    do {
+        return try body()
+    } catch {
+        throw error as? StartError ?? .failure("\(error)")
+    }
+}
+
+/// The resources that a node has before its data directory is open.
+private struct StartupResources: ~Copyable {
+    let signals: SignalSource
+    let server: HTTPServer
+    let socket: UDPSocket
+    let poller: Poller
+    /// Requests that arrived while the data directory was being prepared.
+    let inbound: [Inbound]
+    let etcd: [APISocket], consul: [APISocket]
+}
+
+/// Starts the thread that searches for an already running cluster while this node waits to bootstrap and has
+/// no data.
+private func watchForCluster(
+    _ discovery: Discovery, _ handler: DiscoveryHandler, _ mailbox: Mailbox<NodeInput>
+) throws(SystemError)
+    -> OwnedThread?
+{
+    guard discovery.planner.bootstrapsWithPeers, handler.isBlank else { return nil }
+    let stop = try Mailbox<Void>(capacity: 1)
+    handler.begin(DiscoveryWatch(discovery: discovery, stop: stop))
+    return try startThread(named: "discovery", owning: discovery) {
+        $0.watch(until: stop) { _ = mailbox.post(.clusterFound) }
+    }
+}
+
+private func makeMachineToken(_ configuration: NodeConfiguration, _ report: (NodeLogEvent) -> Void)
+    -> RecoveryToken?
+{
+    do throws(SystemError) {
+        return try RecoveryToken(in: configuration.dataDirectory)
+    } catch {
+        report(.warning("parley recover --administrator won't work before the next start: \(error)"))
+        return nil
+    }
+}
+
+private func readSecrets(_ files: TLSFiles) throws(StartError) -> TLSCredentials {
+    do throws(TLSError) {
+        return try TLSCredentials(files)
+    } catch {
+        throw .usage(error.description)
+    }
+}
+
+/// Returns the HTTP size limits. Only peer requests and imports may have larger bodies than the default.
+private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
+    var limits = HTTP.Limits()
+    limits.requestLine = SizeLimits.requestLineBytes
+    limits.partialBodies = memory.share(of: limits.partialBodies)
+    limits.bodyLimits = [
+        .init(prefix: PeerKeyring.path, bytes: 1 << 10),
+        .init(prefix: ClusterView.path, bytes: 1 << 10),
+        // A relayed import has the largest body, and a head around it.
+        .init(prefix: RelayMessage.path, bytes: 65 << 20),
+        .init(prefix: "/peer/", bytes: 64 << 20),
+        .init(prefix: "/kv/", bytes: 2 << 20),
+        // Limit an import to an eighth of the memory, because several copies of it exist while it is parsed.
+        .init(prefix: "/kv", bytes: min(64 << 20, memory.limit / 8)),
+    ]
+    return limits
+}
+
+/// Opens the audit log file, if one is configured.
+private func openAuditFile(
+    _ configuration: NodeConfiguration, reports: Mailbox<NodeInput>
+) throws(StartError) -> AuditFile? {
+    guard let log = configuration.auditLog else { return nil }
+    let settings = HTTPAPI.Settings(
+        nodeName: configuration.name, advertisedURL: "", clusterName: configuration.clusterName,
+        version: parleyVersion)
+    return try AuditFile(log, HTTPAPI(settings: settings)) { _ = reports.post(.audit($0)) }
+}
+
+/// Starts resolving the peers' host names for the transport and the node.
+private func startResolver(
+    of members: [MemberList.Member], for peers: PeerTransport, _ mailbox: Mailbox<NodeInput>
+) throws(SystemError) -> DNSResolver {
+    try DNSResolver(for: members) { peer, index, found in
+        guard peers.post(.setAddresses(peer: peer, authority: index, addresses: found)) else { return false }
+        mailbox.deliver(.addresses(peer, authority: index, found))
+        return true
+    } onLookup: {
+        mailbox.deliver(.lookup($0, index: $1, duration: $2, isFound: $3))
+    }
+}
+
+/// Starts the threads, runs the node loop on the current one, and stops the threads.
+private func run(
+    _ configuration: NodeConfiguration, _ memberList: MemberList, _ admission: ConnectionAdmission,
+    _ secrets: TLSCredentials?, _ resources: consuming StartupResources,
+    _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery, seed: UInt64,
+    _ report: @escaping @Sendable (NodeLogEvent) -> Void
+) throws -> NodeExit? {
+    let queues: ReplicaQueues = try ReplicaQueues()
+    let mailbox: Mailbox<NodeInput> = try Mailbox(capacity: ReplicaQueues.capacity)
+    let passwords = try Mailbox<PasswordJob?>(capacity: 64)
+    let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
+    let exchange = try SecretExchange(admission.keyring, configuration, files, report)
+    let headers = peerHeaders(configuration, memberList, admission.keyring)
+    let peers = try PeerTransport(limits: peerLimits(configuration), headers: headers, files: files) {
+        [reports = queues.mailbox] in
+        reports.deliver(.peer($0))
+    }
+    secrets?.updateMembers(memberList)
+    let secretFiles = try SecretReloader(
+        secrets, keyFile: configuration.clusterKeyFile,
+        keys: configuration.clusterKeys, log: RedirectedOutput.standardError
+    ) { mailbox.deliver(.secrets($0)) }
+    // Move the replica out: any remaining reference would keep the restored state in memory for as long as
+    // the node runs.
+    let replica = restored.takeReplica()
+    let eligibility = VoteEligibility(
+        localID: memberList.localID, peers: memberList.peers.map(\.id), voterState: restored.voterState,
+        newDisk: restored.newDisk, at: Clock.now())
+    let store = restored.checkpoints
+    let directory = restored.directory
+    let addresses = try startResolver(of: memberList.peers, for: peers, mailbox)
+    let auditFile = try openAuditFile(configuration, reports: mailbox)
+    let http: HTTPTransport = HTTPTransport(
+        clock: LoopClock(), server: resources.server, inbound: resources.inbound)
+    var shared: SharedServices = try SharedServices(
+        configuration, memberList: memberList, clock: http.clock, transport: http, gate: admission,
+        socket: resources.socket, auditFile: auditFile)
+    shared.serverSecrets = secrets
+    shared.clientFiles = files
+    shared.recoveryToken = makeMachineToken(configuration, report)
+    let environment: NodeEnvironment = NodeEnvironment(
+        configuration: configuration, memberList: memberList, policy: .root, ledger: shared.ledger,
+        report: report)
+    let inline = try InlinePeerTransport(limits: .inline, headers: headers, files: files)
+    try inline.register(with: resources.poller, token: PollerToken.peers)
+    let channel = PeerTransportSelector(
+        environment: environment, inline: inline, threaded: peers,
+        usesSystemAuthorities: files.authorities == nil)
+    var process: ProcessResources = ProcessResources(
+        shared: shared, http: http, mailbox: mailbox, inlineTransport: inline, resolver: addresses,
+        passwordQueue: passwords)
+    process.secretFiles = secretFiles
+    process.etcdSockets = resources.etcd
+    process.consulSockets = resources.consul
+    var owned: ReplicaResources = ReplicaResources(queues: queues, peerChannel: channel, directory: directory)
+    owned.faultControl = shared.faultControl
+    let core = ReplicaCore(
+        environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
+    let loop = NodeLoop(
+        core: core, resources: owned, process: process, poller: resources.poller, signals: resources.signals)
+    let services: RequestServices = loop.components.replica.services
+    let search: DiscoveryHandler = loop.components.discovery
+    let discoveryThread = try watchForCluster(discovery, search, mailbox)
+    let workers: ReplicaWorkers = ReplicaWorkers(
+        log: restored.log, on: shared.workers.rootLog, store: store, services: services)
+    let passwordThread = try startThread(
+        named: "passwords",
+        owning: PasswordLoop(
+            inbox: passwords, reports: mailbox,
+            maxMemory: services.responder.api.settings.limits.passwordHashBytes)
+    ) { $0.run() }
+    report(.listening(url: memberList.localMember.clientURL))
+    for warning in admission.securityWarnings { report(.warning(warning)) }
+    var failure: StartError?
+    do throws(StartError) { try loop.run() } catch { failure = error }
+    search.stopSearch()
+    secretFiles.stop()
+    peers.stop()
+    addresses.stop()
+    passwords.deliver(nil)
+    workers.stop()
+    passwordThread.join()
+    discoveryThread?.join()
+    exchange.stop()
+    auditFile?.stop()
+    if failure == nil, environment.isStopping { loop.finishShutdown() }
+    _ = directory.path  // Keeps the directory locked until here.
+    if let failure { throw failure }
+    return search.hasFoundCluster && !environment.isStopping ? nil : .stopped
+}

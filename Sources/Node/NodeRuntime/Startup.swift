@@ -1,0 +1,71 @@
+import Consensus
+import NodeCore
+import NodeSettings
+import NodeStorage
+import Platform
+import Primitives
+import Replication
+import Store
+import WAL
+
+/// An opened data directory and the members of its cluster.
+struct OpenedDirectory<D: Disk>: ~Copyable {
+    var restored: Restored<D>
+    let memberList: MemberList
+}
+
+/// Opens the configured data directory. The configured members apply only to the first start; afterwards the
+/// replicated member list takes precedence.
+func openDataDirectory<D: Disk>(
+    _ configuration: NodeConfiguration, disk: D, seed: UInt64, now: Instant
+) throws(StartError) -> OpenedDirectory<D> {
+    let listed = try MemberList(configuration)
+    let owner = try owner(of: configuration, on: disk)
+    let isListed = owner.map { $0.cluster == listed.cluster && $0.node == listed.localID } ?? true
+    var settings = RestoreSettings(
+        configuration, cluster: owner?.cluster ?? listed.cluster, localID: owner?.node ?? listed.localID,
+        voters: isListed ? listed.members.map(\.id) : [])
+    // A new single-node cluster needs no disk ID, because it bootstraps without agreeing with any peer.
+    settings.newDisk = listed.members.count > 1 || owner != nil ? Entropy.seed() : nil
+    do {
+        var restored = try restore(settings, disk: disk, seed: seed, now: now)
+        let agreed = restored.replica.keyspace.memberList
+        guard agreed.version > 0, let owner = restored.directory.identity else {
+            try restored.directory.verify(
+                cluster: listed.cluster, node: listed.localID, nodeName: configuration.name)
+            return OpenedDirectory(restored: restored, memberList: listed)
+        }
+        let others = listed.peers.filter { agreed.member(named: $0.name) != nil }
+        // If `--cluster` names no current or former member, the flag was probably meant for another data
+        // directory. That is uncertain once members have been removed, because the state remembers only the
+        // latest removals.
+        let mayBeOurs =
+            isListed || listed.peers.isEmpty || agreed.all.last?.id.rawValue != UInt64(agreed.all.count)
+            || listed.peers.contains { peer in agreed.all.contains { $0.name == peer.name } }
+        guard mayBeOurs, !restored.replica.raft.configuration.voters.isEmpty else {
+            try restored.directory.verify(
+                cluster: listed.cluster, node: listed.localID, nodeName: configuration.name)
+            throw StartError.failure(
+                "the data directory \(configuration.dataDirectory) does not record the voters")
+        }
+        if listed.members.count > 1,
+            others.count < listed.peers.count || agreed.active.count > others.count + 1
+        {
+            let names = agreed.active.map(\.name).joined(separator: ", ")
+            restored.notes.append(
+                "the members are now \(names): --cluster applies only to the first start, and is ignored")
+        }
+        return OpenedDirectory(
+            restored: restored,
+            memberList: MemberList(
+                of: owner, restored.replica.members, startedAs: listed, guessesURL: configuration.guessesURL))
+    } catch let error as StartError {
+        throw error
+    } catch DataDirectoryError.foreign(let path, let reason) {
+        throw .failure(
+            "the data directory \(path) does not match the flags (\(reason)): --cluster-name and the names "
+                + "in --cluster must be those of its bootstrap or restore")
+    } catch {
+        throw .failure("\(error)")
+    }
+}

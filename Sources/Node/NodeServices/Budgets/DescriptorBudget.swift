@@ -1,0 +1,116 @@
+// Divides the process's file descriptors, so that idle clients cannot lock out peers or leave none for the
+// log.
+package import HTTP
+package import HTTPServer
+package import NodeSettings
+package import PeerTransport
+package import Platform
+import Primitives
+import Store
+package import TLS
+
+/// The number of descriptors reserved for each purpose.
+package struct DescriptorBudget: Equatable {
+    /// Inbound peer connections that are always available, in addition to those of clients.
+    package static let peerConnections = 128
+    /// Files and outbound peer connections.
+    static let internalUse = 96
+    /// The files, pollers and peer connections of a namespace's replica.
+    package static let replicaUse = 28
+    /// The most connections that one peer opens to another, without the streams of a small cluster. Those
+    /// are at most 18, and fit in the fixed reserves.
+    static let connectionsPerPeer = PeerTransport.Limits().inFlightPerPeer
+    /// Further peer connections, in both directions, for the largest cluster of 1,000 members. They are used
+    /// only as far as the descriptor limit leaves room for them.
+    static let largeClusterUse = 2 * connectionsPerPeer * 1_000
+    /// The minimum number of client connections, however low the descriptor limit is.
+    package static let minClientConnections = 16
+
+    /// The maximum number of client connections.
+    package let clientConnections: Int
+
+    /// Allows as many of the wanted `clients` as fit in `descriptors`.
+    package init(clients: Int, descriptors: Int) {
+        clientConnections = min(
+            clients, max(Self.minClientConnections, descriptors - Self.peerConnections - Self.internalUse))
+    }
+
+    /// Returns how many further peer connections fit in `descriptors`, in each direction.
+    static func sparePeerConnections(clients: Int, descriptors: Int) -> Int {
+        max(0, descriptors - Self.descriptors(for: clients) - HandshakeWorker.descriptors) / 2
+    }
+
+    /// Returns how many inbound connections to reserve for this many peers.
+    package static func reservedSlots(peers: Int, spare: Int) -> Int {
+        peerConnections + min(peers * connectionsPerPeer, spare)
+    }
+
+    /// Returns the number of peers to which all outbound connections can stay open.
+    package static func supportedPeers(spare: Int) -> Int {
+        (PeerTransport.Limits().idleConnections + spare) / connectionsPerPeer
+    }
+
+    /// Returns how many outbound connections the relay may have beside the open inbound ones.
+    package static func relayConnections(descriptors: Int, inbound: Int, replicas: Int) -> Int {
+        max(minClientConnections, descriptors - Self.descriptors(for: inbound) - replicas * replicaUse)
+    }
+
+    /// Returns how many replicas fit in `descriptors`.
+    package static func maxReplicas(descriptors: Int) -> Int {
+        max(0, descriptors - Self.descriptors(for: minClientConnections)) / replicaUse
+    }
+
+    /// Returns the number of descriptors needed for this many clients.
+    package static func descriptors(for clients: Int) -> Int { clients + peerConnections + internalUse }
+}
+
+/// Starts listening, with as many client connections as the descriptor limit allows and a reserve for peers.
+package func makeServer(
+    _ configuration: NodeConfiguration, _ limits: HTTP.Limits, _ admission: ConnectionAdmission,
+    _ handshakes: HandshakeWorker?,
+    _ report: (NodeLogEvent) -> Void
+) throws(ListenError) -> HTTPServer {
+    let ports = 1 + configuration.etcdPorts.count + configuration.consulPorts.count
+    let wanted = configuration.httpMaxConnections * ports
+    let handshakeDescriptors = handshakes == nil ? 0 : HandshakeWorker.descriptors * ports
+    let descriptors = ProcessLimits.raiseDescriptorLimit(
+        DescriptorBudget.descriptors(for: wanted) + HandshakeWorker.descriptors * ports
+            + DescriptorBudget.largeClusterUse + Store.Limits.replicasPerNode * DescriptorBudget.replicaUse)
+    // Each connection has at most one TLS handshake, so handshakes never need more than half of the
+    // descriptors.
+    let available = max(descriptors - handshakeDescriptors, descriptors / 2)
+    let budget = DescriptorBudget(clients: wanted, descriptors: available - configuration.dnsConnections)
+    if budget.clientConnections < wanted {
+        report(
+            .warning(
+                "at most \(budget.clientConnections) clients can connect, not \(wanted): the process is "
+                    + "limited to \(descriptors) open files (ulimit -Hn)"))
+    }
+    return try HTTPServer(
+        listeningOn: configuration.listen, limits: limits,
+        maxConnections: max(1, budget.clientConnections / ports),
+        reserve: .init(slots: DescriptorBudget.peerConnections) {
+            if isPlanted(.peersHaveNoPlaces) { return false }
+            // A relayed request stands for a client.
+            return $0.hasPathPrefix("/peer/") && !$0.path.elementsEqual(RelayMessage.path.utf8)
+        },
+        name: "parley/\(parleyVersion)", handshakes: handshakes, admission: admission.admit)
+}
+
+/// Returns the transport's limits, with as many idle connections as the descriptor limit allows.
+package func peerLimits(_ configuration: NodeConfiguration) -> PeerTransport.Limits {
+    var limits = PeerTransport.Limits()
+    limits.idleConnections += configuration.sparePeerConnections
+    return limits
+}
+
+extension NodeConfiguration {
+    package var dnsConnections: Int { dnsPort == nil ? 0 : DNSPort.maxConnections }
+
+    /// How many further peer connections the process's descriptor limit allows, in each direction.
+    package var sparePeerConnections: Int {
+        DescriptorBudget.sparePeerConnections(
+            clients: httpMaxConnections * (1 + etcdPorts.count + consulPorts.count),
+            descriptors: ProcessLimits.raiseDescriptorLimit(0) - dnsConnections)
+    }
+}

@@ -1,0 +1,216 @@
+package import API
+package import Admission
+import ClusterDiscovery
+package import HTTP
+package import HTTPServer
+package import NodeSettings
+package import PeerAuthentication
+import Platform
+import Primitives
+import Synchronization
+import TLS
+
+/// Admits requests based on transport credentials: TLS, a client certificate, or the cluster key.
+/// Authorization is checked elsewhere.
+package final class ConnectionAdmission: Sendable {
+    package let keyring: PeerKeyring
+    package let policy: TransportPolicy
+    private let api: HTTPAPI
+    private let usesTLS: Bool
+    /// Whether clients must present certificates while authentication is off.
+    package let requiresClientCertificate: Bool
+    /// Whether nodes are identified by their certificates.
+    private let identifiesPeers: Bool
+    private let hasKeys: Bool
+    /// Whether every client must authenticate as a user, with a token, a password or a certificate.
+    private let isAuthEnabled = Atomic<Bool>(false)
+    /// Whether every peer must prove that it has the cluster key. Earlier releases send no such proof.
+    private let requiresKeyProof = Atomic<Bool>(true)
+    private let allowsInsecure, isExposed: Bool
+    /// The requests that were rejected before their bodies were read, kept until the audit recorder collects
+    /// them.
+    private let rejections = Mutex<[Rejection]>([])
+    /// Whether there are rejections to collect.
+    package var hasRejections: Bool { mayHaveRejections.load(ordering: .relaxed) }
+    private let mayHaveRejections = Atomic<Bool>(false)
+
+    /// A request that was rejected before its body was read.
+    package struct Rejection {
+        package let request: AuditedRequest, connectionInfo: ConnectionInfo, problem: ProblemCode
+    }
+    private let listen: String
+    private let exposedPorts: [(api: String, address: String)]
+
+    package init(_ configuration: NodeConfiguration, _ keyring: PeerKeyring) {
+        self.keyring = keyring
+        api = HTTPAPI(
+            settings: HTTPAPI.Settings(
+                nodeName: configuration.name, advertisedURL: "", clusterName: configuration.clusterName,
+                version: parleyVersion))
+        usesTLS = configuration.tls != nil
+        requiresClientCertificate = configuration.tls?.clientAuthorities != nil
+        identifiesPeers = configuration.tls?.identifiesPeers == true
+        allowsInsecure = configuration.allowsInsecure
+        policy = TransportPolicy(
+            requiresEncryption: usesTLS && !configuration.allowsInsecure,
+            requiresCertificate: requiresClientCertificate && !configuration.allowsInsecure)
+        listen = configuration.listen
+        isExposed = !Self.isLoopback(listen)
+        let ports =
+            configuration.etcdPorts.map { ("etcd", $0.listen) }
+            + configuration.consulPorts.map { ("Consul", $0.listen) }
+        exposedPorts = ports.filter { !Self.isLoopback($0.1) }
+        hasKeys = !configuration.clusterKeys.isEmpty
+    }
+
+    private static func isLoopback(_ address: String) -> Bool {
+        let host = SocketAddress.split(address)?.host ?? ""
+        return host.hasPrefix("127.") || host == "localhost" || host == "::1"
+    }
+
+    /// Sets whether peers must prove that they have the cluster key. Old releases (format level 1) cannot.
+    package func requireKey(_ isRequired: Bool) { requiresKeyProof.store(isRequired, ordering: .relaxed) }
+
+    /// Whether the cluster key is the only way for a peer to be admitted.
+    package var requiresClusterKey: Bool {
+        hasKeys && !identifiesPeers && !allowsInsecure
+            && (usesTLS || requiresKeyProof.load(ordering: .relaxed))
+    }
+
+    /// Sets whether user authentication is enabled.
+    package func setAuthentication(enabled isEnabled: Bool) {
+        isAuthEnabled.store(isEnabled, ordering: .relaxed)
+    }
+
+    /// The HTTP server's check, which rejects a request before its body is read.
+    var admit: HTTPServer.Admission {
+        { [self] request, connectionInfo in
+            guard let rejection = rejection(of: request, from: connectionInfo) else { return nil }
+            if let problem = rejection.problem {
+                let request = AuditedRequest(request)
+                rejections.withLock {
+                    $0.append(Rejection(request: request, connectionInfo: connectionInfo, problem: problem))
+                }
+                mayHaveRejections.store(true, ordering: .relaxed)
+            }
+            return rejection
+        }
+    }
+
+    /// Removes and returns the recorded rejections.
+    package func takeRejections() -> [Rejection] {
+        mayHaveRejections.store(false, ordering: .relaxed)
+        return rejections.withLock { rejections in
+            defer { rejections = [] }
+            return rejections
+        }
+    }
+
+    /// Returns the error response for a request that is not admitted, or nil if it is.
+    package func rejection(of request: Request, from connectionInfo: ConnectionInfo) -> Response? {
+        guard let code = rejectionCode(of: request, from: connectionInfo) else {
+            return nil
+        }
+        return api.problem(code, context: ResponseContext(revision: .zero))
+    }
+
+    private func rejectionCode(of request: Request, from connectionInfo: ConnectionInfo) -> ProblemCode? {
+        guard request.hasPathPrefix("/peer/"), !lacksEncryption(connectionInfo) else {
+            let violation: TransportPolicy.Violation? = policy.violation(
+                isEncrypted: connectionInfo.isEncrypted, hasCertificate: connectionInfo.certificate != nil,
+                isAuthEnabled: isAuthEnabled.load(ordering: .relaxed))
+            return violation.flatMap { isProbe(request) ? nil : ProblemCode($0) }
+        }
+        return admitsPeer(request, from: connectionInfo) || admitsRestoredPeer(request) ? nil : .unprovenPeer
+    }
+
+    private func lacksEncryption(_ connectionInfo: ConnectionInfo) -> Bool {
+        policy.requiresEncryption && !connectionInfo.isEncrypted
+    }
+
+    private func admitsPeer(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
+        if isProvenPeer(request, from: connectionInfo) { return true }
+        // A peer without proof of its credentials may run an old release. Those releases have no TLS, so
+        // admit it only if TLS is off and proof is not required yet.
+        if hasKeys || identifiesPeers, !allowsInsecure {
+            return !usesTLS && !requiresKeyProof.load(ordering: .relaxed)
+        }
+        guard keyring.isEnforced else { return true }
+        // Two routes are open to unauthenticated peers: the peer secret route reveals nothing to its caller,
+        // and the cluster view route checks the caller's token itself.
+        return request.path.elementsEqual(PeerKeyring.path.utf8)
+            || request.path.elementsEqual(ClusterView.path.utf8) && request.field("authorization") != nil
+    }
+
+    /// Whether a request is admitted because it proves that it comes from a restored copy of this cluster.
+    /// That proof is no substitute for required cluster keys or certificates, which survive a restore and can
+    /// be revoked.
+    private func admitsRestoredPeer(_ request: Request) -> Bool {
+        (allowsInsecure || !hasKeys && !identifiesPeers)
+            && ["/peer/messages", "/peer/findings"].contains { request.path.elementsEqual($0.utf8) }
+            && keyring.restoredHistory(of: request) != nil
+    }
+
+    /// Whether a peer request was admitted by its ``RestoreProof`` alone. Such a peer may only compare its
+    /// history ID (the cluster's random identity) with this node's.
+    package func hasOnlyRestoreProof(
+        _ request: Request, from connectionInfo: @autoclosure () -> ConnectionInfo
+    )
+        -> Bool
+    {
+        request.field("parley-peer-restore") != nil && !admitsPeer(request, from: connectionInfo())
+    }
+
+    /// Whether a request has the credentials of a node, or the cluster has none to check.
+    package func isProvenPeer(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
+        // The peer secret is checked first, because the check also detects a peer whose secret differs from
+        // this node's.
+        let hasSecret = keyring.checkSecret(of: request)
+        if connectionInfo.certificate?.isNode == true || hasKeys && keyring.presentsKey(request) {
+            return true
+        }
+        // The generated peer secret cannot replace configured cluster keys or certificates, because the
+        // operator must be able to revoke those.
+        guard hasKeys || identifiesPeers else { return hasSecret || !keyring.isEnforced }
+        return allowsInsecure && hasSecret
+    }
+
+    /// Whether a peer may relay requests. Releases without peer credentials have no namespaces, so no
+    /// exception is made for them.
+    package func admitsRelay(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
+        isProvenPeer(request, from: connectionInfo) || allowsInsecure && !keyring.isEnforced
+    }
+
+    /// Whether this is a health probe. Orchestrators send those without certificates.
+    private func isProbe(_ request: Request) -> Bool {
+        let path = NamespacePath(request.path)?.rest ?? request.path[...]
+        return ["/livez", "/readyz", "/startupz"].contains { path.starts(with: $0.utf8) }
+    }
+
+    /// Security warnings for a node that is reachable from other machines.
+    package var securityWarnings: [String] {
+        let requiresUsers = isAuthEnabled.load(ordering: .relaxed)
+        var securityWarnings = (requiresClientCertificate || requiresUsers ? [] : exposedPorts).map {
+            "any \($0) client that reaches \($1) can read and change every key: see /help/security"
+        }
+        guard isExposed else { return securityWarnings }
+        if allowsInsecure {
+            securityWarnings.append(
+                """
+                --allow-insecure: plain-text requests and clients without a certificate or key are served as \
+                well
+                """
+            )
+        }
+        if !usesTLS { securityWarnings.append("requests are not encrypted: see `parley certs --help`") }
+        if !requiresClientCertificate, !requiresUsers {
+            securityWarnings.append(
+                "any client that reaches \(listen) can read and change everything: see /help/security")
+        } else if !identifiesPeers, !hasKeys, !keyring.isRequired {
+            securityWarnings.append(
+                "any client that reaches \(listen) can act as a node until the cluster is at format "
+                    + "level 3: --cluster-key-file prevents that")
+        }
+        return securityWarnings
+    }
+}

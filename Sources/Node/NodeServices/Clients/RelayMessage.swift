@@ -1,0 +1,142 @@
+package import Admission
+package import HTTP
+package import HTTPServer
+package import Primitives
+import TLS
+
+/// The body of `POST /peer/relay`, with which a node passes a client's request to a node that has a replica.
+/// The response to the POST is the response for the client.
+package struct RelayMessage {
+    package static let path = "/peer/relay"
+    /// Marks the response of a replica. A response without it means that the request was not executed.
+    package static let servedHeader: StaticString = "Parley-Relayed"
+
+    /// A notice about this number, which no request has, is a heartbeat of the relaying process.
+    package static let heartbeatNumber: UInt64 = 0
+
+    /// Identifies one attempt to relay a request.
+    package struct ID: Hashable {
+        let process: UInt64, number: UInt64
+
+        package init(process: UInt64, number: UInt64) {
+            self.process = process
+            self.number = number
+        }
+    }
+
+    /// A client's request, and what only the relaying node knows about it.
+    package struct Content {
+        package var request: Request
+        package var group: GroupID
+        /// The version of the permissions that the relaying node has.
+        package var accessVersion: UInt64
+        package var client: ConnectionInfo
+        /// The hold that the request continues.
+        package var hold: HoldDescriptor?
+
+        package init(
+            request: Request, group: GroupID, accessVersion: UInt64, client: ConnectionInfo,
+            hold: HoldDescriptor? = nil
+        ) {
+            self.request = request
+            self.group = group
+            self.accessVersion = accessVersion
+            self.client = client
+            self.hold = hold
+        }
+    }
+
+    package let cluster: ClusterID, recipient: NodeID, id: ID
+    /// Nil in the notice that the client of an earlier request has disconnected.
+    package let content: Content?
+
+    package init(cluster: ClusterID, recipient: NodeID, id: ID, content: Content?) {
+        self.cluster = cluster
+        self.recipient = recipient
+        self.id = id
+        self.content = content
+    }
+}
+
+extension RelayMessage {
+    private static let version: UInt8 = 1
+    private static let maxFields = 1_024
+
+    package func encode() -> [UInt8] {
+        var writer = ByteWriter(capacity: 512 + (content?.request.body.count ?? 0))
+        writer.byte(Self.version)
+        for number in [cluster.rawValue, recipient.rawValue, id.process, id.number] { writer.varint(number) }
+        guard let content else { return writer.take() }
+        writer.varint(content.group.rawValue)
+        writer.varint(content.accessVersion)
+        writer.string(content.client.address)
+        writer.bool(content.client.isEncrypted)
+        writer.bool(content.client.certificate != nil)
+        if let certificate = content.client.certificate {
+            writer.string(certificate.name)
+            writer.bool(certificate.isNode)
+        }
+        writer.string(content.hold?.encoded ?? "")
+        let (request, fields) = (content.request, content.request.fields)
+        writer.byte(request.method.rawValue)
+        writer.sized(request.path)
+        writer.sized(request.query)
+        writer.varint(UInt64(fields.count))
+        for (name, value) in fields {
+            writer.sized(name)
+            writer.sized(value)
+        }
+        writer.sized(request.body)
+        return writer.take()
+    }
+
+    package init(decoding bytes: [UInt8]) throws(ByteReaderError) {
+        var reader = ByteReader(bytes)
+        guard try reader.byte() == Self.version else { throw .malformed }
+        (cluster, recipient) = (ClusterID(try reader.varint()), NodeID(try reader.varint()))
+        id = ID(process: try reader.varint(), number: try reader.varint())
+        content = reader.isAtEnd ? nil : try Self.content(&reader)
+        try reader.expectEnd()
+    }
+
+    private static func content(_ reader: inout ByteReader) throws(ByteReaderError) -> Content {
+        let (group, accessVersion) = (GroupID(try reader.varint()), try reader.varint())
+        var client = ConnectionInfo(address: try reader.string())
+        client.isEncrypted = try reader.bool()
+        if try reader.bool() {
+            client.certificate = ClientCertificate(name: try reader.string(), isNode: try reader.bool())
+        }
+        let hold = HoldDescriptor(encoded: try reader.string())
+        guard let method = Method(rawValue: try reader.byte()) else { throw .malformed }
+        let (path, query, count) = (Array(try reader.sized()), Array(try reader.sized()), try reader.count())
+        guard path.first == UInt8(ascii: "/"), count <= maxFields else { throw .malformed }
+        var fields: [(name: ArraySlice<UInt8>, value: ArraySlice<UInt8>)] = []
+        for _ in 0..<count {
+            let (name, value) = (try reader.sized(), try reader.sized())
+            guard max(name.count, value.count) <= UInt16.max else { throw .malformed }
+            fields.append((name, value))
+        }
+        var request = Request(
+            method: method, path: path, query: query, fields: fields, body: Array(try reader.sized()))
+        request.isHostVerified = true
+        return Content(
+            request: request, group: group, accessVersion: accessVersion, client: client, hold: hold)
+    }
+}
+
+extension Request {
+    private static var deferredLimitField: StaticString { "parley-over-limit" }
+
+    /// The limit that the relaying node found exceeded. A client that sets the field only limits itself.
+    package var deferredLimit: LimitExceeded? {
+        fieldText(Self.deferredLimitField).flatMap { LimitExceeded($0) }
+    }
+
+    package func deferring(_ limit: LimitExceeded) -> Request {
+        let name: ArraySlice<UInt8> = ArraySlice(Self.deferredLimitField.description.utf8)
+        // Of repeated fields, the first one counts.
+        return Request(
+            method: method, path: path, query: query,
+            fields: [(name, ArraySlice(limit.description.utf8))] + fields, body: body)
+    }
+}

@@ -1,0 +1,312 @@
+// The links between this node and its peers, and the broadcasts built on them.
+package import API
+package import Links
+package import NodeSettings
+import Platform
+package import Primitives
+
+/// This node's links to all peers, for point-to-point messages and broadcasts.
+///
+/// Only ``DatagramTransport`` owns it.
+package final class LinkLayer {
+    /// The `kind` of a link message, which selects its consumer.
+    private enum MessageKind: UInt8 {
+        case broadcast = 1
+        /// A fragment of a point-to-point message.
+        case fragment = 2
+        /// A receipt for messages that were consumed from an inbox.
+        case receipt = 3
+        /// A fragment of a global snapshot message.
+        case globalSnapshot = 4
+    }
+
+    /// The final outcome of a link message.
+    package enum Outcome {
+        case acknowledged, expired, lost
+    }
+
+    /// An event for the users of the links.
+    package enum Event {
+        /// A reassembled message from a peer. It may be a duplicate, unless its delivery guarantee excludes
+        /// that.
+        case message([UInt8], from: NodeID, mayRepeat: Bool)
+        /// The IDs of this node's messages that were consumed from a peer's inbox.
+        case receipt(ArraySlice<UInt8>, from: NodeID)
+        /// A peer's global snapshot message.
+        case globalSnapshot([UInt8], from: NodeID)
+        /// A peer has responded for the first time, or for the first time since it restarted.
+        case process(UInt64, of: NodeID)
+        /// A fragment was retransmitted; `attempts` is the total so far.
+        case retransmitted(UInt64, attempts: Int, to: NodeID)
+        /// A fragment reached its final outcome. The number is the one that ``send(_:to:on:expires:at:)``
+        /// returned.
+        case ended(UInt64, Outcome, to: NodeID)
+    }
+
+    /// How long a link keeps retransmitting a broadcast or a receipt that was accepted into its queue.
+    private static let deliveryTimeout = Instant.TimeAmount.seconds(3_600)
+
+    /// The links, by peer.
+    package private(set) var links: [NodeID: Link] = [:]
+    /// This node's state for global snapshots.
+    package var snapshots: GlobalSnapshots
+    /// Snapshots for which the node must record its state before it does anything else.
+    package var unrecorded: [GlobalSnapshotID] = []
+    /// Whether a snapshot that this node started has completed and has not been reported yet.
+    package var hasCompletedSnapshot = false
+    /// The state of the broadcast protocols.
+    package private(set) var broadcast: Broadcast
+    /// Broadcast messages waiting for local delivery.
+    private(set) var deliveredBroadcasts: [BroadcastMessage] = []
+    /// Pending events for the users of the links.
+    private(set) var events: [Event] = []
+    /// The datagram payloads that are waiting to be sent, each with its destination.
+    private(set) var payloads: [(peer: NodeID, content: [UInt8])] = []
+
+    /// Newly connected peer processes that have not been reported yet.
+    private(set) var connected: [(peer: NodeID, cause: LinkCause, incarnation: UInt64)] = []
+
+    private var effects: [Link.Effect] = []
+    private var broadcastEffects: [Broadcast.Effect] = []
+    private var peersToFlush: Set<NodeID> = []
+    private var peers: [NodeID]
+    private var reassemblers: [NodeID: Reassembler] = [:]
+    private var lastMessageNumber: UInt64 = 0
+    /// Snapshot messages waiting to be sent, in order, with their expiry.
+    private var pendingSnapshotMessages: [NodeID: [(bytes: [UInt8], expires: Instant)]] = [:]
+
+    /// `process` identifies this run of the node, and increases with each restart.
+    init(localID: NodeID, peers: [NodeID], process: UInt64) {
+        broadcast = Broadcast(localID: localID, process: process, peers: peers)
+        snapshots = GlobalSnapshots(localID: localID, process: process, peers: peers)
+        self.peers = peers
+        for peer in peers { links[peer] = Link(incarnation: process, seed: Entropy.seed()) }
+    }
+
+    /// Updates the set of peers. Messages in flight to removed peers are dropped.
+    func updatePeers(_ peers: [NodeID]) {
+        for peer in self.peers where !peers.contains(peer) {
+            links[peer] = nil
+            reassemblers[peer] = nil
+            pendingSnapshotMessages[peer] = nil
+        }
+        for peer in peers where links[peer] == nil {
+            links[peer] = Link(incarnation: broadcast.process, seed: Entropy.seed())
+        }
+        self.peers = peers
+        (broadcast.peers, snapshots.peers) = (peers, peers)
+    }
+
+    /// When ``wake(at:)`` must be called next.
+    var deadline: Instant {
+        Self.deadline(&links, &broadcast, &snapshots)
+    }
+
+    /// The states are passed `inout`, because reading the properties or iterating would copy them.
+    private static func deadline(
+        _ links: inout [NodeID: Link], _ broadcast: inout Broadcast, _ snapshots: inout GlobalSnapshots
+    ) -> Instant {
+        func deadline(of link: inout Link) -> Instant { link.deadline }
+        var earliest = min(broadcast.deadline, snapshots.deadline)
+        var index = links.startIndex
+        while index != links.endIndex {
+            earliest = min(earliest, deadline(of: &links.values[index]))
+            links.formIndex(after: &index)
+        }
+        return earliest
+    }
+
+    /// Handles the content of a datagram.
+    func receive(_ content: ArraySlice<UInt8>, from peer: NodeID, at now: Instant) {
+        links[peer]?.receive(content, at: now, into: &effects)
+        peersToFlush.insert(peer)
+        performEffects(from: peer, at: now)
+    }
+
+    /// Runs the timers that are due.
+    func wake(at now: Instant) {
+        for peer in peers where (links[peer]?.deadline ?? .never) <= now {
+            links[peer]?.wake(at: now, into: &effects)
+            peersToFlush.insert(peer)
+            performEffects(from: peer, at: now)
+        }
+        if snapshots.deadline <= now { snapshots.wake(at: now) }
+        if broadcast.deadline <= now {
+            broadcast.wake(at: now, into: &broadcastEffects)
+            performBroadcastEffects(at: now)
+        }
+    }
+
+    /// Broadcasts a message to all nodes, including this one.
+    package func sendBroadcast(
+        _ bytes: [UInt8], _ kind: BroadcastKind, at now: Instant
+    ) throws(BroadcastRejection) -> BroadcastID {
+        let id = try broadcast.broadcast(bytes, kind, at: now, into: &broadcastEffects)
+        performBroadcastEffects(at: now)
+        return id
+    }
+
+    /// Sends a message to a peer. Returns one number per fragment, which identifies that fragment in later
+    /// outcome events.
+    ///
+    /// - Throws: If the link rejects the message. Nothing was sent then.
+    package func send(
+        _ bytes: [UInt8], to peer: NodeID, on guarantee: DeliveryGuarantee, expires: Instant, at now: Instant
+    ) throws(LinkRejection) -> [UInt64] {
+        try send(bytes, for: .fragment, to: peer, on: guarantee, expires: expires, at: now)
+    }
+
+    /// Whether the link to a peer has capacity for all messages of these lengths.
+    package func hasCapacity(for lengths: [Int], to peer: NodeID) -> Bool {
+        guard let load = links[peer]?.load, let options = links[peer]?.options else { return false }
+        let parts = lengths.reduce(0) { $0 + Fragment.partCount($1) }
+        return load.messages + parts <= options.maxMessages
+            && load.bytes + lengths.reduce(parts * 16, +) <= options.maxBytes
+    }
+
+    /// Queues a global snapshot message for a peer. Messages are sent in order as the link has capacity.
+    func enqueueSnapshotMessage(_ bytes: [UInt8], to peer: NodeID, until expires: Instant) {
+        pendingSnapshotMessages[peer, default: []].append((bytes, expires))
+    }
+
+    private func sendSnapshotMessages(at now: Instant) {
+        for (peer, waiting) in pendingSnapshotMessages {
+            var count = 0
+            for (bytes, expires) in waiting {
+                do throws(LinkRejection) {
+                    _ = try send(bytes, for: .globalSnapshot, to: peer, on: .fifo, expires: expires, at: now)
+                } catch {
+                    // If the link is full, try again later. After any other error the message can never be
+                    // sent, so drop it.
+                    if error == .full { break }
+                }
+                count += 1
+            }
+            pendingSnapshotMessages[peer] = count == waiting.count ? nil : Array(waiting[count...])
+        }
+    }
+
+    private func send(
+        _ bytes: [UInt8], for kind: MessageKind, to peer: NodeID, on guarantee: DeliveryGuarantee,
+        expires: Instant,
+        at now: Instant
+    ) throws(LinkRejection) -> [UInt64] {
+        guard let load = links[peer]?.load, let options = links[peer]?.options else { throw .full }
+        lastMessageNumber += 1
+        let parts = Fragment.parts(of: bytes, number: lastMessageNumber)
+        guard !parts.isEmpty else { throw .tooLong }
+        // Send all fragments or none.
+        let size = bytes.count + parts.count * 16
+        guard load.messages + parts.count <= options.maxMessages, load.bytes + size <= options.maxBytes
+        else { throw .full }
+        peersToFlush.insert(peer)
+        var numbers: [UInt64] = []
+        for part in parts {
+            let number = try links[peer]?.send(
+                part, kind: kind.rawValue, on: guarantee, expires: expires, at: now)
+            if let number { numbers.append(number) }
+        }
+        return numbers
+    }
+
+    /// Stops retransmitting a message that was sent with the stubborn guarantee (repeat until stopped).
+    package func stop(_ number: UInt64, to peer: NodeID) { _ = links[peer]?.stop(number) }
+
+    /// Tells a peer which of its messages were consumed from a local inbox.
+    package func acknowledge(_ names: [UInt8], to peer: NodeID, at now: Instant) {
+        // Sending fails if the peer has been down for a long time. The receipt is then lost.
+        _ = try? links[peer]?.send(
+            names, kind: MessageKind.receipt.rawValue, on: .perfect, expires: now + Self.deliveryTimeout,
+            at: now)
+        peersToFlush.insert(peer)
+    }
+
+    package func takeEvents() -> [Event] {
+        guard !events.isEmpty else { return [] }
+        defer { events.removeAll(keepingCapacity: true) }
+        return events
+    }
+
+    /// Builds the datagrams to send in this event loop iteration.
+    func flush(at now: Instant) {
+        if !pendingSnapshotMessages.isEmpty { sendSnapshotMessages(at: now) }
+        guard !peersToFlush.isEmpty else { return }
+        for peer in peersToFlush {
+            links[peer]?.flush(at: now, into: &effects)
+            performEffects(from: peer, at: now)
+        }
+        peersToFlush.removeAll(keepingCapacity: true)
+    }
+
+    /// Adds the link statistics to the node's status.
+    package func addStats(in status: inout NodeStatus, _ memberList: MemberList) {
+        for index in status.links.indices {
+            guard let peer = memberList.member(named: status.links[index].name), let link = links[peer.id]
+            else {
+                continue
+            }
+            status.links[index].datagramStats = NodeStatus.Peer.DatagramStats(
+                isConnected: link.state == .connected, roundTrip: link.roundTrip, counters: link.counters)
+        }
+    }
+
+    func takePayloads() -> [(peer: NodeID, content: [UInt8])] {
+        exchange(&payloads, with: [])
+    }
+
+    package func takeDeliveredBroadcasts() -> [BroadcastMessage] {
+        exchange(&deliveredBroadcasts, with: [])
+    }
+
+    package func takeConnected() -> [(peer: NodeID, cause: LinkCause, incarnation: UInt64)] {
+        exchange(&connected, with: [])
+    }
+
+    private func performEffects(from peer: NodeID, at now: Instant) {
+        for effect in effects {
+            switch effect {
+            case .transmit(let content): payloads.append((peer, content))
+            case .deliver(let message) where message.kind == MessageKind.broadcast.rawValue:
+                broadcast.receive(message.bytes, from: peer, at: now, into: &broadcastEffects)
+            case .deliver(let message) where message.kind == MessageKind.fragment.rawValue:
+                if let parcel = reassemblers[peer, default: Reassembler()].receive(message.bytes) {
+                    events.append(.message(parcel, from: peer, mayRepeat: !message.guarantee.isAcknowledged))
+                }
+            case .deliver(let message) where message.kind == MessageKind.globalSnapshot.rawValue:
+                if let parcel = reassemblers[peer, default: Reassembler()].receive(message.bytes) {
+                    events.append(.globalSnapshot(parcel, from: peer))
+                }
+            case .deliver(let message) where message.kind == MessageKind.receipt.rawValue:
+                events.append(.receipt(message.bytes, from: peer))
+            case .retransmitted(let number, let attempts):
+                events.append(.retransmitted(number, attempts: attempts, to: peer))
+            case .acknowledged(let number): events.append(.ended(number, .acknowledged, to: peer))
+            case .expired(let number, _): events.append(.ended(number, .expired, to: peer))
+            case .lost(let number): events.append(.ended(number, .lost, to: peer))
+            case .connected(let cause, let incarnation):
+                connected.append((peer, cause, incarnation))
+                events.append(.process(incarnation, of: peer))
+                // Discard incomplete messages from the peer's previous process.
+                reassemblers[peer] = nil
+            case .deliver: break
+            }
+        }
+        effects.removeAll(keepingCapacity: true)
+        performBroadcastEffects(at: now)
+    }
+
+    private func performBroadcastEffects(at now: Instant) {
+        for effect in broadcastEffects {
+            switch effect {
+            case .send(let peer, let bytes):
+                // Sending fails if the peer has been down for a long time. The link counts such failures.
+                _ = try? links[peer]?.send(
+                    bytes, kind: MessageKind.broadcast.rawValue, on: .perfect,
+                    expires: now + Self.deliveryTimeout, at: now)
+                peersToFlush.insert(peer)
+            case .deliver(let message): deliveredBroadcasts.append(message)
+            }
+        }
+        broadcastEffects.removeAll(keepingCapacity: true)
+    }
+}

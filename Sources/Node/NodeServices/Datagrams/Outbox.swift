@@ -1,0 +1,174 @@
+// Tracks the delivery of the messages that this node sent.
+package import API
+package import Primitives
+package import Store
+
+/// The most recent messages that clients sent through this node, with each recipient's delivery state.
+///
+/// Only the node loop uses it.
+package final class Outbox {
+    /// The maximum number of records.
+    static let maxRecords = 10_000
+
+    /// Identifies a message fragment in flight.
+    private struct FragmentID: Hashable {
+        var peer: NodeID
+        var number: UInt64
+    }
+
+    /// An idempotency key and its user. Keys of different users do not collide.
+    private struct Key: Hashable {
+        var user: String?
+        var key: String
+    }
+
+    private var records: [RequestID: MessageRecord] = [:]
+    /// The message IDs, oldest first. IDs that no longer have a record are skipped.
+    private var order = FIFO<RequestID>()
+    private var inFlight: [FragmentID: (id: RequestID, place: Int)] = [:]
+    /// The unacknowledged fragments of each message, by recipient. Fragments of stubborn messages (repeated
+    /// until stopped) stay listed.
+    private var unacknowledged: [RequestID: [Int: [UInt64]]] = [:]
+    /// The messages sent through the Raft log that are still in an inbox, by message number.
+    private var logged: [UInt64: (id: RequestID, place: Int)] = [:]
+    private var loggedNumbers: [RequestID: [UInt64]] = [:]
+    /// The latest message under each idempotency key.
+    private var keys: [Key: RequestID] = [:]
+    /// The messages whose outcome a client is waiting for.
+    private var awaited: Set<RequestID> = []
+    /// The awaited messages whose state has changed.
+    package var changed: Set<RequestID> = []
+    package private(set) var counters: [MessageDelivery: [MessageRecord.State: UInt64]] = [:]
+
+    package func record(_ id: RequestID) -> MessageRecord? { records[id] }
+
+    /// Returns the record of the message sent with this idempotency key. Returns nil if no recipient accepted
+    /// the message, so that the client can send it again.
+    package func record(under key: String, by user: String? = nil) -> MessageRecord? {
+        guard let record = keys[Key(user: user, key: key)].flatMap({ records[$0] }),
+            record.recipients.contains(where: { $0.state != .refused && $0.state != .unknown })
+        else { return nil }
+        return record
+    }
+
+    /// Adds a record, evicting the oldest if necessary.
+    package func add(_ record: MessageRecord) {
+        records[record.id] = record
+        if let idempotencyKey = record.idempotencyKey {
+            keys[Key(user: record.user, key: idempotencyKey.key)] = record.id
+        }
+        order.append(record.id)
+        while records.count > Self.maxRecords, let oldest = order.next() {
+            let removed = records.removeValue(forKey: oldest)
+            let key = removed?.idempotencyKey.map { Key(user: removed?.user, key: $0.key) }
+            if let key, keys[key] == oldest { keys[key] = nil }
+            unacknowledged[oldest] = nil
+            for number in loggedNumbers.removeValue(forKey: oldest) ?? [] { logged[number] = nil }
+            awaited.remove(oldest)
+        }
+        for recipient in record.recipients { count(record.delivery, recipient.state) }
+    }
+
+    /// Records the fragment numbers under which a message is sent to one recipient.
+    package func track(_ numbers: [UInt64], of id: RequestID, to peer: NodeID, index: Int) {
+        for number in numbers { inFlight[FragmentID(peer: peer, number: number)] = (id, index) }
+        unacknowledged[id, default: [:]][index] = numbers
+        records[id]?.recipients[index].attempts = 1
+    }
+
+    /// Records a fragment's retransmission. `attempts` is the total so far.
+    package func recordRetransmission(_ number: UInt64, attempts: Int, to peer: NodeID) {
+        guard let (id, index) = inFlight[FragmentID(peer: peer, number: number)] else { return }
+        let known = records[id]?.recipients[index].attempts ?? 0
+        records[id]?.recipients[index].attempts = max(known, attempts)
+    }
+
+    /// Records a fragment's final outcome.
+    package func end(_ number: UInt64, _ outcome: LinkLayer.Outcome, to peer: NodeID, at wall: WallTime) {
+        guard let (id, index) = inFlight.removeValue(forKey: FragmentID(peer: peer, number: number)) else {
+            return
+        }
+        switch outcome {
+        case .acknowledged:
+            unacknowledged[id]?[index]?.removeAll { $0 == number }
+            if unacknowledged[id]?[index]?.isEmpty == true { transition(id, index, to: .delivered, at: wall) }
+        case .expired: transition(id, index, to: .expired, at: wall)
+        case .lost: transition(id, index, to: .lost, at: wall)
+        }
+    }
+
+    /// Records a peer's receipt for a message. Returns the numbers of the fragments that no longer need
+    /// retransmitting.
+    package func recordReceipt(
+        _ id: RequestID, _ outcome: Inboxes.Outcome, in inbox: String, of peer: NodeID, at wall: WallTime
+    ) -> [UInt64] {
+        guard let record = records[id],
+            let index = record.recipients.firstIndex(where: { $0.node == peer && $0.inbox == inbox })
+        else { return [] }
+        let state: MessageRecord.State =
+            switch outcome {
+            case .removing: .acked
+            case .full: .refused
+            case .absent: .lost
+            }
+        transition(id, index, to: state, at: wall)
+        guard record.delivery == .stubborn, let numbers = unacknowledged[id]?.removeValue(forKey: index)
+        else {
+            return []
+        }
+        // Stop tracking these fragments now, because the link reports no outcome once their retransmission is
+        // stopped.
+        for number in numbers { inFlight[FragmentID(peer: peer, number: number)] = nil }
+        return numbers
+    }
+
+    // MARK: Logged messages
+
+    /// Adds the record of a message sent through the Raft log. `deliveries` gives its number in each
+    /// recipient's inbox.
+    package func add(_ record: MessageRecord, _ deliveries: [LoggedDelivery], by user: String? = nil) {
+        var record = record
+        record.user = user
+        add(record)
+        for (index, delivery) in deliveries.enumerated() {
+            guard case .stored(let number) = delivery else { continue }
+            logged[number] = (record.id, index)
+            loggedNumbers[record.id, default: []].append(number)
+        }
+    }
+
+    /// Records that a message sent through the Raft log has left its inbox.
+    package func end(logged number: UInt64, wasTaken: Bool, at wall: WallTime) {
+        guard let (id, index) = logged.removeValue(forKey: number) else { return }
+        transition(id, index, to: wasTaken ? .acked : .expired, at: wall)
+    }
+
+    /// The messages sent through the Raft log that are believed to be still in an inbox, each with its
+    /// number, inbox and expiry.
+    package var expectedLogged: [(number: UInt64, inbox: String, until: WallTime)] {
+        logged.compactMap { number, at in
+            records[at.id].map { (number, $0.recipients[at.place].inbox, $0.until) }
+        }
+    }
+
+    // MARK: Waiting
+
+    /// Marks a message as awaited by a client.
+    package func await(_ id: RequestID) { awaited.insert(id) }
+
+    package func endAwaiting(_ id: RequestID) { awaited.remove(id) }
+
+    /// The number of fragments in flight.
+    var inFlightCount: Int { inFlight.count }
+
+    private func transition(_ id: RequestID, _ index: Int, to state: MessageRecord.State, at wall: WallTime) {
+        guard let record = records[id], state.follows(record.recipients[index].state) else { return }
+        records[id]?.recipients[index].step(to: state, at: wall)
+        if awaited.contains(id) { changed.insert(id) }
+        count(record.delivery, state)
+    }
+
+    private func count(_ delivery: MessageDelivery, _ state: MessageRecord.State) {
+        counters[delivery, default: [:]][state, default: 0] += 1
+    }
+}

@@ -1,0 +1,62 @@
+import NodeSettings
+import PeerTransport
+import Platform
+import Primitives
+package import Workers
+
+/// The threads that a node's replicas share. Work that may block for different reasons has different pools.
+package final class NodeWorkers {
+    private enum Threads {
+        static let total: Int = 40
+        /// The threads with one job each, such as the event loop and the root replica's log.
+        static let dedicated: Int = 14
+        static let checkpoints: Int = 3
+        static let reads: Int = 2
+        static let maintenance: Int = 1
+        static let peers: Int = 2
+        static let uploads: Int = 4
+    }
+
+    package static let finalBackupThreads: Int = 4
+
+    /// Every namespace depends on the root group, so its log never waits for theirs.
+    package let rootLog: WorkerPool
+    package let namespaceLogs: WorkerPool
+    package let checkpoints: WorkerPool
+    /// Renders large responses, and reads backups for clients.
+    package let reads: WorkerPool
+    /// Computes digests, and deletes directories.
+    package let maintenance: WorkerPool
+    /// Writes scheduled backups, whose destination may hang.
+    package let uploads: WorkerPool
+    let peers: TransportThreads = TransportThreads(named: "ns peers", maxThreads: Threads.peers)
+    package let probes: ProbeService
+
+    init(_ configuration: NodeConfiguration) throws(SystemError) {
+        let hasBackups: Bool = configuration.scheduledBackups != nil
+        let uploadThreads: Int = hasBackups ? Threads.uploads : 1
+        let backupThreads: Int = uploadThreads + (hasBackups ? Self.finalBackupThreads : 0)
+        let otherThreads: Int = Threads.checkpoints + Threads.reads + Threads.maintenance + Threads.peers
+        // Clients wait for the logs' syncs, so those get all remaining threads.
+        let logThreads: Int = Threads.total - Threads.dedicated - backupThreads - otherThreads
+        rootLog = try WorkerPool(named: "disk", maxThreads: 1)
+        namespaceLogs = try WorkerPool(named: "ns disk", maxThreads: logThreads)
+        checkpoints = try WorkerPool(named: "checkpoint", maxThreads: Threads.checkpoints, priority: .low)
+        reads = try WorkerPool(named: "long reads", maxThreads: Threads.reads, priority: .low)
+        maintenance = try WorkerPool(named: "maintenance", maxThreads: Threads.maintenance)
+        uploads = try WorkerPool(named: "backup copy", maxThreads: uploadThreads, priority: .low)
+        probes = ProbeService(networks: configuration.checkNetworks)
+    }
+}
+
+extension Mailbox {
+    /// Posts an element, blocking while the mailbox is full. Use it for reports that must not be lost, and
+    /// only if the receiver always drains its mailbox.
+    package func deliver(_ element: Element) {
+        var backoff = Instant.TimeAmount.microseconds(50)
+        while !post(element) {
+            CurrentThread.sleep(for: backoff)
+            backoff = min(backoff * 2, .milliseconds(10))
+        }
+    }
+}

@@ -1,0 +1,106 @@
+// Caches correct passwords for a minute to avoid hashing them again, and rate limits wrong ones. The cache
+// stores only digests, keyed with a per-process secret.
+import Cryptography
+package import Primitives
+package import Store
+
+/// Caches password checks and limits failed attempts.
+package final class PasswordCache {
+    /// How to handle a login attempt.
+    package enum AttemptStatus {
+        /// The password was recently verified.
+        case verified
+        /// The same password is already being checked.
+        case inProgress
+        /// The password must be checked.
+        case new
+        /// Too many attempts for this user from this address have failed.
+        case rateLimited
+    }
+
+    /// The maximum number of failed attempts per minute, for one user and address.
+    package static let maxFailures = 10
+    static let ttl = Instant.TimeAmount.seconds(60)
+    /// The maximum number of entries in each table.
+    private static let maxEntries = 10_000
+
+    private struct Origin: Hashable { let user: String, address: String }
+    private struct Failures { var count = 0, since: Instant }
+    private struct Check { let fingerprint: [UInt8], origin: Origin, tickets: [UInt64] }
+
+    private let key = Crypto.random(32)
+    private var verifiedUntil: [[UInt8]: Instant] = [:]
+    private var failures: [Origin: Failures] = [:]
+    /// The password checks in progress, keyed by the ticket (request identifier) of the first request that
+    /// sent the password.
+    private var checks: [UInt64: Check] = [:]
+    private var firstTickets: [[UInt8]: UInt64] = [:]
+    /// The hash that is checked for an unknown user, so that the check takes as long as for a known one.
+    package let decoy = PasswordHash(salt: Crypto.random(16), hash: Crypto.random(32))
+
+    private func fingerprint(_ user: String, _ password: Redacted, _ storedHash: Redacted?) -> [UInt8] {
+        var text: [UInt8] = key
+        for part in [Array(user.utf8), storedHash?.bytes ?? [], password.bytes] {
+            text += part
+            text.append(0)
+        }
+        return Crypto.digest(text)
+    }
+
+    /// Whether the password was recently verified.
+    package func isVerified(_ user: String, _ password: Redacted, _ storedHash: Redacted?, at now: Instant)
+        -> Bool
+    {
+        !verifiedUntil.isEmpty
+            && verifiedUntil[fingerprint(user, password, storedHash)].map { now < $0 } ?? false
+    }
+
+    /// Records a login attempt and returns how to handle it.
+    package func beginAttempt(
+        _ user: String, _ password: Redacted, _ storedHash: Redacted?, from address: String, ticket: UInt64,
+        at now: Instant
+    ) -> AttemptStatus {
+        let fingerprint = fingerprint(user, password, storedHash)
+        if verifiedUntil[fingerprint].map({ now < $0 }) ?? false { return .verified }
+        let origin = Origin(user: user, address: address)
+        var failed = failures[origin] ?? Failures(since: now)
+        if now - failed.since >= .seconds(60) { failed = Failures(since: now) }
+        if let first = firstTickets[fingerprint], let check = checks[first] {
+            checks[first] = Check(fingerprint: fingerprint, origin: origin, tickets: check.tickets + [ticket])
+            return .inProgress
+        }
+        guard failed.count < Self.maxFailures else { return .rateLimited }
+        // The attempt counts as failed until it is verified, so that concurrent attempts cannot bypass the
+        // limit.
+        failed.count += 1
+        failures[origin] = failed
+        if failures.count > Self.maxEntries { pruneFailures(at: now) }
+        firstTickets[fingerprint] = ticket
+        checks[ticket] = Check(fingerprint: fingerprint, origin: origin, tickets: [ticket])
+        return .new
+    }
+
+    /// Ends a password check that has finished or could not start. Returns the tickets that identify the
+    /// requests waiting for it.
+    package func finishCheck(_ ticket: UInt64, isCorrect: Bool, at now: Instant) -> [UInt64] {
+        guard let check = checks.removeValue(forKey: ticket) else { return [] }
+        firstTickets[check.fingerprint] = nil
+        if isCorrect {
+            failures[check.origin]?.count -= 1
+            if verifiedUntil.count >= Self.maxEntries {
+                verifiedUntil = verifiedUntil.filter { now < $0.value }
+            }
+            if verifiedUntil.count >= Self.maxEntries { verifiedUntil = [:] }
+            verifiedUntil[check.fingerprint] = now + Self.ttl
+        }
+        return check.tickets
+    }
+
+    private func pruneFailures(at now: Instant) {
+        failures = failures.filter { now - $0.value.since < .seconds(60) }
+        guard failures.count > Self.maxEntries,
+            let oldest = failures.min(by: { $0.value.since < $1.value.since })
+        else { return }
+        failures[oldest.key] = nil
+    }
+}

@@ -1,0 +1,38 @@
+import NodeSettings
+package import Platform
+package import Store
+
+/// Runs the probes of all replicas on one thread, which exists only while there are sessions.
+package final class ProbeService {
+    private let networks: CheckNetworks
+    private weak var thread: ProbeThread?
+    private var lastSession: UInt64 = 0
+
+    init(networks: CheckNetworks) { self.networks = networks }
+
+    package func openSession(report: @escaping ProbeThread.ReportHandler) throws(SystemError) -> ProbeSession
+    {
+        let running: ProbeThread = if let thread { thread } else { try ProbeThread(networks: networks) }
+        thread = running
+        lastSession += 1
+        running.send(.open(session: lastSession, report))
+        return ProbeSession(id: lastSession, thread: running)
+    }
+}
+
+/// The probes of one leader. Releasing the session cancels them.
+package final class ProbeSession {
+    package static let maxProbes: Int = 512
+
+    private let id: UInt64
+    private let thread: ProbeThread
+
+    fileprivate init(id: UInt64, thread: ProbeThread) {
+        self.id = id
+        self.thread = thread
+    }
+
+    deinit { thread.send(.close(session: id)) }
+
+    package func start(_ check: HealthCheck) { thread.send(.start(check, session: id)) }
+}

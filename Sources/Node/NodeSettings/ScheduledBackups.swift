@@ -1,0 +1,47 @@
+// Backups that a node writes on a schedule, preferably to another machine.
+package import BackupStorage
+public import Primitives
+
+/// The settings for a node's scheduled backups.
+public struct ScheduledBackups: Sendable {
+    private var target: BackupTarget
+    /// The time between full backups.
+    package let interval: Instant.TimeAmount
+    package let retention: BackupRetention
+
+    /// Creates the settings for backups to a directory, which is created if it is missing, or to a bucket
+    /// URL, for which the `AWS_…` variables are read.
+    public init(
+        to destination: String, every interval: Instant.TimeAmount, count: Int, variables: (String) -> String?
+    ) throws(StartError) {
+        guard !destination.isEmpty else { throw .usage("--backup-to is empty: give a directory or a bucket") }
+        guard !destination.utf8.contains(where: { $0 < 32 }) else {
+            throw .usage("--backup-to has a control character, such as a Windows line ending")
+        }
+        self.interval = interval
+        retention = BackupRetention(count: count, interval: interval)
+        do throws(BackupError) {
+            target = try BackupTarget(destination, variables: variables)
+        } catch {
+            // The message omits the URL, which may contain a password.
+            throw .usage("--backup-to: \(error)")
+        }
+    }
+
+    /// Returns the same settings for a subdirectory of the destination.
+    package func inSubdirectory(_ name: String) -> ScheduledBackups {
+        var settings = self
+        settings.target = target.subdirectory(name)
+        return settings
+    }
+
+    /// The time between incremental files: one sixtieth of the backup interval, but at least one second.
+    package var incrementalInterval: Instant.TimeAmount {
+        max(.seconds(1), Instant.TimeAmount(nanoseconds: interval.nanoseconds / 60))
+    }
+
+    /// The directory or URL, as the operator gave it.
+    package var destination: String { target.text }
+
+    package func open() throws -> any BackupDestination { try target.open() }
+}

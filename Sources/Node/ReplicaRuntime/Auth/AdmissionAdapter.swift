@@ -1,0 +1,94 @@
+import API
+package import Admission
+import Consensus
+import NodeCore
+import NodeSettings
+import NodeStorage
+package import Primitives
+package import Store
+
+/// The source of a replica's users and permissions.
+package protocol AccessAuthority: AnyObject {
+    /// Calls `completion` once the replica has every change that was committed before the call, or after a
+    /// timeout.
+    func catchUp(then completion: @escaping () -> Void)
+    func isVerified(_ password: Redacted, of user: String) -> Bool
+    func verify(
+        _ password: Redacted, of user: String, from address: String,
+        then completion: @escaping (PasswordVerdict) -> Void)
+}
+
+/// Shows a replica to its `AdmissionControl`.
+package final class AdmissionAdapter: AdmissionHost {
+    /// Set by the replica's owner before the first request.
+    package unowned var authority: (any AccessAuthority)!
+    /// Called when the replica gets input, possibly after its part of the turn.
+    package var onInput: () -> Void = {}
+    private let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let recoveryToken: RecoveryToken?
+
+    init(core: ReplicaCore, recoveryToken: RecoveryToken?) {
+        environment = core.environment
+        self.core = core
+        self.recoveryToken = recoveryToken
+    }
+
+    package var now: Instant { environment.now }
+    package var wall: WallTime { environment.wall }
+    package var authTime: WallTime { max(core.keyspace.lastTime, environment.wall) }
+    package var access: AccessSummary { AccessSummary(core.keyspace.access) }
+    package var accessState: Access { core.keyspace.access }
+    package var keyspace: Keyspace { core.keyspace }
+    package var hasBeenCurrent: Bool { core.currentAsOf != nil }
+    package var hasFailed: Bool { environment.failure != nil }
+
+    package var outage: Refusal? {
+        if environment.isDraining { return .shuttingDown }
+        guard let reason = core.outOfService else { return nil }
+        return .outOfService(reason.message(node: environment.configuration.name))
+    }
+
+    package var startupState: AuthReadiness.NodeState {
+        .init(
+            appliedIndex: core.keyspace.appliedIndex,
+            hasLeader: core.raft.leader != nil,
+            hasLostData: core.missingVote != nil, now: now, isRemoved: core.isRemoved)
+    }
+
+    package func readIndex(
+        within timeout: Instant.TimeAmount, then completion: @escaping ((any Error)?) -> Void
+    ) {
+        read(register(completion), within: timeout)
+    }
+
+    package func refreshAccess(
+        within timeout: Instant.TimeAmount, then completion: @escaping ((any Error)?) -> Void
+    ) {
+        // Registered first, so that a shutdown finds the call while it waits for the root group.
+        let token: UInt64 = register(completion)
+        authority.catchUp { [weak self] in self?.read(token, within: timeout) }
+    }
+
+    private func register(_ completion: @escaping ((any Error)?) -> Void) -> UInt64 {
+        core.pending.insert(.continuation { code in completion(code.map { Problem($0) }) })
+    }
+
+    private func read(_ token: UInt64, within timeout: Instant.TimeAmount) {
+        onInput()
+        core.step(.read(token: token, deadline: now + timeout))
+    }
+
+    package func isRecoveryToken(_ secret: Redacted) -> Bool { recoveryToken?.matches(secret) == true }
+
+    package func isVerified(_ password: Redacted, of user: String) -> Bool {
+        authority.isVerified(password, of: user)
+    }
+
+    package func verify(
+        _ password: Redacted, of user: String, from address: String,
+        then completion: @escaping (PasswordVerdict) -> Void
+    ) {
+        authority.verify(password, of: user, from: address, then: completion)
+    }
+}

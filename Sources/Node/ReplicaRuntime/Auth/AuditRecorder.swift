@@ -1,0 +1,92 @@
+package import API
+package import Admission
+import HTTP
+import NodeServices
+import NodeSettings
+import Primitives
+
+/// Writes an audit record for every request that changes something or is rejected.
+package final class AuditRecorder: LoopComponent {
+    package let environment: NodeEnvironment
+    private let inFlight: InFlightRequests
+    private let auditTrail: AuditTrail
+    private let gate: ConnectionAdmission
+
+    init(
+        environment: NodeEnvironment, inFlight: InFlightRequests, auditTrail: AuditTrail,
+        gate: ConnectionAdmission
+    ) {
+        self.environment = environment
+        self.inFlight = inFlight
+        self.auditTrail = auditTrail
+        self.gate = gate
+    }
+
+    package func register(with scheduler: TurnScheduler) {
+        scheduler.onRequestClosed { [self] in recordDisconnect(of: $0) }
+    }
+
+    func recordResponse(to request: InFlightRequest, _ response: borrowing Response) {
+        let problem = response.problem
+        var record = makeRecord(of: request)
+        // Prefer the problem's status. A browser gets a rejection inside an event stream, whose HTTP status
+        // does not show the error.
+        record.status = problem?.status ?? response.status
+        record.problem = problem
+        if record.requestID == nil, request.audited.isMutating {
+            record.requestID = response.fieldText("Parley-Request-Id").flatMap { RequestID($0) }
+        }
+        auditTrail.record(record)
+    }
+
+    /// Records that the client disconnected during a write. The write may still be applied.
+    private func recordDisconnect(of handle: RequestHandle) {
+        guard let request = inFlight[handle] else { return }
+        request.conclude(isDenied: false, count: {}, audit: { auditTrail.record(makeRecord(of: request)) })
+    }
+
+    /// Records that a streaming response was terminated because its client lost a permission.
+    func recordRevocation(of handle: RequestHandle, _ problem: ProblemCode) {
+        guard let request = inFlight.last(on: handle), request.isConcluded else { return }
+        var record = makeRecord(of: request)
+        (record.status, record.problem) = (problem.status, problem)
+        auditTrail.record(record)
+    }
+
+    /// Records a request of another API.
+    package func record(
+        _ request: AuditedRequest, of ticket: Ticket, status: Int?,
+        problem: ProblemCode?
+    ) {
+        var record = makeRecord(of: request, from: ticket.client)
+        record.principal = ticket.principal
+        record.status = status
+        record.problem = problem
+        auditTrail.record(record)
+    }
+
+    private func makeRecord(of request: InFlightRequest) -> AuditRecord {
+        var record = makeRecord(of: request.audited, from: request.client)
+        (record.principal, record.requestID) = (request.principal, request.id)
+        return record
+    }
+
+    private func makeRecord(of request: AuditedRequest, from client: ClientInfo) -> AuditRecord {
+        var record = AuditRecord(request)
+        record.time = wall
+        record.address = client.address
+        record.certificate = client.certificateName
+        record.namespace = configuration.namespace
+        return record
+    }
+
+    /// Records the requests that were rejected before their bodies were read.
+    package func recordEarlyRejections() {
+        for rejection in gate.takeRejections() {
+            var record = makeRecord(of: rejection.request, from: ClientInfo(rejection.connectionInfo))
+            (record.status, record.problem) = (rejection.problem.status, rejection.problem)
+            auditTrail.record(record)
+        }
+    }
+
+}

@@ -1,0 +1,146 @@
+import API
+import Admission
+import NodeServices
+import Primitives
+import Store
+
+/// Reauthorizes open requests when users, permissions or tokens change. It checks every open request, not
+/// just known long-lived kinds, so that no kind can be missed.
+final class Reauthorizer: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: InFlightRequests
+    private let streams: Streams
+    private let waiters: Waiters
+    private let accounts: RequestAccounts
+    private let auditor: AuditRecorder
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let submitter: CommandSubmitter
+    private let longPolls: LongPollManager
+    private let watches: WatchManager
+    private let holds: HoldManager
+    private let authenticator: Authenticator
+
+    init(services: RequestServices, replica: HostedReplica) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        streams = services.streams
+        waiters = services.waiters
+        auditor = services.auditor
+        responder = services.responder
+        permissions = services.permissions
+        submitter = services.submitter
+        accounts = services.rateLimits
+        authenticator = services.admission.authenticator
+        longPolls = replica.longPolls
+        watches = replica.watches
+        holds = replica.holds
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in authenticator.nextExpiry }
+        // Reauthorize before any response is built from the new state.
+        scheduler.on(.beforeEffects) { [self] in if isDue { reauthorize() } }
+        scheduler.on(.deliver) { [self] in if isDue { finishPass() } }
+    }
+
+    /// Whether the auth state has changed, or a token has expired, since the last ``finishPass()``.
+    private var isDue: Bool {
+        authenticator.isReviewDue(version: core.keyspace.access.version, at: now)
+    }
+
+    /// Reauthorizes the open requests a second time, at the end of the event loop iteration. Since the first
+    /// pass, more writes may have started to wait or to keep a lease alive.
+    private func finishPass() {
+        authenticator.beginReview()
+        reauthorize()
+    }
+
+    /// Ends the open requests that are no longer allowed.
+    private func reauthorize() {
+        if isPlanted(.skipsReauthorization) { return }
+        let access: AccessSummary = AccessSummary(core.keyspace.access)
+        guard access.hasUsers else { return }
+        var denied: [(handle: RequestHandle, problem: Problem)] = []
+        for (handle, request) in inFlight.all where !request.isSuspended && transport.isWaiting(handle) {
+            defer { accounts.update(request, on: handle) }
+            guard !request.isConcluded || transport.isStreaming(handle), let route = request.audited.route,
+                access.requiresIdentity(HTTPAPI.identityRule(request.audited.method, route)),
+                let problem = denial(of: request, route, on: handle)
+            else { continue }
+            denied.append((handle, problem))
+        }
+        guard !denied.isEmpty else { return }
+        let checkedLater = core.pending.cancel(on: Set(denied.map(\.handle)))
+        for (handle, problem) in denied where !checkedLater.contains(handle) {
+            terminate(handle, problem)
+        }
+    }
+
+    private func denial(
+        of request: InFlightRequest, _ route: RouteIndex, on handle: RequestHandle
+    ) -> Problem? {
+        var credentials: Credentials = .malformed
+        if request.caller == nil, let head = request.head {
+            // The request began before authentication was enabled.
+            let call: NativeCall = NativeCall(
+                request: head, plan: .deferred(route), route: route, handle: handle, record: request,
+                api: responder.api, core: core)
+            credentials = call.credentials
+            request.heldPermissions = call.permissions + request.unfilteredPermissions
+        }
+        switch authenticator.reauthorize(request, credentials) {
+        case .unauthenticated?:
+            return Problem(
+                .unauthenticated, "authentication was enabled: repeat the request with credentials")
+        case let refusal?: return HTTPAPI.problem(refusal, of: request)
+        case nil:
+            guard let lease = holds.hold(of: handle)?.lease else { return nil }
+            return permissions.denial(ofLease: lease, on: handle).map { HTTPAPI.problem($0) }
+        }
+    }
+
+    private func terminate(_ handle: RequestHandle, _ problem: Problem) {
+        if let waiter = waiters.remove(handle) {
+            // A waiter with an idempotency key keeps its queue position only if its user can come back, for
+            // example with a new token.
+            let required: [RequiredPermission] = inFlight.last(on: handle)?.heldPermissions ?? []
+            let canReturn = inFlight.caller(on: handle).map {
+                permissions.authorizer(Principal(user: $0.principal.user)).rejection(of: required) == nil
+            }
+            if case .completion(let request, _, _) = waiter.cause, canReturn != true {
+                submitter.abandon(request)
+            } else {
+                longPolls.cancel(waiter)
+            }
+            transport.watch(handle, false)
+            return responder.send(handle, responder.api.problem(problem, context: core.responseContext()))
+        }
+        guard transport.isStreaming(handle) else {
+            // Close the connection, so that a late result is not mistaken for the response to the next
+            // request.
+            var problem = problem
+            problem.closesConnection = true
+            responder.send(handle, responder.api.problem(problem, context: core.responseContext()))
+            return responder.notifyClosed(handle)
+        }
+        auditor.recordRevocation(of: handle, problem.code)
+        if let hold = holds.hold(of: handle) {
+            holds.release(hold, of: handle)
+            holds.end(handle, problem.code, problem.detail)
+        } else if let format = watches.format(of: handle) ?? streams.format(of: handle) {
+            watches.remove(handle)
+            streams.remove(handle)
+            let line = responder.api.lastLine(problem, format, context: core.responseContext())
+            transport.endStream(handle, line)
+        } else {
+            // Close the connection, so that the client does not mistake the partial body for a complete one.
+            transport.close(handle)
+            responder.notifyClosed(handle)
+        }
+    }
+}

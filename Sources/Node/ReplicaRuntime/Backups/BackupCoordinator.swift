@@ -1,0 +1,333 @@
+import BackupStorage
+import Consensus
+package import Diagnostics
+import NodeCore
+import NodeSettings
+package import NodeStorage
+import Platform
+import Primitives
+import Replication
+import Store
+import Workers
+
+/// Schedules the node's own backups (`--backup-to`): a full one at each interval, and incremental files in
+/// between.
+package final class BackupCoordinator: LoopComponent {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let mailbox: Mailbox<ReplicaInput>
+    private let diskQueue: WorkQueue<LogCommand>
+    private let backupQueue: WorkQueue<BackupCommand>
+    private let uploads: WorkerPool
+    /// Returns why this node's state may be out of date; nil if it is up to date.
+    private let reasonNotCurrent: () -> String?
+    /// The schedule of full backups; nil if they are off.
+    package private(set) var schedule: BackupScheduler?
+    /// The progress of incremental backups; nil until a full backup has started.
+    private var incremental: IncrementalScheduler?
+    /// Whether the first backup is due as soon as the replica has caught up. A replica that joins a busy
+    /// group could otherwise compact entries that its predecessor never received.
+    package var startsWhenCurrent: Bool = false
+    private var wasRemoved: Bool = false
+
+    init(
+        services: RequestServices, mailbox: Mailbox<ReplicaInput>, diskQueue: WorkQueue<LogCommand>,
+        backupQueue: WorkQueue<BackupCommand>, writer: UInt64, uploads: WorkerPool,
+        reasonNotCurrent: @escaping () -> String?
+    ) {
+        environment = services.environment
+        core = services.core
+        self.mailbox = mailbox
+        self.diskQueue = diskQueue
+        self.backupQueue = backupQueue
+        self.uploads = uploads
+        self.reasonNotCurrent = reasonNotCurrent
+        // After a restart, back up immediately, before compaction drops log entries that are not backed up
+        // yet. A new cluster waits briefly, so that it can first commit its history ID (its random identity).
+        let delay: Instant.TimeAmount = core.keyspace.historyID == nil ? .seconds(10) : .zero
+        schedule = environment.configuration.scheduledBackups.map {
+            BackupScheduler(plan: $0, next: environment.startedAt + min($0.interval, delay))
+        }
+        schedule?.writer = writer
+    }
+
+    package func register(with scheduler: TurnScheduler) {
+        guard schedule != nil else { return }
+        scheduler.addDeadline { [self] in min(schedule?.next ?? .never, incremental?.next ?? .never) }
+        scheduler.on(.timers) { [self] in
+            if core.isRemoved, !wasRemoved {
+                wasRemoved = true
+                flush()
+            }
+            if startsWhenCurrent, core.currentAsOf != nil {
+                startsWhenCurrent = false
+                schedule?.skipInitialDelay(at: now)
+            }
+            advanceFullBackup()
+            advanceIncremental()
+        }
+    }
+
+    package var stats: [any DiagnosticCheck] {
+        schedule.map { [$0.stats(since: environment.startedAt, at: now)] } ?? []
+    }
+
+    /// Under load, the next compaction could drop entries before they are due to be backed up.
+    func logWasTruncated() { flush() }
+
+    /// The last entry in the incremental backups; nil if there are none.
+    var copiedIndex: LogIndex? { incremental?.last }
+
+    /// Starts the next incremental file without waiting for its interval.
+    package func flush() { incremental?.expedite(at: now) }
+
+    /// The input of the replica's final backup.
+    package var source: BackupSource {
+        let isIntact: Bool = schedule.map { $0.written != nil && !$0.isCopying && $0.failure == nil } ?? false
+        return BackupSource(
+            namespace: configuration.namespace, history: core.keyspace.historyID,
+            committed: core.keyspace.appliedIndex,
+            completeUntil: currentAsOf ?? WallTime(milliseconds: 0),
+            copied: isIntact ? incremental?.last : nil)
+    }
+
+    /// The last time at which the replica is known to have applied everything that was committed.
+    private var currentAsOf: WallTime? {
+        let lag: Int64? = core.isReady ? 0 : core.lagMilliseconds
+        return lag.map { WallTime(milliseconds: wall.milliseconds - $0) }
+    }
+
+    private func owner(_ clock: BackupScheduler) -> BackupOwner {
+        BackupOwner(
+            node: configuration.name, writer: clock.writer, history: core.keyspace.historyID)
+    }
+
+    /// Starts a backup when one is due. It includes everything applied by then.
+    private func advanceFullBackup() {
+        guard let next = schedule?.next, next <= now, var clock = schedule else { return }
+        defer { schedule = clock }
+        clock.next = now + .seconds(1)
+        let isOverdue = clock.stats(since: environment.startedAt, at: now).isOverdue
+        if isOverdue, !clock.isOverdue, clock.failure == nil {
+            report(
+                .warning(
+                    """
+                    no backup in \(clock.plan.destination): the scheduled backup is overdue and is still \
+                    being written
+                    """
+                ))
+        }
+        clock.isOverdue = isOverdue
+        guard checkCurrency(&clock) else {
+            // A node that has just started will catch up shortly, so check again soon.
+            if clock.written == nil, clock.staleFailure == nil { clock.next = now + .milliseconds(100) }
+            return
+        }
+        guard !clock.isCopying else { return }
+        guard clock.due <= now else {
+            clock.next = min(clock.next, clock.due)
+            return
+        }
+        if clock.requiredIndex == nil {
+            (clock.requiredIndex, clock.dueSince) = (core.keyspace.appliedIndex, (now, wall))
+        }
+        let newest = core.node.replica.checkpoint.position
+        guard let wanted = clock.requiredIndex, newest.index >= wanted else {
+            core.node.requestCheckpoint(at: now, wall: wall)
+            clock.next = now + .milliseconds(250)
+            if now - clock.dueSince.instant > BackupScheduler.retryDelay {
+                fail(&clock, "no snapshot could be written")
+            }
+            return
+        }
+        // Clear the due time. If it is set again during the copy, another backup was requested meanwhile.
+        (clock.requiredIndex, clock.isCopying, clock.due) = (nil, true, .never)
+        let job = BackupJob(
+            position: newest, plan: clock.plan, owner: owner(clock), time: clock.dueSince.time,
+            changesSince: incremental?.writingSince
+                ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000))
+        backupQueue.deliver(.copyScheduled(job))
+    }
+
+    /// Returns whether this node is up to date. A stale node writes no full backup, because that backup would
+    /// look recent and make retention delete older ones.
+    private func checkCurrency(_ clock: inout BackupScheduler) -> Bool {
+        guard let reason = self.reasonNotCurrent() else {
+            if clock.staleFailure != nil {
+                report(.notice("this node has caught up with the cluster: scheduled backups resume"))
+            }
+            (clock.notCurrentSince, clock.staleFailure) = (nil, nil)
+            return true
+        }
+        let since = clock.notCurrentSince ?? now
+        (clock.notCurrentSince, clock.requiredIndex) = (since, nil)
+        guard now - since >= BackupScheduler.gracePeriod else { return false }
+        let failure = "this node may not have the cluster's current state: \(reason)"
+        if clock.staleFailure == nil {
+            report(.warning("no backup in \(clock.plan.destination): \(failure)"))
+        }
+        clock.staleFailure = failure
+        return false
+    }
+
+    /// Handles the start, completion or failure of a full backup.
+    func recordFullBackup(_ progress: BackupProgress?, _ failure: String?) {
+        guard var clock = schedule else { return }
+        defer { schedule = clock }
+        switch progress {
+        case nil: fail(&clock, failure ?? "")
+        case .began(let base, let coverage, let isFirst):
+            (clock.base, clock.isFirst) = (base, isFirst)
+            beginIncremental(after: base, continuing: clock.hasGap ? nil : coverage)
+            if clock.hasGap { (clock.hasGap, clock.incrementalFailure) = (false, nil) }
+        case .finished(let base, let retentionFailure, let untagged):
+            let destination = clock.plan.destination
+            if clock.copyFailure != nil { report(.notice("backups to \(destination) are succeeding again")) }
+            if let retentionFailure, clock.retentionFailure == nil {
+                report(.warning("expired backups in \(destination) can't be deleted: \(retentionFailure)"))
+            }
+            if untagged > 0, clock.written == nil {
+                report(
+                    .notice(
+                        "\(untagged) backup files in \(destination) were written by an earlier release "
+                            + "and may belong to another cluster, so they are not deleted automatically: "
+                            + "delete them by hand when they have expired"
+                    ))
+            }
+            (clock.copyFailure, clock.retentionFailure, clock.isOverdue) = (nil, retentionFailure, false)
+            (clock.written, clock.lastSuccess, clock.isCopying) = (base, now, false)
+            clock.due = min(clock.due, clock.dueSince.instant + clock.plan.interval)
+            clock.next = min(clock.next, clock.due)
+            incremental?.maySkip = clock.incrementalFailure != nil
+        }
+    }
+
+    private func fail(_ clock: inout BackupScheduler, _ reason: String) {
+        report(.warning("no backup in \(clock.plan.destination): \(reason)"))
+        (clock.copyFailure, clock.requiredIndex, clock.isCopying) = (reason, nil, false)
+        clock.base = clock.written ?? (clock.isFirst ? nil : clock.base)
+        clock.due = now + min(BackupScheduler.retryDelay, clock.plan.interval)
+    }
+
+    /// Starts incremental backups when a full backup begins. They continue the destination's files as far as
+    /// the log allows, so that a restart or a move leaves no gap.
+    private func beginIncremental(after base: BackupBase, continuing coverage: BackupCoverage?) {
+        guard incremental == nil else { return }
+        var clock = IncrementalScheduler(after: base.id, at: now)
+        let logBase: LogIndex = LogIndex(core.raft.firstIndex.rawValue - 1)
+        if let last = coverage?.gap(before: logBase) { reportGap(after: last, "the log was compacted") }
+        if let start = coverage?.resumeIndex(logBase: logBase), start < clock.last,
+            let term = core.raft.term(at: start)
+        {
+            clock.last = start
+            clock.link = start > logBase ? nil : IncrementalFile.PreviousEntry(term: term, fingerprint: nil)
+        }
+        incremental = clock
+    }
+
+    /// Starts reading the log entries that have not been copied yet.
+    private func advanceIncremental() {
+        guard let next = incremental?.next, next <= now, var clock = incremental, let full = schedule
+        else { return }
+        // Incremental files can only be restored on top of a full backup, so stop if there is none.
+        guard full.base != nil else { return stopIncremental() }
+        defer { incremental = clock }
+        let target = clock.target ?? (core.keyspace.appliedIndex, currentAsOf)
+        guard clock.last < target.index else {
+            clock.next = now + full.plan.incrementalInterval
+            return
+        }
+        (clock.target, clock.next) = (target, .never)
+        diskQueue.deliver(.inspect(token: IncrementalScheduler.token, clock.unread..<target.index.next))
+    }
+
+    /// Handles a batch of entries read from the log.
+    func appendEntries(_ entries: [Entry]) {
+        guard var clock = incremental, let target = clock.target, let full = schedule else { return }
+        guard let base = full.base else { return stopIncremental() }
+        var entries = entries[...]
+        if entries.first?.index != clock.unread {
+            // The log was compacted past the next entry to read. Write the entries gathered so far, or skip
+            // ahead if there are none.
+            guard !clock.gathered.isEmpty else {
+                return skipIncremental(after: clock.last, "the log was compacted")
+            }
+            entries = []
+        }
+        let wasCut = entries.isEmpty
+        if clock.link == nil { clock.link = entries.popFirst().map { IncrementalFile.PreviousEntry($0) } }
+        clock.gathered += entries
+        clock.bytes += entries.reduce(0) { $0 + $1.payload.count + 32 }
+        let isComplete = clock.unread > target.index
+        guard isComplete || wasCut || clock.bytes >= IncrementalScheduler.maxBytes, let link = clock.link,
+            let last = clock.gathered.last
+        else {
+            clock.next = now
+            incremental = clock
+            return
+        }
+        // The file is complete only up to 1 ms before its last entry's timestamp, because later entries may
+        // have the same timestamp.
+        let lastTime = clock.gathered.reversed().lazy.compactMap(\.commandTime).first
+        var until = WallTime(milliseconds: (lastTime ?? base.id.time).milliseconds - 1)
+        if isComplete, let time = target.time { until = max(until, time) }
+        let owner = owner(full)
+        let origin = IncrementalFile.Origin(
+            writer: owner.writer, history: owner.history, base: base.id, previous: link)
+        let name = owner.name(.changes(first: clock.last.next.rawValue, last: last.index.rawValue), at: wall)
+        let copy = IncrementalCopy(
+            changes: IncrementalFile(
+                header: IncrementalFile.Header(cluster: memberList.cluster, until: until, origin: origin),
+                entries: clock.gathered),
+            name: name, plan: full.plan, reserve: base.bytes + BackupBase.spareBytes, reports: mailbox)
+        (clock.gathered, clock.bytes, clock.target) = ([], 0, nil)
+        (clock.writingSince, clock.writingLink) = (name.time, IncrementalFile.PreviousEntry(last))
+        clock.isUrgent = clock.isUrgent || !isComplete
+        incremental = clock
+        uploads.run { copy.run() }
+    }
+
+    /// Handles the result of writing an incremental file. After a failure its entries are read again.
+    func recordIncremental(upTo last: LogIndex?, _ failure: String?) {
+        guard var clock = incremental, let plan = schedule?.plan else { return }
+        schedule?.incrementalFailure = failure.map { "the incremental backup failed: \($0)" }
+        if let failure { report(.warning("incremental backup to \(plan.destination) failed: \(failure)")) }
+        if let last {
+            (clock.last, clock.link) = (last, clock.writingLink)
+        } else if clock.maySkip, let written = schedule?.written, written.id.position.index > clock.last {
+            return skipIncremental(after: clock.last, "the incremental files could not be written")
+        }
+        clock.next = clock.isUrgent && last != nil ? now : now + plan.incrementalInterval
+        (clock.writingSince, clock.isUrgent, clock.maySkip) = (nil, false, false)
+        incremental = clock
+    }
+
+    /// Leaves the log entries after `last` out of the incremental files. Only a full backup will contain
+    /// their effects.
+    private func skipIncremental(after last: LogIndex, _ reason: String) {
+        guard var full = schedule else { return }
+        reportGap(after: last, reason)
+        if let base = full.base, base.id.position.index > last {
+            incremental = IncrementalScheduler(after: base.id, at: now)
+            full.incrementalFailure = nil
+        } else {
+            (incremental, full.hasGap) = (nil, true)
+            full.incrementalFailure = "the incremental backup failed: \(reason)"
+            full.due = min(full.due, full.dueSince.instant + full.plan.incrementalInterval)
+        }
+        schedule = full
+    }
+
+    private func reportGap(after last: LogIndex, _ reason: String) {
+        guard let destination = schedule?.plan.destination else { return }
+        report(
+            .warning(
+                "the incremental files in \(destination) have a gap after log entry \(last), "
+                    + "because \(reason); incremental backups continue after a full backup"))
+    }
+
+    private func stopIncremental() {
+        incremental = nil
+        schedule?.incrementalFailure = nil
+    }
+}

@@ -1,0 +1,155 @@
+// The worker that copies one snapshot to the scheduled backup destination and applies the retention policy.
+import BackupStorage
+import Consensus
+import DiskIO
+import NodeCore
+import NodeServices
+import NodeSettings
+import NodeStorage
+import Platform
+import Primitives
+import Store
+import WAL
+import Workers
+
+/// A scheduled backup that is due.
+struct BackupJob: Sendable {
+    let position: LogPosition
+    let plan: ScheduledBackups
+    let owner: BackupOwner
+    /// The time at which the backup became due.
+    let time: WallTime
+    /// Partial incremental files dated at or after this time may still be being written, and must not be
+    /// deleted.
+    let changesSince: WallTime
+}
+
+/// Copies one snapshot to the backup destination.
+struct BackupCopy: ~Copyable, PoolWorker {
+    /// A copy that has begun.
+    struct Transfer {
+        let destination: any BackupDestination
+        let base: BackupBase
+        /// Nil if the destination already has the backup.
+        var upload: SnapshotUpload?
+        /// The files to delete after a success.
+        let expired: [BackupFileName]
+        let retentionFailure: String?
+        let untagged: Int
+    }
+
+    /// The copy is throttled, because the destination may be on the same disk as the log.
+    private static var bytesPerSecond: Int { 16 << 20 }
+    /// A retention pass stops after this many failed deletions.
+    private static var maxFailedDeletions: Int { 8 }
+
+    let source: WAL.CheckpointReader<PosixDisk>
+    let job: BackupJob
+    let reports: Mailbox<ReplicaInput>
+    var transfer: Transfer?
+
+    mutating func step() -> Instant? {
+        do {
+            var current: Transfer = try transfer.take() ?? begin(in: job.plan.open())
+            if let bytes = try current.upload?.advance(from: source) {
+                transfer = current
+                return Clock.now() + .microseconds(bytes / (Self.bytesPerSecond / 1_000_000))
+            }
+            current.upload = nil
+            reports.deliver(.scheduledBackup(finish(current), failure: nil))
+        } catch let error as CheckpointError {
+            reports.deliver(.checkpoint(.damaged(job.position, "\(error)")))
+            reports.deliver(.scheduledBackup(nil, failure: "the node's snapshot is damaged: \(error)"))
+        } catch { reports.deliver(.scheduledBackup(nil, failure: "\(error)")) }
+        return nil
+    }
+
+    /// Lists and cleans up the destination, and creates the file.
+    func begin(in destination: any BackupDestination) throws -> Transfer {
+        let job: BackupJob = job
+        let base: BackupBase = BackupBase(id: BaseID(try source.header()), bytes: source.checkpoint.bytes)
+        var present: [BackupFileName] = []
+        var retentionFailure: String?
+        do {
+            present = try destination.list().compactMap { BackupFileName($0) }
+        } catch let error as S3Error where error.code == "AccessDenied" {
+            // The credentials may allow writing but not listing. The backup can proceed; only retention
+            // fails.
+            retentionFailure = error.description
+        }
+        destination.restrictPermissions()
+        destination.removeUnfinished { BackupFileName($0).map(job.isAbandoned) ?? false }
+        var ownFiles = present.filter(job.owner.owns)
+        let name = job.owner.name(
+            .full(index: job.position.index.rawValue, term: job.position.term.rawValue), at: job.time)
+        let coverage: BackupCoverage = BackupCoverage(present, for: job.owner)
+        reports.deliver(
+            .scheduledBackup(
+                .began(base, coverage, isFirst: !ownFiles.contains(where: \.isFull)), failure: nil))
+        var upload: SnapshotUpload?
+        // If the destination could not be listed, the backup is uploaded again, because a bucket lifecycle
+        // rule may have deleted the earlier copy.
+        if !ownFiles.contains(where: { $0.content == name.content }) {
+            try freeSpace(in: destination, among: &ownFiles)
+            upload = try SnapshotUpload(name.text, in: destination)
+            ownFiles.append(name)
+        }
+        return Transfer(
+            destination: destination, base: base, upload: upload,
+            expired: job.plan.retention.expired(ownFiles, at: job.time), retentionFailure: retentionFailure,
+            untagged: present.count { $0.tag == nil && $0.node == job.owner.node })
+    }
+
+    /// Applies the retention policy after the file has been written.
+    func finish(_ transfer: Transfer) -> BackupProgress {
+        let failure: String? =
+            transfer.retentionFailure ?? Self.remove(transfer.expired, from: transfer.destination)
+        return .finished(transfer.base, retentionFailure: failure, untagged: transfer.untagged)
+    }
+
+    /// Deletes expired files before a backup, if that frees enough space for it. Retention otherwise runs
+    /// only after a successful backup, so a full destination would stay full.
+    private func freeSpace(in destination: any BackupDestination, among ownFiles: inout [BackupFileName])
+        throws
+    {
+        let needed = source.checkpoint.bytes + BackupBase.spareBytes
+        guard var free = destination.freeBytes, free < needed else { return }
+        var retention = job.plan.retention
+        retention.count = 1
+        let expired = retention.expired(ownFiles, at: job.time).map { ($0, destination.size(of: $0.text)) }
+        guard expired.reduce(free, { $0 + $1.1 }) >= needed else { return }
+        for (file, size) in expired where free < needed {
+            try destination.remove(file.text)
+            ownFiles.removeAll { $0 == file }
+            free += size
+        }
+    }
+
+    /// Deletes the files and returns the first failure, if any. One locked file does not prevent the deletion
+    /// of the others.
+    private static func remove(_ files: [BackupFileName], from destination: any BackupDestination) -> String?
+    {
+        var failures: [String] = []
+        for file in files where failures.count < maxFailedDeletions {
+            do {
+                try destination.remove(file.text)
+            } catch let error as S3Error where error.status == 0 || error.isTransient {
+                // The S3 server is unavailable. Stop, because each further deletion would exhaust its retries
+                // and delay the next backup.
+                return failures.first ?? error.description
+            } catch { failures.append("\(error)") }
+        }
+        return failures.first
+    }
+}
+
+extension BackupJob {
+    /// Whether an unfinished file with this name will never be completed, and this node may delete it.
+    func isAbandoned(_ file: BackupFileName) -> Bool {
+        if owner.owns(file) { return file.isFull || file.time < changesSince }
+        // A file name without an owner tag may belong to another cluster's node of the same name. Delete such
+        // a partial file only after an hour.
+        return file.tag == nil && file.node == owner.node
+            && time.milliseconds - file.time.milliseconds > 3_600_000
+    }
+}

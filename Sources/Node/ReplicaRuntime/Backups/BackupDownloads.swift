@@ -1,0 +1,194 @@
+import API
+import Consensus
+import NodeCore
+import NodeServices
+import Primitives
+import Replication
+import Store
+import Workers
+
+/// A request that lists, creates or downloads backups.
+struct BackupDownload {
+    /// The maximum number of concurrent requests. Further ones are rejected.
+    static let limit = 16
+    /// The number of bytes read at a time.
+    static let chunkBytes = 128 << 10
+    /// Reading pauses while this many bytes are queued for the client.
+    static let maxUnsentBytes = 64 << 10
+
+    let query: BackupQuery
+    let traits: RequestTraits
+    /// The byte range still to be sent; nil until the response has started.
+    var remaining: Range<Int>?
+    /// Whether the next chunk is being read.
+    var isReading = false
+}
+
+/// Lists backups and streams them to clients at the pace at which each client reads. The backups are the
+/// node's regular checkpoints (state snapshots).
+package final class BackupDownloads: LoopComponent {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let backupQueue: WorkQueue<BackupCommand>
+    private let responder: Responder
+    private let longPolls: LongPollManager
+    /// Backup downloads in progress.
+    private var active: [RequestHandle: BackupDownload] = [:]
+
+    init(services: RequestServices, backupQueue: WorkQueue<BackupCommand>, longPolls: LongPollManager) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        self.backupQueue = backupQueue
+        responder = services.responder
+        self.longPolls = longPolls
+    }
+
+    package func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in hasReadyDownload ? .zero : .never }
+        scheduler.on(.deliver) { [self] in readNextPieces() }
+        scheduler.onRequestClosed { [self] in remove($0) }
+    }
+
+    package var isEmpty: Bool { active.isEmpty }
+
+    func serve(_ query: BackupQuery, _ plan: LocalPlan, on handle: RequestHandle) {
+        switch query {
+        case .list:
+            guard begin(query, plan.traits, on: handle) else { return }
+            backupQueue.deliver(.list(handle))
+        case .fetch(let id?, _):
+            open(LogPosition(index: id.index, term: id.term), query, plan.traits, on: handle)
+        case .create, .fetch(nil, _):
+            let wanted = core.keyspace.appliedIndex
+            resume(
+                query, plan, holding: wanted,
+                Waiter(
+                    handle: handle, cause: .backup(query, plan, holding: wanted),
+                    deadline: now + plan.freshness.timeout), isOver: false)
+        }
+    }
+
+    /// Sends a backup that includes the entry `wanted`, as soon as one exists.
+    func resume(
+        _ query: BackupQuery, _ plan: LocalPlan, holding wanted: LogIndex, _ waiter: Waiter, isOver: Bool
+    ) {
+        let newest = core.node.replica.checkpoint.position
+        if newest.index >= wanted { return open(newest, query, plan.traits, on: waiter.handle) }
+        guard !isOver else {
+            return responder.reject(
+                waiter.handle, .overloaded, plan.traits, detail: "the snapshot was not written in time")
+        }
+        // A checkpoint that is already being written may not include the entry `wanted`, so request another.
+        core.node.requestCheckpoint(at: now, wall: wall)
+        longPolls.park(waiter.handle, waiter.cause, until: waiter.deadline, plan.traits)
+    }
+
+    private func begin(
+        _ query: BackupQuery, _ traits: RequestTraits, on handle: RequestHandle
+    ) -> Bool {
+        guard active.count < BackupDownload.limit else {
+            responder.reject(
+                handle, .overloaded, traits,
+                detail: "too many snapshot downloads are in progress (the limit is \(BackupDownload.limit))")
+            return false
+        }
+        active[handle] = BackupDownload(query: query, traits: traits)
+        return true
+    }
+
+    private func open(
+        _ position: LogPosition, _ query: BackupQuery, _ traits: RequestTraits, on handle: RequestHandle
+    ) {
+        guard begin(query, traits, on: handle) else { return }
+        backupQueue.deliver(.open(handle, position))
+    }
+
+    /// Handles a result from the backup thread.
+    func handleReport(_ report: BackupReport, onDamage: (CheckpointReport) -> Void) {
+        let handle = report.handle
+        guard let download = active[handle] else { return }
+        let traits = download.traits
+        switch report.content {
+        case .listed(let list):
+            remove(handle)
+            responder.send(
+                handle,
+                responder.api.render(backups: list, traits: traits, context: core.responseContext()))
+        case .opened(let backup):
+            guard case .fetch(_, let part) = download.query else {
+                remove(handle)
+                return responder.send(
+                    handle,
+                    responder.api.render(
+                        created: backup, traits: traits, context: core.responseContext()))
+            }
+            sendHead(backup, part, traits, on: handle)
+        case .chunk(let bytes):
+            active[handle]?.isReading = false
+            guard let rest = download.remaining, transport.write(handle, bytes) else {
+                return remove(handle)
+            }
+            active[handle]?.remaining = rest.dropFirst(bytes.count)
+            if bytes.count == rest.count { end(handle) }
+        case .damaged(let position, let reason):
+            remove(handle)
+            responder.reject(
+                handle, .snapshotNotFound, traits, detail: "the requested snapshot is damaged: try again")
+            onDamage(.damaged(position, reason))
+        case .notFound:
+            remove(handle)
+            guard download.remaining != nil else {
+                return responder.reject(handle, .snapshotNotFound, traits)
+            }
+            // Close the connection, so that the client does not mistake the partial file for a complete one.
+            transport.close(handle)
+            responder.notifyClosed(handle)
+        }
+    }
+
+    private func sendHead(
+        _ backup: BackupInfo, _ part: BackupRange?, _ traits: RequestTraits, on handle: RequestHandle
+    ) {
+        var (head, bytes) = responder.api.head(
+            of: backup, part, traits: traits, context: core.responseContext())
+        guard !bytes.isEmpty else {
+            remove(handle)
+            return responder.send(handle, head)
+        }
+        responder.recordResponse(on: handle, head)
+        responder.addHeaders(to: &head, for: handle)
+        guard transport.beginStream(handle, head, length: bytes.count) else {
+            return remove(handle)
+        }
+        if traits.flags.contains(.isHead) { return end(handle) }
+        active[handle]?.remaining = bytes
+    }
+
+    private func end(_ handle: RequestHandle) {
+        remove(handle)
+        transport.endStream(handle)
+    }
+
+    private func remove(_ handle: RequestHandle) {
+        if active.removeValue(forKey: handle) != nil { backupQueue.deliver(.close(handle)) }
+    }
+
+    /// Starts reading the next chunk for each client that has consumed most of the previous one.
+    private func readNextPieces() {
+        for (handle, download) in active where wantsPiece(handle, download) {
+            guard let rest = download.remaining else { continue }
+            active[handle]?.isReading = true
+            backupQueue.deliver(.read(handle, rest.prefix(BackupDownload.chunkBytes)))
+        }
+    }
+
+    /// Whether any download is ready for its next chunk.
+    private var hasReadyDownload: Bool { !active.isEmpty && active.contains { wantsPiece($0.key, $0.value) } }
+
+    private func wantsPiece(_ handle: RequestHandle, _ download: BackupDownload) -> Bool {
+        download.remaining != nil && !download.isReading
+            && transport.outputCount(of: handle) < BackupDownload.maxUnsentBytes
+    }
+}

@@ -1,0 +1,166 @@
+// The worker that reads backups for clients, so that a slow read of an old file blocks nothing else.
+import API
+import Consensus
+import DiskIO
+import NodeServices
+import NodeStorage
+import Platform
+import Primitives
+import Store
+import WAL
+import Workers
+
+/// A command from the node loop to the backup worker.
+enum BackupCommand: Sendable {
+    /// List the backups.
+    case list(RequestHandle)
+    /// Verify a backup by reading all of it, and keep it open.
+    case open(RequestHandle, LogPosition)
+    /// Read a byte range of the open backup.
+    case read(RequestHandle, Range<Int>)
+    case close(RequestHandle)
+    /// Copy a snapshot to the scheduled backup destination.
+    case copyScheduled(BackupJob)
+    case stop
+}
+
+/// A result from the backup worker to the node loop.
+package struct BackupReport: Sendable {
+    enum Content: Sendable {
+        case listed([BackupInfo])
+        case opened(BackupInfo)
+        case chunk([UInt8])
+        /// The backup no longer exists.
+        case notFound
+        case damaged(LogPosition, String)
+    }
+
+    let handle: RequestHandle
+    let content: Content
+}
+
+/// Executes one replica's backup commands, in order.
+struct BackupWorker: PoolWorker {
+    /// A backup that is being downloaded. Its open file stays readable even after newer backups have replaced
+    /// it.
+    private final class OpenBackup {
+        let file: WAL.CheckpointReader<PosixDisk>
+        init(_ file: consuming WAL.CheckpointReader<PosixDisk>) { self.file = file }
+    }
+
+    /// A backup that is being verified, one chunk in each step.
+    private struct Verification {
+        let handle: RequestHandle
+        let backup: OpenBackup
+        var inspector: CheckpointInspector = CheckpointInspector()
+        var checksum: UInt32 = 0
+    }
+
+    private static let chunkBytes: Int = 1 << 20
+
+    private let store: CheckpointStore<PosixDisk>
+    private let inbox: WorkQueue<BackupCommand>
+    private let reports: Mailbox<ReplicaInput>
+    private let uploads: WorkerPool
+    private var commands: [BackupCommand] = []
+    private var verification: Verification?
+    private var open: [RequestHandle: OpenBackup] = [:]
+    /// The last verified backup, and when that verification expires. Cached so that a download in byte ranges
+    /// does not verify the backup again for each range.
+    private var lastVerified: (note: BackupInfo, until: Instant)?
+
+    init(
+        store: CheckpointStore<PosixDisk>, inbox: WorkQueue<BackupCommand>, reports: Mailbox<ReplicaInput>,
+        uploads: WorkerPool
+    ) {
+        self.store = store
+        self.inbox = inbox
+        self.reports = reports
+        self.uploads = uploads
+    }
+
+    mutating func step() -> Instant? {
+        if let current = verification.take() {
+            verifyChunk(of: current)
+            return .zero
+        }
+        if commands.isEmpty { inbox.drain(into: &commands) }
+        guard !commands.isEmpty else { return .never }
+        while verification == nil, !commands.isEmpty {
+            guard handle(commands.removeFirst()) else { return nil }
+        }
+        return .zero
+    }
+
+    private mutating func handle(_ command: BackupCommand) -> Bool {
+        switch command {
+        case .list(let handle): send(handle, .listed(list()))
+        case .open(let handle, let position): open(position, for: handle)
+        case .read(let handle, let bytes):
+            let chunk = try? open[handle]?.file.read(at: bytes.lowerBound, count: bytes.count)
+            send(handle, chunk?.count == bytes.count ? .chunk(chunk ?? []) : .notFound)
+        case .close(let handle): open[handle] = nil
+        case .copyScheduled(let job):
+            do {
+                uploads.start(
+                    BackupCopy(source: try store.read(job.position), job: job, reports: reports))
+            } catch { reports.deliver(.scheduledBackup(nil, failure: "\(error)")) }
+        case .stop: return false
+        }
+        return true
+    }
+
+    private func send(_ handle: RequestHandle, _ content: BackupReport.Content) {
+        reports.deliver(.backup(BackupReport(handle: handle, content: content)))
+    }
+
+    private func list() -> [BackupInfo] {
+        let backups = (try? store.list()) ?? []
+        return backups.compactMap { backup in
+            guard let file = try? store.read(backup.position) else { return nil }
+            return try? Self.info(of: file, checksum: nil)
+        }
+    }
+
+    private mutating func open(_ position: LogPosition, for handle: RequestHandle) {
+        guard let file = try? store.read(position) else { return send(handle, .notFound) }
+        let id = BackupID(index: position.index, term: position.term)
+        if let lastVerified, lastVerified.note.id == id, Clock.now() < lastVerified.until {
+            open[handle] = OpenBackup(file)
+            send(handle, .opened(lastVerified.note))
+        } else {
+            verification = Verification(handle: handle, backup: OpenBackup(file))
+        }
+    }
+
+    private mutating func verifyChunk(of current: consuming Verification) {
+        let backup: OpenBackup = current.backup
+        let handle: RequestHandle = current.handle
+        do {
+            let chunk: [UInt8] = try backup.file.read(at: current.inspector.count, count: Self.chunkBytes)
+            guard chunk.isEmpty else {
+                try current.inspector.receive(chunk)
+                current.checksum = CRC32C.checksum(chunk, continuing: current.checksum)
+                verification = current
+                return
+            }
+            try current.inspector.finish()
+            let info: BackupInfo = try Self.info(of: backup.file, checksum: current.checksum)
+            open[handle] = backup
+            lastVerified = (info, Clock.now() + .seconds(60))
+            send(handle, .opened(info))
+        } catch {
+            send(handle, .damaged(backup.file.checkpoint.position, "\(error)"))
+        }
+    }
+
+    private static func info(
+        of file: borrowing WAL.CheckpointReader<PosixDisk>, checksum: UInt32?
+    ) throws -> BackupInfo {
+        let header: CheckpointHeader = try file.header()
+        let id = BackupID(index: file.checkpoint.position.index, term: file.checkpoint.position.term)
+        return BackupInfo(
+            id: id, bytes: file.checkpoint.bytes, revision: header.revision, time: header.lastTime,
+            checksum: checksum)
+    }
+}

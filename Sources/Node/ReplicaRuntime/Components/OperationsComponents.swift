@@ -1,0 +1,48 @@
+import NodeServices
+import Platform
+
+/// Wires the operational components: resource limits, consistency checks, status, backups and metrics.
+package struct OperationsComponents {
+    package let diskSpace: DiskSpaceMonitor
+    package let resources: ResourceLimitEnforcer
+    package let serviceState: OutOfServiceHandler
+    package let consistency: ConsistencyChecker
+    package let statusReporter: StatusReporter
+    package let backups: BackupCoordinator
+    package let downloads: BackupDownloads
+    package let exporter: MetricsExporter
+    package let sampler: MetricsSampler
+
+    init(
+        services: RequestServices, network: NetworkComponents, replica: HostedReplica,
+        owned: ReplicaResources
+    ) {
+        let memory: SharedMemoryGauge? =
+            services.environment.policy.sharesBudgets ? services.shared.memory : nil
+        diskSpace = DiskSpaceMonitor(services: services, queues: services.queues)
+        resources = ResourceLimitEnforcer(
+            services: services, checkpointQueue: services.queues.checkpoints, diskSpace: diskSpace,
+            publish: network.peerSender.publishStatus, measureMemory: { memory?.used() ?? Memory.used() },
+            trimMemory: { if let memory { memory.trim() } else { Memory.trim() } })
+        serviceState = OutOfServiceHandler(
+            services: services, validator: network.validator, reaper: replica.reaper)
+        consistency = ConsistencyChecker(
+            services: services, formatLevels: network.formatLevels, serviceState: serviceState)
+        statusReporter = StatusReporter(
+            services: services, faultControl: owned.faultControl, formatLevels: network.formatLevels,
+            resources: resources, serviceState: serviceState)
+        backups = BackupCoordinator(
+            services: services, mailbox: services.queues.mailbox, diskQueue: services.queues.disk,
+            backupQueue: services.queues.backups, writer: owned.backupWriter,
+            uploads: services.shared.workers.uploads,
+            reasonNotCurrent: { [statusReporter] in statusReporter.reasonNotCurrent })
+        diskSpace.backedUpIndex = { [unowned backups] in backups.copiedIndex }
+        downloads = BackupDownloads(
+            services: services, backupQueue: services.queues.backups, longPolls: replica.longPolls)
+        sampler = MetricsSampler(services: services)
+        exporter = MetricsExporter(
+            services: services, replica: replica, faultControl: owned.faultControl, resources: resources,
+            consistency: consistency, backups: backups)
+    }
+
+}

@@ -1,0 +1,38 @@
+package import API
+package import HTTP
+package import NodeServices
+package import PeerTransport
+package import Replication
+package import Store
+
+/// Serves the requests that concern the node or the cluster instead of the replica's store.
+package protocol RequestDelegate: AnyObject {
+    func dispatch(_ plan: Plan, on handle: RequestHandle)
+    /// Returns false to leave the query to the replica.
+    func attempt(_ plan: LocalPlan, on handle: RequestHandle) -> Bool
+    func resume(_ request: PendingRequest, failure: ProblemCode?)
+    func resume(_ waiter: Waiter, isOver: Bool)
+}
+
+/// Follows the parts of the replicated state that the replica does not act on.
+package protocol StateDelegate: AnyObject {
+    func perform(_ effect: ReplicaEffect)
+    func rowChanged(_ row: RowKey)
+    /// A snapshot has replaced the state, so changes were missed.
+    func stateReplaced()
+    /// Completes the removal of inbox messages from the replicated state.
+    func finishRemoval(_ removal: PendingRequest.MessageRemoval, count: Int, failure: ProblemCode?)
+}
+
+/// Adds routes under `/peer/`. Both methods return whether they have handled their argument.
+package protocol PeerDelegate: AnyObject {
+    func route(_ request: Request, on handle: RequestHandle) -> Bool
+    func handleReport(_ event: PeerReport) -> Bool
+}
+
+/// The features that the owner of a replica builds on top of it, and retains.
+package final class ReplicaDelegates {
+    package unowned var requests: (any RequestDelegate)?
+    package unowned var state: (any StateDelegate)?
+    package unowned var peers: (any PeerDelegate)?
+}

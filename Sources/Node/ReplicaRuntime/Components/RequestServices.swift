@@ -1,0 +1,81 @@
+package import Admission
+package import NodeServices
+
+/// The lowest layer of a replica's components: its tables, and the components that send responses.
+///
+/// A component keeps only the members that it uses.
+package struct RequestServices {
+    package let environment: NodeEnvironment
+    package let core: ReplicaCore
+    package let shared: SharedServices
+    package let peerChannel: any PeerChannel
+    package let queues: ReplicaQueues
+    package let delegates: ReplicaDelegates = ReplicaDelegates()
+
+    /// The client requests in flight.
+    package let inFlight = InFlightRequests()
+    /// Requests that wait for an event.
+    package let waiters = Waiters()
+    /// The open streams other than key watches: events, transitions, audit records, inboxes and locks.
+    package let streams = Streams()
+    package let metrics = NodeMetrics()
+    /// Observations for `parley doctor`.
+    package let doctor = Doctor()
+    /// The recent state transitions of the node's algorithms.
+    package let trail: TransitionLog
+
+    package let lagTracker: ReplicaLagTracker
+    package let quorum: QuorumMonitor
+    package let tracer: RequestTracer
+    package let clocks: ClockService
+    package let buffers: ResponseBuffers
+    package let auditor: AuditRecorder
+    package let responder: Responder
+    package let permissions: PermissionChecker
+    package let submitter: CommandSubmitter
+    let explainer: WriteExplainer
+    package let admissionHost: AdmissionAdapter
+    package let admission: AdmissionControl
+    package let refusals: RefusalResponder
+    package let rateLimits: RequestAccounts
+
+    package var transport: any ClientTransport { shared.transport }
+    package var gate: ConnectionAdmission { shared.gate }
+    package var datagrams: DatagramTransport { shared.datagrams }
+    package var inboxes: Inboxes { shared.inboxes }
+    package var outbox: Outbox { shared.outbox }
+    package var auditTrail: AuditTrail { shared.auditTrail }
+
+    package init(core: ReplicaCore, shared: SharedServices, resources: ReplicaResources) {
+        environment = core.environment
+        self.core = core
+        self.shared = shared
+        peerChannel = resources.peerChannel
+        queues = resources.queues
+        trail = TransitionLog(process: shared.processID)
+        lagTracker = ReplicaLagTracker(environment: environment, core: core)
+        quorum = QuorumMonitor(
+            environment: environment, core: core, datagrams: shared.datagrams, lagTracker: lagTracker)
+        tracer = RequestTracer(environment: environment)
+        clocks = ClockService(environment: environment, core: core, datagrams: shared.datagrams)
+        buffers = ResponseBuffers(environment: environment, transport: shared.transport)
+        auditor = AuditRecorder(
+            environment: environment, inFlight: inFlight, auditTrail: shared.auditTrail, gate: shared.gate)
+        responder = Responder(
+            core: core, transport: shared.transport, inFlight: inFlight, quorum: quorum, clocks: clocks,
+            buffers: buffers,
+            observers: Responder.Observers(metrics: metrics, doctor: doctor, tracer: tracer, auditor: auditor)
+        )
+        admissionHost = AdmissionAdapter(core: core, recoveryToken: shared.recoveryToken)
+        admission = AdmissionControl(host: admissionHost, policy: shared.gate.policy, limiter: shared.limiter)
+        permissions = PermissionChecker(
+            environment: environment, core: core, inFlight: inFlight, admission: admission)
+        submitter = CommandSubmitter(
+            environment: environment, core: core, tracer: tracer, permissions: permissions)
+        explainer = WriteExplainer(environment: environment, core: core)
+        refusals = RefusalResponder(
+            core: core, responder: responder, permissions: permissions, quorum: quorum, doctor: doctor)
+        rateLimits = RequestAccounts(
+            admission: admission, accounting: shared.accounting, inFlight: inFlight, refusals: refusals)
+    }
+}

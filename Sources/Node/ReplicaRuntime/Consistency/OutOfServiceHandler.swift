@@ -1,0 +1,170 @@
+import API
+import Admission
+package import Diagnostics
+import DiskIO
+import HTTP
+import NodeCore
+import NodeServices
+import NodeSettings
+import Primitives
+import WAL
+
+extension Plan {
+    /// Whether the request is about the node rather than about the replicated data.
+    var isDiagnostic: Bool {
+        switch self {
+        case .response, .transitions, .audit, .fault: true
+        // The body is not parsed yet, so decide by the route. The request is checked again after parsing.
+        case .deferred(let route): ["/faults", "/clock"].contains { route.entry.pattern.hasPrefix($0) }
+        case .local(let plan):
+            switch plan.view {
+            case .doctor, .metrics, .probe, .health, .cluster, .members, .member, .leader, .raft, .raftLog,
+                .transitions, .state, .gossip, .detector, .clock, .verify, .metricsHistory:
+                true
+            default: false
+            }
+        default: false
+        }
+    }
+}
+
+extension OutOfService {
+    /// The reason and the advice in one line.
+    package func message(node: String) -> String { "\(node) is out of service: \(reason); \(advice)" }
+}
+
+/// Handles a node that is out of service (see `Node.takeOutOfService`): ends the client requests in
+/// flight and fails `/readyz`.
+package final class OutOfServiceHandler: LoopComponent {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: InFlightRequests
+    private let doctor: Doctor
+    private let streams: Streams
+    private let responder: Responder
+    private let validator: PeerValidator
+    private let reaper: StaleClientReaper
+    /// Whether the data directory has the marker file that records that this node is out of service.
+    private var isMarked = false
+    private var hasLoggedMarkerFailure = false
+    private var markerRetry = Instant.never
+
+    init(services: RequestServices, validator: PeerValidator, reaper: StaleClientReaper) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        doctor = services.doctor
+        streams = services.streams
+        responder = services.responder
+        self.validator = validator
+        self.reaper = reaper
+    }
+
+    package func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in markerRetry }
+        scheduler.on(.afterEffects) { [self] in
+            if markerRetry <= now {
+                markerRetry = .never
+                writeMarker()
+            }
+            if let reason = core.node.outOfService {
+                stayOutOfService(reason)
+            } else if core.outOfService != nil {
+                returnToService()
+            }
+        }
+    }
+
+    /// Called at the end of each event loop iteration while the node is out of service.
+    private func stayOutOfService(_ reason: OutOfService) {
+        guard core.outOfService == nil else { return }
+        core.outOfService = reason
+        writeMarker()
+        doctor.diagnosis = nil
+        report(.warning(reason.message(node: configuration.name)))
+        endClientRequests(reason)
+    }
+
+    /// Takes the node out of service again if it was out of service before its restart. Called before the
+    /// event loop starts.
+    func restore() throws(StartError) {
+        let reason: OutOfService?
+        do throws(DiskError) {
+            reason = try OutOfServiceMarker.read(from: configuration.dataDirectory, on: PosixDisk())
+        } catch {
+            throw .failure("the data directory can't be read: \(error)")
+        }
+        guard let reason else { return }
+        isMarked = true
+        core.node.takeOutOfService(reason, at: now, wall: wall)
+        stayOutOfService(reason)
+    }
+
+    /// Writes the marker file that records why the node is out of service. A failed write is retried a second
+    /// later.
+    func writeMarker() {
+        guard !isMarked, let reason = core.node.outOfService else { return }
+        do throws(DiskError) {
+            isMarked = try OutOfServiceMarker.write(
+                reason, to: configuration.dataDirectory, on: PosixDisk())
+        } catch {
+            markerRetry = min(markerRetry, now + .seconds(1))
+            guard !hasLoggedMarkerFailure else { return }
+            hasLoggedMarkerFailure = true
+            report(
+                .warning("cannot yet record in the data directory that the node is out of service: \(error)"))
+        }
+    }
+
+    /// Resumes service after the cause has cleared by itself.
+    private func returnToService() {
+        core.outOfService = nil
+        doctor.diagnosis = nil
+        report(.notice("this node is in service again"))
+    }
+
+    private func endClientRequests(_ reason: OutOfService) {
+        // Streams get a last line that sends the client to another node.
+        reaper.endStaleClients()
+        for (handle, request) in inFlight.all where transport.isWaiting(handle) {
+            if !request.isConcluded {
+                reject(handle, request.audited.isMutating ? .outcomeUnknown : .outOfService, reason)
+            } else if streams.has(handle) {
+                transport.endStream(handle)
+            } else {
+                // Close the connection, so that the client does not mistake the partial body for a complete
+                // one.
+                transport.close(handle)
+            }
+            responder.notifyClosed(handle)
+        }
+    }
+
+    /// Rejects a request and closes its connection, so that a load balancer picks another node and no late
+    /// result is sent.
+    private func reject(_ handle: RequestHandle, _ code: ProblemCode, _ reason: OutOfService) {
+        var response = responder.api.problem(
+            code, detail: reason.message(node: configuration.name), context: core.responseContext())
+        response.closes = true
+        responder.send(handle, response)
+    }
+
+    /// The "in service" check that `/readyz` and `/health` report.
+    var readinessCheck: NodeStatus.Check {
+        .init(
+            name: "service", probes: [.readyz], isPassing: core.outOfService == nil,
+            reason: core.outOfService?.message(node: configuration.name) ?? "the node is in service")
+    }
+
+    /// Whether the node is in service, as checks for `parley doctor`.
+    package var stats: [any DiagnosticCheck] {
+        guard let outOfService = core.outOfService else { return validator.foreignCallerStats }
+        return [
+            OutOfServiceStats(
+                code: outOfService.code, reason: outOfService.reason, advice: outOfService.advice,
+                directory: configuration.dataDirectory)
+        ]
+    }
+}

@@ -1,0 +1,97 @@
+import API
+import NodeServices
+import Primitives
+import WatchProtocol
+
+/// Ends streams and long polls with an error when the node no longer learns of changes, so that their clients
+/// fail over.
+final class StaleClientReaper: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let streams: Streams
+    private let waiters: Waiters
+    private let responder: Responder
+    private let staleness: StalenessPolicy
+    private let longPolls: LongPollManager
+    private let watches: WatchManager
+    private let holds: HoldManager
+
+    init(
+        services: RequestServices, staleness: StalenessPolicy, longPolls: LongPollManager,
+        watches: WatchManager, holds: HoldManager
+    ) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        streams = services.streams
+        waiters = services.waiters
+        responder = services.responder
+        self.staleness = staleness
+        self.longPolls = longPolls
+        self.watches = watches
+        self.holds = holds
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in deadline }
+        scheduler.on(.deliver) { [self] in if deadline <= now { endStaleClients() } }
+    }
+
+    private var deadline: Instant {
+        if waiters.isEmpty, watches.isEmpty, streams.count == 0, holds.isEmpty { return .never }
+        return staleness.nextCheck
+    }
+
+    /// Ends the streams and waiting requests for which this node is too far behind.
+    func endStaleClients() {
+        staleness.recordCheck()
+        for waiter in waiters.all where waiter.cause.needsCurrentState {
+            guard let outage = staleness.outage(maxLag: waiter.cause.maxLag) else { continue }
+            waiters.remove(waiter.handle)
+            longPolls.fail(waiter, outage)
+        }
+        for handle in watches.handles {
+            guard let outage = staleness.outage(maxLag: staleness.maxLag(on: handle)),
+                let format = watches.format(of: handle)
+            else { continue }
+            watches.remove(handle)
+            endStream(handle, format, outage)
+        }
+        // Event and inbox streams work without a quorum, so they are ended only if this node is removed or
+        // out of service.
+        let kinds: [StreamTopic.Kind] =
+            [.lock, .service] + (staleness.permanentOutage == nil ? [] : [.events, .inbox])
+        for (handle, format) in streams.all(of: kinds) {
+            guard let outage = staleness.outage(maxLag: staleness.maxLag(on: handle)) else { continue }
+            streams.remove(handle)
+            endStream(handle, format, outage)
+        }
+        guard let outage = staleness.outage(maxLag: nil) else { return }
+        // End the requests that keep a lease alive, but do not revoke the leases, so that their clients can
+        // renew them at another node.
+        for handle in holds.handles where staleness.permanentOutage != nil || !holds.canAwaitLeader(handle) {
+            holds.end(handle, outage.code, outage.detail)
+        }
+    }
+
+    private func endStream(_ handle: RequestHandle, _ format: WatchFormat, _ outage: StalenessPolicy.Outage) {
+        let line = responder.api.lastLine(
+            Problem(outage.code, outage.detail), format, context: core.responseContext())
+        transport.endStream(handle, line)
+    }
+}
+
+extension Waiter.Cause {
+    /// Whether the request waits for a change of replicated state, with no short timeout of its own.
+    fileprivate var needsCurrentState: Bool {
+        switch self {
+        case .change, .retry, .completion: true
+        case .revision, .transition, .message, .snapshot, .delivery, .backup, .transfer: false
+        }
+    }
+
+    var maxLag: Instant.TimeAmount? {
+        if case .change(let plan) = self { plan.freshness.maxLag } else { nil }
+    }
+}

@@ -1,0 +1,73 @@
+package import API
+import Consensus
+import NodeCore
+import NodeServices
+import NodeSettings
+package import Primitives
+import Replication
+
+/// Decides when this node is too far behind to keep clients waiting for changes.
+package final class StalenessPolicy: EnvironmentAccess {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private var limits: StalenessLimits
+
+    init(environment: NodeEnvironment, core: ReplicaCore) {
+        self.environment = environment
+        self.core = core
+        limits = StalenessLimits(electionTimeout: environment.configuration.electionTimeout)
+    }
+
+    var minTimeout: Instant.TimeAmount { limits.minimum }
+    var nextCheck: Instant { limits.deadline(currentAsOf: permanentOutage == nil ? currentAsOf : .zero) }
+
+    func recordCheck() { limits.didCheck(at: now) }
+    func set(maxLag: Instant.TimeAmount?, on handle: RequestHandle) { limits.set(maxLag: maxLag, on: handle) }
+    func maxLag(on handle: RequestHandle) -> Instant.TimeAmount? { limits.maxLag(on: handle) }
+
+    /// Why a waiting client is sent to another node.
+    package typealias Outage = (code: ProblemCode, detail: String)
+
+    /// Why the node cannot serve replicated state regardless of its lag (it is out of service or was
+    /// removed); nil if it can.
+    package var permanentOutage: Outage? {
+        if let outOfService = core.outOfService {
+            return (.outOfService, outOfService.message(node: configuration.name))
+        }
+        return core.isRemoved
+            ? (.noLeader, policy.removalDetail) : nil
+    }
+
+    /// When this node's state was last known to be up to date. For a ready leader that is now, because a
+    /// leader steps down when it loses its quorum.
+    package var currentAsOf: Instant {
+        // `inout`, because reading the property would copy the node.
+        func read(_ node: inout Node) -> Instant? {
+            node.replica.raft.isReady ? now : node.replica.currentAsOf
+        }
+        return read(&core.node) ?? environment.startedAt
+    }
+
+    /// The timestamp for watch bookmarks: the last time at which this node was known to be up to date.
+    package var bookmarkTime: WallTime {
+        WallTime(milliseconds: wall.milliseconds - max(0, (now - currentAsOf).milliseconds))
+    }
+
+    /// Returns why a client with this `max_lag` cannot keep waiting here, or nil if it can.
+    package func outage(maxLag: Instant.TimeAmount?) -> Outage? {
+        if let permanentOutage = permanentOutage { return permanentOutage }
+        let lag = now - currentAsOf
+        guard limits.isExceeded(by: lag, maxLag: maxLag) else { return nil }
+        return (
+            lag < limits.maximum ? .tooStale : .noQuorum,
+            "no leader has confirmed this node's state for \(lag.milliseconds) ms: ask another node"
+        )
+    }
+}
+
+extension ReadConsistency {
+    /// The `max_lag` of a stale read.
+    var maxLag: Instant.TimeAmount? {
+        if case .stale(let maxLag, _) = level { maxLag } else { nil }
+    }
+}

@@ -1,0 +1,149 @@
+import Consensus
+import DiskIO
+import NodeCore
+import NodeSettings
+package import Primitives
+import Store
+import WAL
+
+/// The highest format level that each member supports, as far as this node knows.
+package struct MemberLevels {
+    /// The highest format level and the software version that a peer reported.
+    package struct Release: Equatable {
+        package var level: FormatLevel
+        /// The peer's software version, if it reported one.
+        package var version: String?
+    }
+
+    private let own: FormatLevel
+    /// What each peer reported, in the order of the node's peer links; nil if the peer's current process has
+    /// not reported yet.
+    private var peers: [Release?] { didSet { version += 1 } }
+    /// Incremented on every change.
+    package private(set) var version = 0
+
+    init(own: FormatLevel, peers: Int) {
+        self.own = own
+        self.peers = [Release?](repeating: nil, count: peers)
+    }
+
+    /// Records the format level that a peer reported in its first request after starting. `text` is nil if
+    /// the peer sent no level.
+    mutating func record(_ text: String?, version: String? = nil, of index: Int) {
+        let level = text.flatMap { UInt16($0) }.map { FormatLevel($0) } ?? .first
+        peers[index] = Release(level: level, version: version)
+    }
+
+    package subscript(index: Int) -> Release? { peers[index] }
+
+    /// Reorders the entries after the links have changed. Each element is a link's previous index, if it had
+    /// one.
+    mutating func reorder(_ indices: [Int?]) { peers = indices.map { $0.flatMap { peers[$0] } } }
+
+    /// Forgets what a peer reported, because the peer may restart with another release.
+    mutating func forget(_ index: Int) { peers[index] = nil }
+
+    /// The highest format level that all members support; nil if any member's level is unknown.
+    var common: FormatLevel? {
+        peers.contains(nil) ? nil : peers.compactMap { $0?.level }.reduce(own, min)
+    }
+
+    /// Returns the higher level that a group can adopt, if any. `root` is nil for the root group itself.
+    ///
+    /// A namespace follows the root group, whatever its own replicas support: it may move to any member, and
+    /// members may roll back until the root group's level rises.
+    func next(after agreed: FormatLevel, root: FormatLevel?) -> FormatLevel? {
+        guard let level = root ?? (agreed < own ? common : nil), level > agreed else { return nil }
+        return level
+    }
+}
+
+/// Tracks the format level (the version of the disk and peer formats) that each member supports. The leader
+/// raises the cluster's level once all members support a higher one. A member that reports no level counts as
+/// level 1.
+package final class FormatLevelManager: LoopComponent {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let submitter: CommandSubmitter
+    /// The format levels that the members support.
+    package private(set) var levels: MemberLevels
+    /// The format level recorded in the data directory.
+    @exclusivity(unchecked) package private(set) var persistedLevel: FormatLevel
+    /// The earliest time to check again whether the cluster's format level can be raised.
+    private var nextAttempt = Instant.zero
+    /// Whether a peer may run a release without peer authentication (format level 1). A node that started
+    /// empty is at level 1 whatever its peers run, so it sets this only after seeing such a peer.
+    @exclusivity(unchecked) package private(set) var mayHaveUnprovenPeers: Bool
+    /// In a namespace, returns the level of the root group.
+    package var rootLevel: (() -> FormatLevel)?
+
+    init(services: RequestServices, persistedLevel: FormatLevel) {
+        environment = services.environment
+        core = services.core
+        submitter = services.submitter
+        self.persistedLevel = persistedLevel
+        levels = MemberLevels(
+            own: environment.configuration.maxFormatLevel, peers: environment.memberList.peers.count)
+        mayHaveUnprovenPeers = core.raft.lastIndex > .zero
+    }
+
+    package func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in deadline }
+        scheduler.on(.timers) { [self] in if deadline <= now { advance() } }
+    }
+
+    func recordPeer(level: String?, version: String?, at index: Int) {
+        levels.record(level, version: version, of: index)
+    }
+    func forgetPeer(at index: Int) { levels.forget(index) }
+    func reorderPeers(_ oldIndices: [Int?]) { levels.reorder(oldIndices) }
+
+    /// Records that a peer runs a release without peer authentication.
+    func recordLegacyPeer() { mayHaveUnprovenPeers = true }
+
+    /// The members that keep the cluster from adopting this release's newest format level, because they do
+    /// not support it or have not reported a level.
+    var blockingMembers: [String] {
+        guard core.keyspace.agreedLevel < .newest else { return [] }
+        let isOwn = configuration.maxFormatLevel < .newest
+        let others = core.node.links.indices.filter { (levels[$0]?.level ?? .first) < .newest }
+        return (isOwn ? [configuration.name] : []) + others.map { name(of: core.node.links[$0].id) }
+    }
+
+    /// The higher format level that this node, as leader, can propose now; nil if there is none.
+    private var nextLevel: FormatLevel? {
+        let agreed = core.keyspace.agreedLevel
+        guard agreed < .newest, core.isLeader else { return nil }
+        return levels.next(after: agreed, root: rootLevel?())
+    }
+
+    /// When to try next to write the cluster's format level to disk, or to raise it.
+    private var deadline: Instant {
+        let agreed: FormatLevel = core.keyspace.agreedLevel
+        return agreed > persistedLevel || agreed < .newest && nextLevel != nil ? nextAttempt : .never
+    }
+
+    /// Writes the cluster's format level to disk and, on the leader, proposes the highest level that all
+    /// members support.
+    private func advance() {
+        // Retry in a second if this fails.
+        nextAttempt = now + .seconds(1)
+        if core.keyspace.agreedLevel > persistedLevel {
+            persist(core.keyspace.agreedLevel)
+        }
+        if let nextLevel = nextLevel { submitter.submitInternal(.agree(nextLevel)) }
+    }
+
+    /// Records the format level in the data directory. Earlier releases, which could misread the directory,
+    /// then refuse to open it.
+    private func persist(_ level: FormatLevel) {
+        assert(level > persistedLevel, "the level of a data directory only rises")
+        do throws(DataDirectoryError) {
+            try DataDirectory.raiseLevel(to: level, in: configuration.dataDirectory, on: PosixDisk())
+            persistedLevel = level
+            report(.level(level))
+        } catch {
+            report(.warning("can't persist the agreed format level: \(error)"))
+        }
+    }
+}

@@ -1,0 +1,135 @@
+import API
+import Consensus
+import Gossip
+import NodeCore
+import NodeServices
+import NodeSettings
+package import Primitives
+package import Store
+
+/// Works out which members are unreachable, and explains the errors that a missing quorum causes.
+package final class QuorumMonitor: EnvironmentAccess {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let datagrams: DatagramTransport
+    private let lagTracker: ReplicaLagTracker
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, datagrams: DatagramTransport,
+        lagTracker: ReplicaLagTracker
+    ) {
+        self.environment = environment
+        self.core = core
+        self.datagrams = datagrams
+        self.lagTracker = lagTracker
+    }
+
+    /// Returns an error detail that is more specific than the default text for `code`, or nil if this node
+    /// has none.
+    func detail(for code: ProblemCode) -> String? {
+        switch code {
+        case .noLeader, .noQuorum:
+            if core.isRemoved { return policy.removalDetail }
+            let vote = core.missingVote.map { "\(configuration.name) has no vote yet: \($0)" }
+            let causes = [failureReason, vote].compactMap(\.self)
+            return causes.isEmpty ? nil : causes.joined(separator: "; ")
+        case .outcomeUnknown: return failureReason.map { "the write may yet take effect; \($0)" }
+        case .tooStale: return failureReason.map { "this node's copy is too old to serve the request; \($0)" }
+        default: return nil
+        }
+    }
+
+    /// Why this node has no quorum; nil if it reaches one, or is in contact with a leader.
+    var failureReason: String? {
+        let leader = core.raft.leader
+        let contact = core.raft.lastLeaderContact
+        if core.isRemoved || contact.map({ now - $0 <= configuration.electionTimeout * 2 }) == true {
+            return nil
+        }
+        var check = QuorumCheck(
+            configuration: core.raft.configuration, localID: memberList.localID,
+            unreachable: unreachableMembers)
+        // While there is no leader, a peer reports itself as lagging only if it abstains from voting, so
+        // count those peers as abstaining.
+        if leader == nil { check.abstaining = lagTracker.reportedByPeers.subtracting([memberList.localID]) }
+        if core.missingVote != nil { check.abstaining.insert(memberList.localID) }
+        return check.failure { name(of: $0) }
+    }
+
+    /// The members that do not respond to this node, over TCP or by gossip.
+    package var unreachableMembers: Set<NodeID> {
+        let gossip = datagrams.membership.view(at: now).members
+        let alive = Set(gossip.filter { $0.state == .alive && $0.incarnation.process != 0 }.map(\.id))
+        // A follower sends only to its leader, so the state of its other links is out of date.
+        let contactsAll = core.raft.role != .follower
+        let leader = core.raft.leader
+        let lastCurrent = core.currentAsOf ?? environment.startedAt
+        var unreachable: Set<NodeID> = []
+        for link in core.node.links {
+            let silence = now - max(link.lastContact ?? .zero, lastCurrent)
+            let isSilent = link.isFailing || silence > configuration.electionTimeout * 3
+            // A follower trusts only the state of its link to the leader. Without a leader it trusts all
+            // links, because each election attempt tests them.
+            let isDown = contactsAll ? isSilent : (leader == nil || link.id == leader) && link.isFailing
+            let node = memberList.member(link.id)?.node ?? link.id
+            if !wasHeardRecently(link.id), isDown || !alive.contains(node) { unreachable.insert(link.id) }
+        }
+        return unreachable
+    }
+
+    private func wasHeardRecently(_ peer: NodeID) -> Bool {
+        guard let index = core.node.linkIndex(peer), !core.node.links[index].isFailing,
+            let lastHeard = core.node.links[index].lastContact
+        else { return false }
+        return now - lastHeard <= configuration.electionTimeout * 2
+    }
+
+    /// If the operation may place replicas, adds the members that it should avoid. The state machine can't
+    /// know which are reachable.
+    package func addUnreachableMembers(to operation: inout Store.Operation) {
+        // Comparing types is far cheaper than a cast that fails.
+        guard let action = operation.action,
+            type(of: action) == PutNamespace.self || type(of: action) == ChangeMembers.self
+        else { return }
+        switch action {
+        case var action as PutNamespace:
+            action.unreachable = doubtfulMembers
+            operation = .act(action)
+        case var action as ChangeMembers where !core.keyspace.namespaces(limit: 1).isEmpty:
+            action.unreachable = doubtfulMembers
+            operation = .act(action)
+        default: break
+        }
+    }
+
+    /// The members that gossip suspects, or to which the last request failed.
+    var doubtfulMembers: [NodeID] {
+        let live = Set(datagrams.membership.view(at: now).members.filter { $0.state == .alive }.map(\.id))
+        let failing = Set(core.node.links.filter(\.isFailing).map(\.id))
+        return memberList.peers.map(\.id).filter { !live.contains($0) || failing.contains($0) }
+    }
+
+    /// Returns why a membership change would lose the quorum, as far as this node can tell; nil if it would
+    /// not.
+    package func quorumRisk(in operation: Store.Operation) -> String? {
+        guard case .coordinate(.act(let action)) = operation, let change = action.value as? ChangeMembers
+        else { return nil }
+        var list = core.keyspace.memberList
+        // Report no risk for an invalid change, because it will be rejected anyway when it is applied.
+        guard (try? change.change(&list)) != nil else { return nil }
+        let present = core.raft.configuration.voters
+        let voters = list.active.filter { $0.role == .voter }
+        // Count only current voters as missing. A new member becomes a voter only after it has caught up, so
+        // it cannot cost the quorum.
+        let failing = core.node.links.filter(\.isFailing).map(\.id)
+        let living = Set(datagrams.membership.liveMembers + [memberList.localID]).subtracting(failing)
+        let missing = voters.filter { present.contains($0.id) && !living.contains($0.id) }
+        guard Set(voters.map(\.id)) != Set(present), missing.count > (voters.count - 1) / 2 else {
+            return nil
+        }
+        let names = missing.map(\.name).joined(separator: ", ")
+        return
+            "\(names) can't be reached, and a quorum needs \(voters.count / 2 + 1) of the "
+            + "\(voters.count) voters that the cluster would have after this change"
+    }
+}

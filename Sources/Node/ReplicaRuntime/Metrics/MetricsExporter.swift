@@ -1,0 +1,72 @@
+import API
+import NodeCore
+import NodeServices
+import Store
+import TLS
+
+/// Collects the gauges of all components when `/metrics` is scraped.
+package final class MetricsExporter: EnvironmentAccess {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let metrics: NodeMetrics
+    private let streams: Streams
+    private let waiters: Waiters
+    private let outbox: Outbox
+    private let auditTrail: AuditTrail
+    private let datagrams: DatagramTransport
+    private let transport: any ClientTransport
+    private let auditFile: AuditFile?
+    private let faultControl: FaultControl?
+    private let serverSecrets: TLSCredentials?
+    private let clocks: ClockService
+    private let streamer: StreamManager
+    private let watches: WatchManager
+    private let resources: ResourceLimitEnforcer
+    private let consistency: ConsistencyChecker
+    private let backups: BackupCoordinator
+    package var namespaceCounts: () -> NamespaceMetrics.Counts = { .init() }
+
+    init(
+        services: RequestServices, replica: HostedReplica, faultControl: FaultControl?,
+        resources: ResourceLimitEnforcer, consistency: ConsistencyChecker, backups: BackupCoordinator
+    ) {
+        environment = services.environment
+        core = services.core
+        metrics = services.metrics
+        streams = services.streams
+        waiters = services.waiters
+        outbox = services.outbox
+        auditTrail = services.auditTrail
+        datagrams = services.datagrams
+        transport = services.transport
+        auditFile = services.shared.auditFile
+        self.faultControl = faultControl
+        serverSecrets = services.shared.serverSecrets
+        clocks = services.clocks
+        streamer = replica.streamer
+        watches = replica.watches
+        self.resources = resources
+        self.consistency = consistency
+        self.backups = backups
+    }
+
+    func exposition(of status: NodeStatus, openMetrics: Bool) -> [UInt8] {
+        metrics.record(watches.table, streams, streamer.lockStates)
+        metrics.record(clocks.wallClock)
+        metrics.record(consistency.stats, count: core.node.consistency.comparisons, core.outOfService)
+        metrics.record(resources.memoryBreakdown)
+        metrics.record(namespaceCounts())
+        metrics.record(auditTrail, auditFile)
+        metrics.record(core.keyspace.coordination)
+        metrics.record(core.keyspace.registry.counts)
+        metrics.record(datagrams.links, datagrams.events, outbox)
+        metrics.record(datagrams.status(memberList, at: now))
+        if let faultControl { metrics.record(faultControl.table) }
+        if let serverSecrets { metrics.record(serverSecrets) }
+        if let schedule = backups.schedule { metrics.record(schedule, since: environment.startedAt, at: now) }
+        let sample = StatusMetrics.Sample(
+            status: status, server: transport.counters, connections: transport.openConnections,
+            connectionLimit: transport.maxConnections, requests: core.pending.count, waiters: waiters.count)
+        return metrics.exposition(openMetrics: openMetrics, sample)
+    }
+}

@@ -1,0 +1,54 @@
+import NodeServices
+import Telemetry
+import Watches
+
+/// The watch metrics.
+struct WatchMetrics {
+    private let watchers: Metrics.Gauge
+    private let behind: Metrics.Gauge
+    private let lockWatchers: Metrics.Gauge
+    private let counters: [Metrics.Counter]
+
+    init(_ metrics: inout Metrics) {
+        watchers = metrics.gauge("parley_watchers", help: "Open watches.")
+        behind = metrics.gauge(
+            "parley_watchers_behind", help: "Open watches that are catching up on past revisions.")
+        lockWatchers = metrics.gauge(
+            "parley_claim_watchers", help: "Open watches of locks and elections.")
+        counters = [
+            metrics.counter("parley_watch_begun_total", help: "Watches started."),
+            metrics.counter(
+                "parley_watch_pieces_sent_total", help: "Revisions sent to watches, counted once per watch."),
+            metrics.counter("parley_watch_pieces_written_total", help: "Revisions encoded for watches."),
+            metrics.counter(
+                "parley_watch_fell_behind_total",
+                help: "Times that a watch fell behind because its client read slowly."),
+            metrics.counter(
+                "parley_watch_compacted_total",
+                help: "Watches that ended because their next revision was compacted."),
+            metrics.counter(
+                "parley_claim_watch_states_sent_total",
+                help: "State updates sent to lock and election watches, counted once per watch."),
+            metrics.counter(
+                "parley_claim_watch_states_written_total",
+                help: "State updates encoded for lock and election watches."),
+            metrics.counter(
+                "parley_claim_watch_passed_over_total",
+                help: "Times that a lock or election watch was skipped because its client was not reading."),
+        ]
+    }
+
+    func set(
+        _ watches: WatchTable, _ streams: Streams, _ locks: LockStateCache, in metrics: inout Metrics
+    ) {
+        metrics.set(watchers, to: watches.count)
+        metrics.set(behind, to: watches.unsyncedCount)
+        metrics.set(lockWatchers, to: streams.count(of: .lock))
+        let values = [
+            watches.counters.opened, watches.counters.chunks, watches.counters.written,
+            watches.counters.fellBehind, watches.counters.compacted, locks.sentCount, locks.encodedCount,
+            streams.skipCounts[.lock] ?? 0,
+        ]
+        for (counter, value) in zip(counters, values) { metrics.set(counter, to: value) }
+    }
+}

@@ -1,0 +1,35 @@
+import Consensus
+import NodeCore
+import NodeSettings
+import Primitives
+
+/// Probes the peers whose last request failed.
+///
+/// Followers send each other no Raft messages, so without a probe they would report a link as down long after
+/// it has recovered.
+final class FailedLinkProber: LoopComponent {
+    static let interval = Instant.TimeAmount.seconds(1)
+
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let probe: (NodeID) -> Void
+    private var nextProbe = Instant.zero
+
+    init(environment: NodeEnvironment, core: ReplicaCore, probe: @escaping (NodeID) -> Void) {
+        self.environment = environment
+        self.core = core
+        self.probe = probe
+    }
+
+    /// Needs no deadline, because gossip wakes every node that has peers at least once a second.
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.timers) { [self] in if nextProbe <= now { probeFailedLinks() } }
+    }
+
+    private func probeFailedLinks() {
+        nextProbe = now + Self.interval
+        // The leader's heartbeats already probe every link.
+        guard core.raft.leader != memberList.localID, !core.isRemoved else { return }
+        for link in core.node.links where link.isFailing { probe(link.id) }
+    }
+}

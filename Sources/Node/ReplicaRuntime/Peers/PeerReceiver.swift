@@ -1,0 +1,202 @@
+import API
+import Consensus
+package import HTTP
+import NodeCore
+package import NodeServices
+import NodeSettings
+import PeerAuthentication
+import PeerTransport
+package import Primitives
+import Store
+import Wire
+
+/// Passes the messages in peer requests and responses to the replica.
+package final class PeerReceiver: EnvironmentAccess {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let metrics: NodeMetrics
+    private let gate: ConnectionAdmission
+    private let lagTracker: ReplicaLagTracker
+    private let clocks: ClockService
+    private let responder: Responder
+    private let validator: PeerValidator
+    private let injector: FaultInjector?
+    private let peerSender: PeerSender
+    private let formatLevels: FormatLevelManager
+    private let resources: ResourceLimitEnforcer
+    private let peerConnections: PeerConnections
+    private let membership: MembershipManager
+    /// Called for each batch of messages, before its cluster is checked.
+    package var onCaller: (Request, ClusterID, RequestHandle) -> Void = { _, _, _ in }
+
+    init(
+        services: RequestServices, network: NetworkComponents, resources: ResourceLimitEnforcer,
+        peerConnections: PeerConnections, membership: MembershipManager
+    ) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        metrics = services.metrics
+        gate = services.gate
+        lagTracker = services.lagTracker
+        clocks = services.clocks
+        responder = services.responder
+        validator = network.validator
+        injector = network.injector
+        peerSender = network.peerSender
+        formatLevels = network.formatLevels
+        self.resources = resources
+        self.peerConnections = peerConnections
+        self.membership = membership
+    }
+
+    func receiveMessages(_ request: Request, on handle: RequestHandle) {
+        let isJSON = request.field("content-type")?.starts(with: "application/json".utf8) ?? false
+        var envelope: Envelope
+        do throws(WireError) {
+            envelope = isJSON ? try Envelope(json: request.body) : try Envelope(decoding: request.body)
+        } catch {
+            return responder.rejectPeer(handle, isJSON ? .badJSON : .badRequest, error.description)
+        }
+        if gate.hasOnlyRestoreProof(request, from: transport.connectionInfo(of: handle)) {
+            guard !isJSON, envelope.cluster == memberList.cluster || mayReplaceThisCluster(envelope),
+                envelope.to == memberList.localID,
+                envelope.history == gate.keyring.restoredHistory(of: request),
+                core.node.rejectsHistory(of: envelope)
+            else { return responder.rejectUnprovenPeer(on: handle) }
+            return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
+        }
+        onCaller(request, envelope.cluster, handle)
+        guard envelope.cluster == memberList.cluster else {
+            if mayReplaceThisCluster(envelope), core.node.rejectsHistory(of: envelope) {
+                return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
+            }
+            let detail =
+                """
+                this node belongs to cluster \(memberList.cluster), but the message is for cluster \
+                \(envelope.cluster)
+                """
+            return responder.rejectPeer(handle, .misdirectedHost, detail)
+        }
+        // JSON peer messages are written by hand and carry no history ID (the cluster's random identity), so
+        // assume this node's ID.
+        if isJSON { envelope.history = core.keyspace.history }
+        // Check the history ID (the cluster's random identity) first. Node IDs from another bootstrap or
+        // restore mean nothing here, so the checks of the sender below would be wrong.
+        if envelope.to == memberList.localID, core.node.rejectsHistory(of: envelope) {
+            return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
+        }
+        // Search the links directly, because calling the node's lookup method would copy the node.
+        var index = core.node.links.firstIndex { $0.id == envelope.from }
+        if index == nil, envelope.to == memberList.localID {
+            guard !core.node.replica.hasRemoved(envelope.from) else {
+                return responder.rejectPeer(
+                    handle, .misdirectedHost, "node \(envelope.from) \(PeerValidator.removalMessage)")
+            }
+            if membership.addUnknownPeer(envelope.from, at: request.fieldText("parley-peer-url")) {
+                index = core.node.links.firstIndex { $0.id == envelope.from }
+            }
+        }
+        guard envelope.to == memberList.localID, let index else {
+            let detail =
+                """
+                the message is from node \(envelope.from) to node \(envelope.to), but this is node \
+                \(memberList.localID)
+                """
+            return responder.rejectPeer(handle, .misdirectedHost, detail)
+        }
+        guard envelope.group == .first else {
+            return responder.rejectPeer(handle, .badRequest, "there is no Raft group \(envelope.group)")
+        }
+        if request.query.elementsEqual(PeerValidator.removalQuery.utf8) {
+            validator.recordRemoval(by: envelope.from)
+        }
+        let isNew = !peerConnections.isConnected(link: index)
+        if peerConnections.insert(handle, link: index) {
+            // A peer sends the same headers in every request until it restarts, so read them only once per
+            // connection.
+            recordAdvertisedURL(request.field("parley-advertise"), by: envelope.from)
+            formatLevels.recordPeer(
+                level:
+                    request.fieldText("parley-level"),
+                version: request.fieldText("parley-version").flatMap { Self.isVersion($0) ? $0 : nil },
+                at: index)
+            resources.recordMemoryLimit(request.fieldText("parley-memory-limit"), of: envelope.from)
+            environment.memberList.announce(request.fieldText("parley-peer-url"), for: envelope.from)
+            if isNew { peerSender.greet(envelope.from) }
+        }
+        resources.recordPeerStatus(request.query, from: envelope.from)
+        lagTracker.recordStatus(request.query, from: envelope.from)
+        if let injector, injector.isLost(envelope) {
+            return transport.respond(to: handle, Response(status: 204))
+        }
+        clocks.observeClock(of: envelope)
+        core.step(.peerRequest(PeerRequestID(handle), envelope, wantsJSON: isJSON))
+    }
+
+    /// Whether this node is a sole voter that a restored cluster, possibly with another name, addresses as a
+    /// member. Being its own quorum, the node would otherwise keep serving beside its replacement.
+    private func mayReplaceThisCluster(_ envelope: Envelope) -> Bool {
+        envelope.history.origin != nil && envelope.to == memberList.localID
+            && core.raft.configuration.voters == [memberList.localID]
+    }
+
+    /// Whether a peer's version string is short and printable, and so safe to show to clients.
+    private static func isVersion(_ text: String) -> Bool {
+        text.utf8.count <= 32 && text.utf8.allSatisfy { (33...126).contains($0) }
+    }
+
+    private func recordAdvertisedURL(_ url: ArraySlice<UInt8>?, by peer: NodeID) {
+        let url = url.flatMap { MemberList.isValidClientURL($0) ? String(decoding: $0, as: UTF8.self) : nil }
+        guard let known = memberList.member(peer), known.advertisedURL != url else { return }
+        if isPlanted(.ignoresAdvertised) { return }
+        environment.memberList.advertise(url, for: peer)
+        if core.leaderHint?.name == known.name { core.leaderHint?.url = url ?? known.url }
+    }
+
+    /// Handles a transport report that no injected fault has intercepted.
+    func receive(_ event: PeerReport) {
+        switch event {
+        case .responded(let peer, let batch, let status, let body):
+            guard status == 200 || status == 204 else {
+                metrics.recordPeerRejection()
+                let isRemoval = validator.indicatesRemoval(status, body)
+                if isRemoval {
+                    validator.recordRemoval(by: peer)
+                } else if status == 421 || status == 403 {
+                    // Try the peer's alternative URL, which may lead to the right node or use the right
+                    // scheme (HTTP or HTTPS).
+                    membership.relocate(peer)
+                }
+                // A namespace's replicas are opened, moved and deleted at slightly different times.
+                let isExpected = status == 403 || policy.isMovable && (status == 503 || isRemoval)
+                if !isExpected, !validator.isHistoryRejected(status, body, by: peer) {
+                    let advice =
+                        ": a different node or cluster responds at its URL; compare --cluster and "
+                        + "--cluster-name, and run parley doctor"
+                    let isMisdirected = status == 421 && !isRemoval
+                    validator.warn(
+                        of: peer, "rejected messages with status \(status)\(isMisdirected ? advice : "")")
+                }
+                // The peer rejected this batch of messages without processing any. Still report it as
+                // possibly delivered, because the transport may have sent an earlier copy that was accepted.
+                return core.step(.peerFailed(peer, batch: batch, reached: true))
+            }
+            let envelope = status == 200 ? try? Envelope(decoding: body) : nil
+            if let envelope { clocks.observeClock(of: envelope) }
+            core.step(.peerResponded(peer, batch: batch, envelope))
+        case .failed(let peer, let batch, let reason, let reached):
+            // Log only TLS errors, which libcurl always marks with "SSL". Other failures are already visible
+            // in the members' status.
+            if reason.contains("SSL") { validator.warn(of: peer, "can't be reached: \(reason)") }
+            membership.relocate(peer)
+            core.step(.peerFailed(peer, batch: batch, reached: reached))
+        case .fetched(let id, let offset, let bytes, let isLast):
+            core.step(.fetched(id: id, offset: offset, bytes: bytes, isLast: isLast))
+        case .fetchFailed(let id, let reason):
+            report(.warning("cannot fetch a snapshot: \(reason)"))
+            core.step(.fetchFailed(id: id))
+        }
+    }
+}

@@ -1,0 +1,122 @@
+import Consensus
+import HTTP
+import JSON
+import NodeCore
+import NodeServices
+import NodeSettings
+import PeerTransport
+package import Primitives
+package import Replication
+import Wire
+
+/// Sends the replica's messages to peers, either in HTTP requests or in the responses to the peers' own
+/// requests.
+package final class PeerSender: EnvironmentAccess {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let metrics: NodeMetrics
+    private let peerChannel: any PeerChannel
+    private let lagTracker: ReplicaLagTracker
+    private let clocks: ClockService
+    private let explainer: WriteExplainer
+    private let injector: FaultInjector?
+    /// This node's status (lagging nodes and resource shortages), which is sent in the query string of each
+    /// peer request.
+    private var statusQuery = ""
+    private var nextStatusAt = Instant.zero
+
+    init(services: RequestServices, injector: FaultInjector?) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        metrics = services.metrics
+        peerChannel = services.peerChannel
+        lagTracker = services.lagTracker
+        clocks = services.clocks
+        explainer = services.explainer
+        self.injector = injector
+    }
+
+    /// Queues a message for a peer.
+    package func send(_ message: PeerMessage, to peer: NodeID) {
+        core.node.send(message, to: peer, at: now, wall: wall)
+    }
+
+    func post(_ envelope: Envelope) {
+        recordForwards(envelope)
+        if let injector, !injector.allowsSending(envelope, transmit: self.transmit) { return }
+        transmit(envelope)
+    }
+
+    /// Passes a batch of messages for one peer to the transport.
+    func transmit(_ envelope: Envelope) {
+        var envelope = envelope
+        envelope.clock = clocks.departure()
+        let body = envelope.encode()
+        metrics.recordPeerBytes(body.count)
+        guard let member = memberList.member(envelope.to) else { return }
+        let url = member.url + "/peer/messages" + (statusQuery.isEmpty ? "" : "?" + statusQuery)
+        if !peerChannel.post(.send(peer: member.id, batch: envelope.batch, url: url, body: body)) {
+            core.step(.peerFailed(member.id, batch: envelope.batch, reached: false))
+        }
+    }
+
+    private func recordForwards(_ envelope: Envelope) {
+        for case .forward(let forward) in envelope.messages {
+            metrics.recordForwarded(forward.commands.count)
+            explainer.recordForward(forward)
+        }
+    }
+
+    func respond(_ request: PeerRequestID, _ envelope: Envelope, wantsJSON: Bool) {
+        recordForwards(envelope)
+        var envelope = envelope
+        // If an injected fault delays the messages, this response goes out empty and they may be sent later
+        // in a separate request.
+        if let injector, !envelope.messages.isEmpty,
+            !injector.allowsSending(envelope, transmit: self.transmit)
+        {
+            envelope.messages = []
+        }
+        if !envelope.messages.isEmpty { envelope.clock = clocks.departure() }
+        var response = Response(status: 204)
+        if wantsJSON {
+            response = Response(
+                status: 200, contentType: "application/json", body: envelope.json.serialized(pretty: true))
+        } else if !envelope.messages.isEmpty {
+            response = Response(
+                status: 200, contentType: "application/x-parley-frames", body: envelope.encode())
+        }
+        transport.respond(to: RequestHandle(request), response)
+    }
+
+    /// Sends an empty message batch, so that the peer receives this node's headers. Each new peer gets one,
+    /// because followers rarely contact each other otherwise.
+    package func greet(_ peer: NodeID) { post(core.node.envelope([], 0, to: peer)) }
+
+    /// Updates the status (lagging nodes and resource shortages) that is sent to peers. Only requests carry
+    /// it, but many peer messages travel in responses, so this also sends extra requests.
+    func publishStatus(clusterShortage: ResourcePressure?, ownShortage: ResourcePressure?) {
+        let raft = core.raft
+        let isLeader = raft.role == .leader
+        let copies = lagTracker.refresh()
+        // The leader reports why it rejects writes. Other nodes report their own resource pressure.
+        let shortage = isLeader ? clusterShortage : ownShortage
+        // Report only this node's own observations. If nodes relayed each other's reports, those would
+        // circulate forever.
+        let hasVote = core.eligibility.bootstrap == nil
+        let lagging = hasVote ? copies.lagging : copies.lagging.union([memberList.localID])
+        let previous = statusQuery
+        statusQuery = [
+            shortage?.query, lagging.isEmpty ? nil : ReplicaLagMonitor.queryParameter(for: lagging),
+        ]
+        .compactMap { $0 }.joined(separator: "&")
+        // When there is no longer anything to report, the empty status is sent once.
+        guard statusQuery.isEmpty ? !previous.isEmpty : previous.isEmpty || now >= nextStatusAt else {
+            return
+        }
+        nextStatusAt = now + .milliseconds(500)
+        for peer in memberList.peers where isLeader || !hasVote || peer.id == raft.leader { greet(peer.id) }
+    }
+}

@@ -1,0 +1,180 @@
+import API
+import Consensus
+import Diagnostics
+package import HTTP
+import NodeCore
+package import NodeServices
+import NodeSettings
+import PeerAuthentication
+package import Primitives
+import Store
+
+/// Checks that a peer's request is addressed to this node and has the same history ID (the cluster's random
+/// identity, which changes on restore). Also logs problems with peers.
+package final class PeerValidator: EnvironmentAccess {
+    /// The text in a rejection that tells the sender that the two nodes have different history IDs (come from
+    /// different bootstraps or restores).
+    private static let foreignHistory = "has another history"
+    /// The text in a rejection that tells the sender that it was removed from the cluster.
+    static let removalMessage = "was removed from the cluster"
+    /// The query string of a removal notice.
+    static let removalQuery = "removed"
+
+    package let environment: NodeEnvironment
+    private let gate: ConnectionAdmission
+    private let core: ReplicaCore
+    private let responder: Responder
+    /// The last warning logged about each peer.
+    private var warnings: [NodeID: (text: String, loggedAt: Instant)] = [:]
+    /// For each peer that keeps responding with 403, the times of the first and the latest such response.
+    private var rejections: [NodeID: (first: Instant, last: Instant)] = [:]
+    /// The last non-member that contacted this node from another bootstrap or restore of the cluster.
+    private var foreignCaller: (url: String, calledAt: Instant)?
+
+    init(services: RequestServices) {
+        environment = services.environment
+        gate = services.gate
+        core = services.core
+        responder = services.responder
+    }
+
+    /// The query string that carries this node's history ID (the cluster's random identity) in a request to a
+    /// peer. Earlier releases ignore it.
+    package var historyQuery: String { "?history=\(core.keyspace.history)" }
+
+    /// Rejects a request whose sender has a different history ID (comes from another bootstrap or restore).
+    /// Returns true if the request was rejected.
+    package func rejectsHistory(of request: Request, from peer: NodeID, on handle: RequestHandle) -> Bool {
+        guard let stamp = request.peerParameter("history").flatMap({ HistoryStamp($0) }),
+            core.node.rejects(stamp, of: peer)
+        else { return false }
+        rejectForeignHistory(request, from: peer, on: handle)
+        return true
+    }
+
+    func rejectForeignHistory(_ request: Request, from peer: NodeID, on handle: RequestHandle) {
+        warnOfForeignHistory(of: peer)
+        if memberList.member(peer) == nil,
+            let url = request.fieldText("parley-peer-url").flatMap({ ClusterMember.normalised(url: $0) })
+        {
+            if foreignCallerStats.isEmpty {
+                report(
+                    .warning(
+                        """
+                        \(url) counts this node as a member of a cluster with another history (another \
+                        bootstrap or restore)
+                        """
+                    ))
+            }
+            foreignCaller = (url, now)
+        }
+        let detail =
+            "node \(memberList.localID) \(Self.foreignHistory): \(core.keyspace.history)"
+        responder.rejectPeer(handle, .misdirectedHost, detail)
+    }
+
+    /// Whether a peer rejected a request because this node comes from another bootstrap or restore. If so,
+    /// the rejection is recorded.
+    package func isHistoryRejected(_ status: Int, _ body: [UInt8], by peer: NodeID) -> Bool {
+        guard status == 421, String(decoding: body, as: UTF8.self).contains(Self.foreignHistory) else {
+            return false
+        }
+        core.node.recordForeignHistory(of: peer)
+        warnOfForeignHistory(of: peer)
+        return true
+    }
+
+    /// The `parley doctor` check that reports a non-member with a different history ID (from another
+    /// bootstrap or restore) while it keeps contacting this node.
+    var foreignCallerStats: [any DiagnosticCheck] {
+        guard let caller = foreignCaller, now - caller.calledAt < .seconds(10) else { return [] }
+        return [ForeignCallerStats(url: caller.url)]
+    }
+
+    private func warnOfForeignHistory(of peer: NodeID) {
+        // Warn only about members. Any client can claim any node ID, which would let the table of warnings
+        // grow without bound.
+        guard memberList.member(peer) != nil else { return }
+        warn(
+            of: peer,
+            "has data of another bootstrap or restore than this node, so the two nodes exchange no "
+                + "messages; run parley doctor for advice")
+    }
+
+    /// Returns the body of a status query to a peer. The body names the recipient, so that no other node
+    /// responds.
+    package func queryBody(from sender: NodeID, to receiver: NodeID) -> [UInt8] {
+        Array("\(memberList.cluster) \(receiver) \(sender)".utf8)
+    }
+
+    /// Returns the sender of a peer's status query, if this node is its recipient.
+    package func sender(in request: Request) -> NodeID? {
+        // The sender's ID is the last field.
+        let number = String(decoding: request.body, as: UTF8.self).split(separator: " ").last
+        let id = number.flatMap { UInt64($0) }.map { NodeID($0) } ?? .zero
+        return request.body.elementsEqual(queryBody(from: id, to: memberList.localID)) ? id : nil
+    }
+
+    /// Returns the sender of a status query from a restored cluster that lists this sole voter as a member.
+    /// The query's cluster ID is ignored, because a restore may rename the cluster.
+    package func restoredSender(in request: Request) -> NodeID? {
+        let fields = String(decoding: request.body, as: UTF8.self).split(separator: " ")
+        guard fields.count == 3, fields[1] == "\(memberList.localID)",
+            request.peerParameter("history").flatMap({ HistoryStamp($0) })?.origin != nil,
+            core.raft.configuration.voters == [memberList.localID]
+        else { return nil }
+        return UInt64(fields[2]).map { NodeID($0) }
+    }
+
+    /// Whether a response reports that this node was removed.
+    func indicatesRemoval(_ status: Int, _ body: [UInt8]) -> Bool {
+        status == 421
+            && String(decoding: body, as: UTF8.self).contains(
+                "node \(memberList.localID) \(Self.removalMessage)")
+    }
+
+    /// Records another member's report that this node was removed. The node stops campaigning.
+    func recordRemoval(by peer: NodeID) {
+        guard !core.isRemoved else { return }
+        core.node.handleRemoval(reportedBy: peer, at: now, wall: logTime)
+        guard !policy.isMovable else { return }
+        report(
+            .warning(
+                "this node was removed from the cluster, according to \(name(of: peer)): stop it, and "
+                    + "empty its data directory before it joins again"))
+    }
+
+    /// Handles a 403 response from a peer. Such responses are normal just after startup, until this node has
+    /// received the peer secret.
+    func recordRejection(by peer: NodeID) {
+        gate.keyring.compare(with: name(of: peer))
+        rejections = rejections.filter { now - $0.value.last < .seconds(3) }
+        let first = rejections[peer]?.first ?? now
+        rejections[peer] = (first, now)
+        guard now - first > .seconds(1) else { return }
+        let causes =
+            !configuration.clusterKeys.isEmpty || configuration.tls != nil
+            ? "the cluster keys differ, this node's certificate is not that of a node, or " : ""
+        warn(
+            of: peer,
+            "rejected messages with status 403: \(causes)the two nodes can't exchange the peer secret, "
+                + "because one does not list the other as a member or is not reachable at its member URL; "
+                + "if the rejected node is left over from before a restore, stop it; if it is a member, copy "
+                + "the file peer-secret to it from a working node and restart it")
+    }
+
+    /// Logs a problem with a peer. The same warning is repeated at most every 30 seconds.
+    func warn(of peer: NodeID, _ warning: String) {
+        if let last = warnings[peer], last.text == warning, now - last.loggedAt < .seconds(30) { return }
+        warnings[peer] = (warning, now)
+        report(.warning("\(name(of: peer)) \(warning)"))
+    }
+}
+
+extension Request {
+    /// The value of the only query parameter of a peer request, if it has this name.
+    package func peerParameter(_ name: String) -> String? {
+        guard query.starts(with: "\(name)=".utf8) else { return nil }
+        return String(decoding: query.dropFirst(name.utf8.count + 1), as: UTF8.self)
+    }
+}

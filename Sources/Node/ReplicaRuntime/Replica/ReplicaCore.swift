@@ -1,0 +1,110 @@
+package import API
+public import Consensus
+public import NodeCore
+import NodeSettings
+import Platform
+package import Primitives
+public import Replication
+public import Store
+import TLS
+
+/// The replica's state machine and the requests that wait for it: the part of a ``HostedReplica`` that
+/// components share.
+@usableFromInline package final class ReplicaCore: EnvironmentAccess {
+    @usableFromInline package let environment: NodeEnvironment
+    /// The node's state machine. Never assign it to a variable on a hot path, because the copy retains every
+    /// buffer of the store.
+    @usableFromInline package var node: Node
+    /// Whether this node may vote yet, and the state of the startup checks that decide this.
+    package var eligibility: VoteEligibility
+    package var pending = RequestTable()
+    package var leaderHint: ResponseContext.Leader?
+    package var leaderSince: WallTime?
+    /// Why client requests are rejected; nil while the node is in service. Updated from `node.outOfService`
+    /// at the end of each event loop iteration.
+    package var outOfService: OutOfService?
+    /// Nil for the root replica, which has an allowance of its own.
+    package let sharedAllowance: SharedAllowance?
+    private var requestIDs: RequestIDGenerator
+
+    package init(
+        environment: NodeEnvironment, replica: consuming Replica, eligibility: VoteEligibility, seed: UInt64
+    ) {
+        self.environment = environment
+        self.eligibility = eligibility
+        sharedAllowance =
+            environment.policy.sharesBudgets
+            ? SharedAllowance(account: environment.account, pendingLimit: replica.limits.pendingBytes) : nil
+        node = Node(
+            cluster: environment.memberList.cluster, peers: environment.memberList.peers.map(\.id),
+            replica: replica,
+            incarnation: Entropy.seed())
+        requestIDs = RequestIDGenerator(seed: seed)
+    }
+
+    // These are inlined, so that reading one field does not copy the whole value.
+    @inlinable @inline(__always) package var keyspace: Keyspace { node.replica.keyspace }
+    @inlinable @inline(__always) package var raft: Raft { node.replica.raft }
+
+    /// When the replica was last known to be up to date.
+    package var currentAsOf: Instant? { node.replica.currentAsOf }
+    package var isRemoved: Bool { node.isRemoved }
+
+    /// Passes an event to the node. The resulting effects are performed at the end of the event loop
+    /// iteration.
+    package func step(_ event: NodeEvent) {
+        guard let sharedAllowance else { return node.step(event, at: now, wall: logTime) }
+        sharedAllowance.meter(&node) { $0.step(event, at: now, wall: logTime) }
+    }
+
+    /// Rules out a bootstrap, because the replica's group is known to exist.
+    package func assumeBootstrapped() { eligibility.assumeBootstrapped(&node) }
+
+    var deadline: Instant { Self.deadline(of: &node) }
+
+    /// Passed `inout`, because reading the property would copy the node.
+    private static func deadline(of node: inout Node) -> Instant { node.deadline }
+
+    package var isLeader: Bool { Self.isLeader(&node) }
+    private static func isLeader(_ node: inout Node) -> Bool { node.replica.raft.role == .leader }
+
+    /// Whether this node leads, and has committed an entry of its term.
+    package var isReady: Bool { Self.isReady(&node) }
+    private static func isReady(_ node: inout Node) -> Bool { node.replica.raft.isReady }
+
+    var commitIndex: LogIndex { Self.commitIndex(&node) }
+    private static func commitIndex(_ node: inout Node) -> LogIndex { node.replica.raft.commit }
+
+    package var isUnconfirmed: Bool { Self.isUnconfirmed(&node, at: now) }
+
+    private static func isUnconfirmed(_ node: inout Node, at now: Instant) -> Bool {
+        node.replica.raft.isUnconfirmed(at: now)
+    }
+
+    package func nextRequestID() -> RequestID { requestIDs.next(at: wall) }
+
+    /// Returns the node state that every response includes.
+    package func responseContext() -> ResponseContext {
+        ResponseContext(
+            revision: node.replica.keyspace.revision, term: node.replica.raft.term, leader: leaderHint)
+    }
+
+    /// The time since this node was last known to be up to date, in milliseconds; nil if it has not been up
+    /// to date since it started.
+    package var lagMilliseconds: Int64? { node.replica.currentAsOf.map { max(0, (now - $0).milliseconds) } }
+
+    /// Whether clients need a token, a password or a certificate.
+    package var requiresCredentials: Bool {
+        node.replica.keyspace.access.isEnabled || configuration.tls?.clientAuthorities != nil
+    }
+
+    /// Why the node has no vote; nil if it has one.
+    package var missingVote: String? { eligibility.abstentionReason { name(of: $0) } }
+
+    /// Returns a function that maps the ID of a replicated timer, such as a lease's expiry, to its remaining
+    /// time on this node's clock.
+    package func timeLeft() -> @Sendable (UInt64) -> Int64? {
+        let (queue, now) = (node.replica.timers, now)
+        return { queue.timeLeft(on: $0, at: now)?.milliseconds }
+    }
+}

@@ -1,0 +1,140 @@
+import API
+import DiskIO
+import HTTP
+import NodeCore
+import NodeServices
+import NodeSettings
+import PeerTransport
+import Primitives
+
+/// Polls the peers at startup to learn whether the cluster is new, and whether this node's data directory is
+/// older than the peers remember. `VoteEligibility` decides whether the node may vote; this class performs
+/// the I/O.
+package final class VoteEligibilityCheck: LoopComponent {
+    /// The route at which a node that has just started polls its peers.
+    package static let path = "/peer/standing"
+    /// Peer requests numbered from this value on are startup polls. Lower numbers are used for other
+    /// requests, such as batches of Raft messages.
+    private static let firstQueryNumber: UInt64 = 1 << 62
+
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let peerChannel: any PeerChannel
+    private let responder: Responder
+    private let validator: PeerValidator
+    private let peerSender: PeerSender
+    private let formatLevels: FormatLevelManager
+    /// When to next log why the node has no vote.
+    private var nextWarning = Instant.never
+
+    init(
+        services: RequestServices, validator: PeerValidator, peerSender: PeerSender,
+        formatLevels: FormatLevelManager
+    ) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        peerChannel = services.peerChannel
+        responder = services.responder
+        self.validator = validator
+        self.peerSender = peerSender
+        self.formatLevels = formatLevels
+    }
+
+    package func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in
+            core.eligibility.isSettled ? .never : core.eligibility.deadline(of: core.node)
+        }
+        scheduler.on(.timers) { [self] in if !core.eligibility.isSettled { advance() } }
+    }
+
+    private func advance() {
+        for (peer, number) in core.eligibility.dueQueries(at: now) {
+            guard let member = memberList.member(peer) else { continue }
+            let url = member.url + Self.path + validator.historyQuery
+            _ = peerChannel.post(
+                .send(
+                    peer: peer, batch: Self.firstQueryNumber | number, url: url,
+                    body: validator.queryBody(from: memberList.localID, to: peer)))
+        }
+        log(
+            core.eligibility.progress(
+                &core.node, at: now, wall: logTime, directory: configuration.dataDirectory, on: PosixDisk()))
+        guard let missingVote = core.missingVote else { return }
+        if nextWarning == .never { nextWarning = now + .seconds(3) }
+        if now >= nextWarning {
+            nextWarning = now + .seconds(30)
+            report(.warning("this node has no vote yet: \(missingVote)"))
+        }
+    }
+
+    private func log(_ event: VoteEligibility.Change?) {
+        switch event {
+        case .rejoins(isOldCopy: true):
+            report(
+                .warning(
+                    "the data directory is an older copy: peers remember a later state of this node, "
+                        + "which has no vote until it has caught up"))
+        case .rejoins(isOldCopy: false):
+            report(
+                .warning(
+                    "the data directory is new, but the cluster is not: this node has no vote until it "
+                        + "has caught up"))
+        case .rejoined: report(policy.rejoinEvent)
+        case .failed(let error): report(.warning("can't persist whether the node may vote: \(error)"))
+        case nil: break
+        }
+    }
+
+    /// Responds to the poll of a member that has just started.
+    func respondToQuery(_ request: Request, on handle: RequestHandle) {
+        let id = validator.sender(in: request)
+        if let id, validator.rejectsHistory(of: request, from: id, on: handle) { return }
+        if let id, core.node.replica.hasRemoved(id) {
+            return responder.rejectPeer(
+                handle, .misdirectedHost, "node \(id) \(PeerValidator.removalMessage)")
+        }
+        guard let peer = memberList.peers.first(where: { $0.id == id }) else {
+            return responder.rejectPeer(
+                handle, .misdirectedHost,
+                "the request is for another node; this node's ID is \(memberList.localID)")
+        }
+        // The peer reports a different URL, so it may have moved. Record the new URL, to be tried if the old
+        // one stops responding.
+        if let url = request.fieldText("parley-peer-url"), url != memberList.member(peer.id)?.url {
+            environment.memberList.announce(url, for: peer.id)
+            peerSender.greet(peer.id)
+        }
+        let reply = core.eligibility.stateReply(of: core.node, for: peer.id)
+        let response = Response(status: 200, contentType: "text/plain", body: reply.encode())
+        transport.respond(to: handle, response)
+    }
+
+    /// Handles a transport report if it belongs to a startup poll, and returns whether it did.
+    func handleReport(_ event: PeerReport) -> Bool {
+        switch event {
+        case .responded(let peer, let batch, let status, let body) where batch >= Self.firstQueryNumber:
+            var reply = status == 200 ? PeerStateReply(decoding: body) : nil
+            if PeerRouter.isUnknownRoute(status, body) {
+                reply = .unsupported
+                formatLevels.recordLegacyPeer()
+            }
+            recordReply(reply, to: batch, from: peer)
+            if !validator.isHistoryRejected(status, body, by: peer), validator.indicatesRemoval(status, body)
+            {
+                validator.recordRemoval(by: peer)
+            }
+        case .failed(let peer, let batch, _, _) where batch >= Self.firstQueryNumber:
+            recordReply(nil, to: batch, from: peer)
+        default: return false
+        }
+        return true
+    }
+
+    private func recordReply(_ reply: PeerStateReply?, to batch: UInt64, from peer: NodeID) {
+        log(
+            core.eligibility.handle(
+                reply, to: batch ^ Self.firstQueryNumber, from: peer, &core.node, at: now, wall: logTime))
+    }
+}

@@ -1,0 +1,206 @@
+import API
+import Admission
+import HTTP
+import NodeServices
+import Primitives
+import Store
+
+/// Completes requests for locks, queues and the like, which may wait in the replicated state or be retried
+/// until there is work.
+final class CoordinationHandler: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: InFlightRequests
+    private let waiters: Waiters
+    private let outbox: Outbox
+    private let tracer: RequestTracer
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let submitter: CommandSubmitter
+    private let explainer: WriteExplainer
+    private let rateLimits: RequestAccounts
+    private let staleness: StalenessPolicy
+    private let longPolls: LongPollManager
+    private let holds: HoldManager
+
+    init(
+        services: RequestServices, staleness: StalenessPolicy, longPolls: LongPollManager, holds: HoldManager
+    ) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        waiters = services.waiters
+        outbox = services.outbox
+        tracer = services.tracer
+        responder = services.responder
+        permissions = services.permissions
+        submitter = services.submitter
+        explainer = services.explainer
+        rateLimits = services.rateLimits
+        self.staleness = staleness
+        self.longPolls = longPolls
+        self.holds = holds
+    }
+
+    /// Fails a request that is queued in the replicated state, for example for a lock.
+    func abort(_ waiter: Waiter, request: RequestID, plan: WritePlan) {
+        // Such a waiter never times out, so it is aborted only when the node shuts down.
+        longPolls.cancel(waiter)
+        let code = plan.idempotencyKey == nil ? ProblemCode.shuttingDown : .outcomeUnknown
+        responder.reject(waiter.handle, code, plan.traits, requestID: request)
+    }
+
+    /// Ends a request that waited for work and got none.
+    func timeOut(_ waiter: Waiter, plan: WritePlan) {
+        if let outage = staleness.outage(maxLag: .zero) { return longPolls.fail(waiter, outage) }
+        transport.watch(waiter.handle, false)
+        guard let outcome = plan.retry?.emptyOutcome else { return }
+        responder.send(
+            waiter.handle,
+            responder.api.render(write: plan, outcome: outcome, context: core.responseContext()))
+    }
+
+    /// Handles a coordination command, such as a lock request, that was applied successfully. The request may
+    /// have to keep waiting. If its client has disconnected, the acquired resource is released.
+    func finish(
+        _ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle
+    ) {
+        guard transport.isWaiting(handle) else {
+            waiters.finishRetry(handle)
+            return releaseUnclaimed(plan, id, outcome)
+        }
+        if parkForRetry(plan, outcome, on: handle) { return }
+        if outcome.isWaiting { return wait(for: id, plan, on: handle) }
+        if let message = plan.message,
+            let (record, deliveries) = responder.api.record(
+                of: plan, id: id, outcome: outcome, at: wall)
+        {
+            outbox.add(record, deliveries, by: permissions.user(on: handle))
+            if message.wait != nil { return longPolls.awaitDelivery(of: id, message, on: handle) }
+        }
+        let context = explainer.writeContext(plan, id)
+        let response = responder.api.render(write: plan, outcome: outcome, context: context)
+        guard plan.hold != nil, let lease = holds.heldLease(outcome), response.status < 300 else {
+            return responder.send(handle, response)
+        }
+        holds.begin(lease, plan, id, on: handle, response, HeldMember(outcome))
+    }
+
+    /// Releases the resource that a client acquired, if the client disconnected before the response. A client
+    /// with an idempotency key keeps the resource, because it may retry.
+    private func releaseUnclaimed(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome) {
+        guard plan.idempotencyKey == nil else { return }
+        if submitter.isHeld(by: id) { return submitter.abandon(id) }
+        // Do not revoke a lease that the request only renewed. It may be another user's, and the disconnected
+        // caller's permissions are no longer known. In a namespace, a relay may have repeated it at another
+        // replica.
+        if case .coordinated(.lease(.renewed)) = outcome,
+            core.keyspace.access.isEnabled || policy.isMovable
+        {
+            return
+        }
+        guard plan.hold?.revokesOnDisconnect == true, let lease = holds.heldLease(outcome) else { return }
+        submitter.submitInternal(.act(AnyAction(RevokeLease(id: lease.id))))
+    }
+
+    /// Makes a client wait for a request that is queued in the replicated state, for example for a lock. If
+    /// the client is retrying (`isRepeat`), `request` is the ID of its original request.
+    func wait(
+        for request: RequestID, _ plan: WritePlan, on handle: RequestHandle, isRepeat: Bool = false
+    ) {
+        guard transport.isWaiting(handle) else { return }
+        guard rateLimits.mayBegin(.waiter, on: handle, plan.traits) else {
+            // Give up the request's queue position, unless it has an idempotency key with which the client
+            // can retry and keep that position.
+            if plan.idempotencyKey == nil { submitter.abandon(request) }
+            return
+        }
+        waiters.insert(
+            Waiter(
+                handle: handle, cause: .completion(of: request, plan, isRepeat: isRepeat), deadline: .never))
+        tracer.markParked(handle)
+        transport.watch(handle)
+    }
+
+    /// Responds to the clients of a queued request that has completed.
+    func settle(_ id: RequestID, _ outcome: Outcome) {
+        for waiter in waiters.take(endOf: id) {
+            guard case .completion(_, let plan, let isRepeat) = waiter.cause else { continue }
+            longPolls.dropIfSilent(waiter.handle)
+            transport.watch(waiter.handle, false)
+            finish(
+                plan, id, isRepeat ? .replayed(outcome, original: id) : outcome, on: waiter.handle)
+        }
+    }
+
+    /// Checks the queued requests after a snapshot replaced the state, because some may have completed
+    /// unnoticed.
+    func stateReplaced() {
+        for request in waiters.requests {
+            switch core.keyspace.lockOutcome(of: request) {
+            case .waiting: continue
+            case .granted(let grant): settle(request, .coordinated(.lock(.granted(grant))))
+            default:
+                // The request's outcome is no longer in the state. A client that waited at a barrier can
+                // learn the barrier's status by repeating its request.
+                for waiter in waiters.take(endOf: request) {
+                    guard case .completion(_, let plan, _) = waiter.cause else { continue }
+                    transport.watch(waiter.handle, false)
+                    responder.reject(waiter.handle, .outcomeUnknown, plan.traits, requestID: request)
+                }
+            }
+        }
+    }
+
+    /// Suspends a request that found no work, such as a receive on an empty or not yet created queue, so that
+    /// it is retried later. Returns whether it was suspended.
+    private func parkForRetry(_ plan: WritePlan, _ outcome: Outcome, on handle: RequestHandle) -> Bool {
+        guard let options = plan.retry else { return false }
+        guard outcome.isEmptyReceive || outcome.isMissingQueue else {
+            waiters.finishRetry(handle)
+            for row in plan.awaitedRows { retryOldest(at: row) }
+            return false
+        }
+        let start = inFlight[handle]?.startedAt ?? now
+        let end = waiters.waitDeadline(of: handle, options, since: start)
+        guard now < end, !environment.isStopping, !waiters.isFull else { return false }
+        guard rateLimits.mayBegin(.waiter, on: handle, plan.traits) else {
+            waiters.finishRetry(handle)
+            return true
+        }
+        waiters.insert(Waiter(handle: handle, cause: .retry(plan), deadline: end))
+        tracer.markParked(handle)
+        transport.watch(handle)
+        return true
+    }
+
+    /// Called when a request is rejected. If it was the retry of a waiting request, delays the next waiter's
+    /// retry, which would probably be rejected for the same reason (no leader, or overload).
+    func endAttempt(_ plan: WritePlan, on handle: RequestHandle) {
+        guard waiters.finishRetry(handle) else { return }
+        for row in plan.awaitedRows { waiters.postpone(row, to: now + .milliseconds(100)) }
+    }
+
+    /// Retries the oldest request that waits on the resource `row`, such as a queue. Each change of the
+    /// resource triggers one retry, and each successful retry triggers the next.
+    func retryOldest(at row: RowKey) {
+        guard !waiters.isEmpty, waiters.has(.row(row)) else { return }
+        let keyspace = core.keyspace
+        guard keyspace.mayHaveWork(at: row) else { return }
+        var oldest: (handle: RequestHandle, plan: WritePlan)?
+        repeat {
+            oldest = waiters.takeOldest(at: row, asOf: keyspace.appliedIndex) {
+                $0.retryMaySucceed(in: keyspace)
+            }
+        } while oldest.map { longPolls.dropIfSilent($0.handle) } ?? false
+        guard let (handle, plan) = oldest else { return }
+        let id = core.nextRequestID()
+        inFlight.record(id, on: handle)
+        submitter.submit(
+            plan.operation(at: core.keyspace.revision),
+            token: core.pending.insert(.write(handle, plan)), id: id,
+            deadline: now + plan.timeout, idempotencyKey: plan.idempotencyKey, on: handle)
+    }
+}

@@ -1,0 +1,86 @@
+// Information about the client requests in flight, for metrics and the audit log.
+package import API
+package import Admission
+import HTTP
+package import HTTPServer
+package import NodeServices
+package import Primitives
+package import Store
+import TLS
+
+extension ClientInfo {
+    package init(_ connection: ConnectionInfo) {
+        self.init(
+            address: connection.address, isEncrypted: connection.isEncrypted,
+            certificateName: connection.certificate?.name, isNode: connection.certificate?.isNode == true)
+    }
+}
+
+/// The ticket of a request on the native port. It is concluded when its response starts or its client
+/// disconnects.
+package final class InFlightRequest: Ticket {
+    var audited: AuditedRequest { didSet { isMutating = audited.isMutating } }
+    let startedAt: Instant
+    /// The request ID of a write.
+    var id: RequestID?
+    fileprivate var generation: UInt32 = 0
+    /// The request without its body. It is kept while authentication is off, so that its credentials can be
+    /// checked if authentication is enabled.
+    private(set) var head: Request?
+    /// The extra permissions needed to keep receiving this response if authentication is enabled later. They
+    /// are needed because the response began without filtering by permission.
+    var unfilteredPermissions: [RequiredPermission] = []
+
+    package init(audited: AuditedRequest, connectionInfo: ConnectionInfo, startedAt: Instant) {
+        let isMutating: Bool = audited.isMutating
+        self.audited = audited
+        self.startedAt = startedAt
+        super.init(client: ClientInfo(connectionInfo))
+        self.isMutating = isMutating
+    }
+
+    func keepHead(of request: Request) {
+        head = request
+        head?.body = []
+    }
+}
+
+/// The request in flight on each connection. Stored in an array indexed by connection slot for speed, because
+/// every request accesses it twice.
+package final class InFlightRequests {
+    private var bySlot: [InFlightRequest?] = []
+
+    /// The request in flight on a connection.
+    subscript(handle: RequestHandle) -> InFlightRequest? {
+        last(on: handle).flatMap { $0.isConcluded ? nil : $0 }
+    }
+
+    /// Returns the request with this handle even if its response has already begun, as with an open stream.
+    func last(on handle: RequestHandle) -> InFlightRequest? {
+        let slot = Int(handle.slot)
+        guard slot < bySlot.count, let request = bySlot[slot], request.generation == handle.generation else {
+            return nil
+        }
+        return request
+    }
+
+    package func begin(_ request: InFlightRequest, on handle: RequestHandle) {
+        let slot = Int(handle.slot)
+        while bySlot.count <= slot { bySlot.append(nil) }
+        request.generation = handle.generation
+        bySlot[slot] = request
+    }
+
+    /// The last request in each connection slot, with its handle. The connection may have closed since.
+    package var all: [(RequestHandle, InFlightRequest)] {
+        bySlot.enumerated().compactMap { slot, request in
+            request.map { (RequestHandle(slot: UInt32(slot), generation: $0.generation), $0) }
+        }
+    }
+
+    /// Returns a request's authenticated caller.
+    package func caller(on handle: RequestHandle) -> ResolvedPrincipal? { last(on: handle)?.caller }
+
+    /// Records a write's request ID.
+    func record(_ id: RequestID, on handle: RequestHandle) { last(on: handle)?.id = id }
+}

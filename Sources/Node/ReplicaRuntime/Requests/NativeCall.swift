@@ -1,0 +1,39 @@
+import API
+import Admission
+import HTTP
+import NodeServices
+import Primitives
+import Store
+
+/// Describes a routed request of the native API to admission.
+struct NativeCall: CallDescription {
+    let request: Request
+    var plan: Plan
+    let route: RouteIndex?
+    let handle: RequestHandle
+    let record: InFlightRequest
+    let api: HTTPAPI
+    /// Unowned, because a call waits in the replica's own table.
+    unowned let core: ReplicaCore
+
+    var ticket: Ticket { record }
+    var identityRule: IdentityRule { HTTPAPI.identityRule(request.method, route) }
+    var exposure: Exposure { identityRule == .never ? .nothing : plan.isNodeStatus ? .nodeStatus : .data }
+    var size: Int { request.body.count }
+    var declaredClass: CallClass { route == nil ? .ordinary : api.declaredClass(of: request) }
+    var operation: Store.Operation? { api.operation(of: request) }
+    var isDiagnostic: Bool { plan.isDiagnostic }
+    var credentials: Credentials { route.map { api.credentials(of: request, on: $0) } ?? .none }
+    var readinessTimeout: Instant.TimeAmount { route.map { api.timeout(of: request, on: $0) } ?? .zero }
+
+    var cacheableToken: (slot: Int, text: ArraySlice<UInt8>)? {
+        request.field("authorization").map { (Int(handle.slot), $0) }
+    }
+
+    var permissions: [RequiredPermission] {
+        guard let route else { return [] }
+        return api.requiredPermissions(of: request, plan, on: route) {
+            core.keyspace.task($0)?.kind
+        } ?? []
+    }
+}

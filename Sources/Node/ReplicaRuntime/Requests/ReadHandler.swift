@@ -1,0 +1,315 @@
+import API
+import Admission
+import HTTP
+import NodeCore
+import NodeServices
+import Platform
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+
+/// Serves reads and long polls. Large responses are rendered on another thread.
+final class ReadHandler: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: InFlightRequests
+    private let waiters: Waiters
+    private let buffers: ResponseBuffers
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let staleness: StalenessPolicy
+    private let longPolls: LongPollManager
+    private let streamer: StreamManager
+    private let watches: WatchManager
+    private let serviceStates: ServiceStateCache
+    private var longReads: LongReadScheduler
+    /// Reads that wait until the revision history is complete, at most one per connection.
+    private var historicalReads: [(handle: RequestHandle, plan: ReadPlan, deadline: Instant)] = []
+
+    init(
+        services: RequestServices, staleness: StalenessPolicy, longPolls: LongPollManager,
+        streamer: StreamManager, watches: WatchManager
+    ) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        waiters = services.waiters
+        longReads = LongReadScheduler(worker: services.queues.longReads)
+        buffers = services.buffers
+        responder = services.responder
+        permissions = services.permissions
+        self.staleness = staleness
+        self.longPolls = longPolls
+        self.streamer = streamer
+        self.watches = watches
+        serviceStates = ServiceStateCache(core: core)
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.deliver) { [self] in if !historicalReads.isEmpty { resumeHistoricalReads() } }
+    }
+
+    var hasBackgroundReads: Bool { !longReads.isIdle }
+
+    /// Resumes a long poll.
+    func resume(_ waiter: Waiter, plan: ReadPlan, isOver: Bool) {
+        let handle = waiter.handle
+        var context = readContext(consistency(plan.freshness))
+        if plan.traits.flags.contains(.explain) { context.explanation = explanation(ofReadOn: handle) }
+        switch render(plan, on: handle, context) {
+        case .wait where isOver: confirmUnchanged(plan, waiter)
+        case .wait: waiters.insert(waiter)
+        case .offload: renderInBackground(plan, on: handle, context, until: waiter.deadline, isFinal: false)
+        case let result: deliver(result, to: plan, on: handle)
+        }
+    }
+
+    /// Resumes a read that waits for a revision.
+    func resume(_ waiter: Waiter, plan: ReadPlan, revision: Revision, isOver: Bool) {
+        if core.keyspace.revision >= revision {
+            attempt(plan, on: waiter.handle, consistency: consistency(plan.freshness), since: now)
+        } else if isOver {
+            responder.reject(
+                waiter.handle, .tooStale, plan.traits, detail: notReached(revision), lag: core.lagMilliseconds
+            )
+        } else {
+            waiters.insert(waiter)
+        }
+    }
+
+    /// Handles a read whose read index could not be obtained.
+    func fail(_ plan: ReadPlan, on handle: RequestHandle, since start: Instant, _ code: ProblemCode) {
+        // A stale read can still be served. It needed the read index only to check whether the client's
+        // revision is ahead of the cluster.
+        if case .stale(nil, _) = plan.freshness.level {
+            return attempt(plan, on: handle, consistency: .stale, since: start)
+        }
+        responder.reject(handle, code, plan.traits)
+    }
+
+    private enum ReadPath { case now, later, never }
+
+    /// Decides whether a read is served from the local state now, after a ReadIndex round, or not at all.
+    private func readPath(
+        _ freshness: ReadConsistency, _ traits: RequestTraits, on handle: RequestHandle
+    ) -> ReadPath {
+        switch freshness.level {
+        case .linearizable where core.isRemoved:
+            responder.reject(
+                handle, .noLeader, traits,
+                detail: policy.removalDetail)
+            return .never
+        case .linearizable: return .later
+        case .stale(let maxLag, let orLinearizable):
+            guard let maxLag, !core.isLeader else { return .now }
+            var current = core.currentAsOf
+            if isPlanted(.oldCopyIsFresh), current == nil { current = environment.startedAt }
+            if let current, now - current <= maxLag { return .now }
+            if orLinearizable { return .later }
+            let reason =
+                """
+                no leader has confirmed this node's state since it started, so the node cannot tell how \
+                stale its data is
+                """
+            responder.reject(
+                handle, .tooStale, traits, detail: current == nil ? reason : nil, lag: core.lagMilliseconds)
+            return .never
+        }
+    }
+
+    func read(_ plan: ReadPlan, on handle: RequestHandle) {
+        switch readPath(plan.freshness, plan.traits, on: handle) {
+        case .now where plan.knownRevision <= core.keyspace.revision:
+            attempt(plan, on: handle, consistency: .stale, since: now)
+        case .now, .later:
+            let token = core.pending.insert(.read(handle, plan, since: now))
+            core.step(.read(token: token, deadline: now + plan.freshness.timeout))
+        case .never: break
+        }
+    }
+
+    /// Responds to a read, or makes it wait until its revision is reached or its key has changed.
+    func attempt(
+        _ plan: ReadPlan, on handle: RequestHandle, consistency: ResponseContext.Consistency,
+        since start: Instant,
+        readIndex: Instant.TimeAmount? = nil
+    ) {
+        if consistency == .stale, let wanted = plan.freshness.minRevision,
+            core.keyspace.revision < wanted
+        {
+            return longPolls.park(
+                handle, .revision(wanted, plan), until: start + plan.freshness.timeout, plan.traits)
+        }
+        var context = readContext(consistency)
+        if plan.target.showsTimers { context.timeLeft = core.timeLeft() }
+        if plan.traits.flags.contains(.explain) {
+            context.explanation = explanation(ofReadOn: handle, readIndex: readIndex)
+        }
+        respond(plan, on: handle, context, until: start + (plan.wait ?? .zero))
+    }
+
+    /// Responds to a read from the current state. A long poll waits for a change until `deadline`.
+    private func respond(
+        _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, until deadline: Instant
+    ) {
+        switch render(plan, on: handle, context) {
+        case .wait: longPolls.park(handle, .change(plan), until: deadline, plan.traits)
+        case .offload: renderInBackground(plan, on: handle, context, until: deadline, isFinal: false)
+        case let result: deliver(result, to: plan, on: handle)
+        }
+    }
+
+    /// Sends a read's result to the client. The result must be a response or a stream.
+    private func deliver(_ result: ReadResult, to plan: ReadPlan, on handle: RequestHandle) {
+        switch result {
+        case .response(let response) where !buffers.mayBuffer(response.body.count, on: handle):
+            let detail = "too many large responses are waiting for their clients (--memory-limit)"
+            responder.reject(handle, .overloaded, plan.traits, detail: detail)
+        case .response(let response): responder.send(handle, response)
+        case .stream(let head, let lines):
+            permissions.recordVisibleKeys(of: plan, on: handle)
+            responder.sendInParts(handle, head, .lines(lines))
+        case .watch(let head, let request): watches.begin(handle, head, request, plan)
+        case .lockWatch(let head, let watch):
+            staleness.set(maxLag: plan.freshness.maxLag, on: handle)
+            streamer.begin(
+                LockStateSource(
+                    watch.view, states: streamer.lockStates, bookmarks: bookmarks(watch.view.format)),
+                head, limit: watch.maxItems, wait: watch.wait, plan.traits, on: handle)
+        case .service(var head, let read):
+            guard let format = read.view.format else {
+                head.body = serviceStates.bytes(of: read.view)
+                return deliver(.response(head), to: plan, on: handle)
+            }
+            staleness.set(maxLag: plan.freshness.maxLag, on: handle)
+            streamer.begin(
+                ServiceStateSource(read.view, states: serviceStates, bookmarks: bookmarks(format)), head,
+                limit: read.maxItems, wait: read.wait, plan.traits, on: handle)
+        case .wait, .offload:
+            preconditionFailure(
+                "a read that must wait or be rendered in the background cannot be sent to the client yet")
+        }
+    }
+
+    private func bookmarks(_ format: WatchFormat) -> StateBookmarks {
+        StateBookmarks(format: format, core: core, staleness: staleness, api: responder.api)
+    }
+
+    /// For `?explain`: the time spent on ReadIndex, and the total so far.
+    private func explanation(
+        ofReadOn handle: RequestHandle, readIndex: Instant.TimeAmount? = nil
+    ) -> ResponseContext.Explanation {
+        var stages: [ResponseContext.Explanation.Stage] = []
+        if let readIndex { stages.append(.init(name: "readindex", duration: readIndex)) }
+        if let start = inFlight[handle]?.startedAt {
+            stages.append(.init(name: "total", duration: Clock.now() - start))
+        }
+        return .init(stages: stages)
+    }
+
+    private func readContext(_ consistency: ResponseContext.Consistency) -> ResponseContext {
+        var context = core.responseContext()
+        context.time = wall
+        context.consistency = consistency
+        if consistency == .stale {
+            context.lagMilliseconds = core.isReady ? 0 : core.lagMilliseconds
+        }
+        return context
+    }
+
+    func consistency(_ freshness: ReadConsistency) -> ResponseContext.Consistency {
+        freshness.level == .linearizable ? .linearizable : .stale
+    }
+
+    /// Renders the response to a read, filtered by the caller's current permissions.
+    private func render(
+        _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, isFinal: Bool = false
+    ) -> ReadResult {
+        // Passed `inout`, because reading the property would copy the state.
+        func render(from node: inout Node) -> ReadResult {
+            responder.api.render(
+                read: plan, keyspace: node.replica.keyspace, context: context, isFinal: isFinal)
+        }
+        guard let known = inFlight.caller(on: handle) else { return render(from: &core.node) }
+        // Check the caller's permissions again only if they may have changed since the request arrived, which
+        // is rare.
+        if !permissions.isCurrent(known), let rejection = permissions.rejection(on: handle) {
+            return .response(
+                responder.api.problem(HTTPAPI.problem(rejection), traits: plan.traits, context: context))
+        }
+        switch plan.target {
+        // The permission for the key was already checked, so nothing needs filtering.
+        case .key, .history: return render(from: &core.node)
+        default:
+            return responder.api.render(
+                read: plan, keyspace: permissions.visibleKeyspace(on: handle), context: context,
+                isFinal: isFinal)
+        }
+    }
+
+    /// Responds to the reads that waited for the revision history to be complete.
+    private func resumeHistoricalReads() {
+        guard core.keyspace.isHistoryComplete else { return }
+        for (handle, plan, deadline) in historicalReads where transport.isWaiting(handle) {
+            respond(plan, on: handle, readContext(consistency(plan.freshness)), until: deadline)
+        }
+        historicalReads = []
+    }
+
+    /// Renders a read from the current state on the read thread, so that a large response delays no other
+    /// client.
+    private func renderInBackground(
+        _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, until deadline: Instant,
+        isFinal: Bool
+    ) {
+        guard core.keyspace.isHistoryComplete || !plan.needsHistory else {
+            return historicalReads.append((handle, plan, deadline))
+        }
+        var read = LongRead(
+            handle: handle, plan: plan, keyspace: permissions.visibleKeyspace(on: handle), context: context,
+            deadline: deadline, isFinal: isFinal)
+        read.context.isOffloaded = true
+        guard longReads.submit(read) else {
+            return responder.reject(
+                handle, .overloaded, plan.traits, detail: "too many large listings are in progress")
+        }
+        permissions.recordVisibleKeys(of: plan, on: handle)
+    }
+
+    /// Handles a response that the read thread has rendered.
+    func finishBackgroundRead(_ result: LongReadResult) {
+        longReads.advance(isWaiting: transport.isWaiting)
+        guard transport.isWaiting(result.handle) else { return }
+        if case .wait = result.response {
+            let plan = result.plan
+            // Forget the recorded visible key ranges, so that the next attempt uses the caller's permissions
+            // at that time.
+            inFlight.last(on: result.handle)?.visibleRanges = nil
+            return longPolls.park(result.handle, .change(plan), until: result.deadline, plan.traits)
+        }
+        deliver(result.response, to: result.plan, on: result.handle)
+    }
+
+    /// Handles a long poll that timed out without a change. The "not modified" response is itself a read, so
+    /// it must meet the consistency level that the client asked for.
+    private func confirmUnchanged(_ plan: ReadPlan, _ waiter: Waiter) {
+        var plan = plan
+        plan.wait = nil
+        let handle = waiter.handle
+        if plan.freshness.level == .linearizable, !environment.isStopping, staleness.permanentOutage == nil {
+            let token = core.pending.insert(.read(handle, plan, since: now))
+            return core.step(.read(token: token, deadline: now + staleness.minTimeout))
+        }
+        // A node that is shutting down skips the ReadIndex round, and only checks its own lag.
+        let maxLag = plan.freshness.level == .linearizable ? .zero : waiter.cause.maxLag
+        if let outage = staleness.outage(maxLag: maxLag) { return longPolls.fail(waiter, outage) }
+        attempt(plan, on: handle, consistency: .stale, since: now)
+    }
+
+    private func notReached(_ wanted: Revision) -> String {
+        "this node has applied revision \(core.keyspace.revision), not yet \(wanted)"
+    }
+}

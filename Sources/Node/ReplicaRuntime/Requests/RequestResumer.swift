@@ -1,0 +1,58 @@
+import API
+
+/// Passes a request back to its handler after it has waited for a read index or in a long poll.
+final class RequestResumer: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let delegates: ReplicaDelegates
+    private let responder: Responder
+    private let reads: ReadHandler
+    private let coordination: CoordinationHandler
+    private let leadership: LeadershipHandler
+    private let downloads: BackupDownloads
+    private let queries: ReplicaQueryHandler
+
+    init(
+        services: RequestServices, reads: ReadHandler, coordination: CoordinationHandler,
+        leadership: LeadershipHandler, downloads: BackupDownloads, queries: ReplicaQueryHandler
+    ) {
+        environment = services.environment
+        delegates = services.delegates
+        responder = services.responder
+        self.reads = reads
+        self.coordination = coordination
+        self.leadership = leadership
+        self.downloads = downloads
+        self.queries = queries
+    }
+
+    /// Continues a request after its read index was confirmed, or could not be.
+    func resume(_ request: PendingRequest, failure: ProblemCode?) {
+        switch request {
+        case .local(let handle, let plan):
+            if let failure { return responder.reject(handle, failure, plan.traits) }
+            queries.attempt(plan, on: handle)
+        case .message, .messages, .largeBody: delegates.requests?.resume(request, failure: failure)
+        case .continuation(let resume): resume(failure)
+        case .read, .write, .importing, .log, .renewal, .removingMessages, .secret, .proposal, .hashing,
+            .background:
+            break
+        }
+    }
+
+    func resume(_ waiter: Waiter, isOver: Bool) {
+        switch waiter.cause {
+        case .change(let plan): reads.resume(waiter, plan: plan, isOver: isOver)
+        case .revision(let revision, let plan):
+            reads.resume(waiter, plan: plan, revision: revision, isOver: isOver)
+        case .transition(let plan, let known):
+            queries.resume(waiter, plan: plan, after: known, isOver: isOver)
+        case .backup(let query, let plan, let index):
+            downloads.resume(query, plan, holding: index, waiter, isOver: isOver)
+        case .message, .snapshot, .delivery: delegates.requests?.resume(waiter, isOver: isOver)
+        case .transfer(let plan, let from, let term):
+            leadership.resumeTransfer(plan, from: from, term: term, waiter, isOver: isOver)
+        case .completion(let request, let plan, _): coordination.abort(waiter, request: request, plan: plan)
+        case .retry(let plan): coordination.timeOut(waiter, plan: plan)
+        }
+    }
+}

@@ -1,0 +1,102 @@
+import API
+import Admission
+package import HTTP
+import HTTPServer
+package import NodeServices
+
+/// The native API's frontend: routes each request, describes it to admission, and passes it on.
+package final class RequestRouter: EnvironmentAccess {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: InFlightRequests
+    private let tracer: RequestTracer
+    private let responder: Responder
+    private let refusals: RefusalResponder
+    private let admission: AdmissionControl
+    private let accounting: any ConnectionAccounting
+    private let gate: ConnectionAdmission
+    private let peers: (Request, RequestHandle) -> Void
+    private let dispatch: (Plan, Request, RequestHandle) -> Void
+
+    init(
+        services: RequestServices, gate: ConnectionAdmission,
+        peers: @escaping (Request, RequestHandle) -> Void,
+        dispatch: @escaping (Plan, Request, RequestHandle) -> Void
+    ) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        tracer = services.tracer
+        responder = services.responder
+        refusals = services.refusals
+        admission = services.admission
+        accounting = services.rateLimits.accounting
+        self.gate = gate
+        self.peers = peers
+        self.dispatch = dispatch
+    }
+
+    package func route(_ request: Request, on handle: RequestHandle) {
+        let connection: ConnectionInfo = transport.connectionInfo(of: handle)
+        if let rejection = gate.rejection(of: request, from: connection) {
+            let audited: AuditedRequest = AuditedRequest(request)
+            inFlight.begin(
+                InFlightRequest(audited: audited, connectionInfo: connection, startedAt: now), on: handle)
+            return responder.send(handle, rejection)
+        }
+        if request.hasPathPrefix("/peer/") { return peers(request, handle) }
+        let isAdmitted: Bool = admission.admitsEveryCall
+        let (plan, route) = responder.api.planAndRoute(for: request, defersBody: !isAdmitted)
+        let record: InFlightRequest = InFlightRequest(
+            audited: .of(request, plan, on: route), connectionInfo: connection, startedAt: now)
+        inFlight.begin(record, on: handle)
+        if let trace = responder.api.trace(of: request) {
+            tracer.begin(trace, method: request.method, route: route, on: handle)
+        }
+        if !isAdmitted || connection.certificate != nil, !admission.access.isEnabled {
+            record.keepHead(of: request)
+        }
+        if let origin = transport.origin(of: handle) {
+            record.metering = .unmetered
+            // A hold that moves to another replica was admitted when it began.
+            if origin.hold == nil { record.deferredLimit = request.deferredLimit }
+        }
+        if isAdmitted { return dispatch(plan, request, handle) }
+        admission.admit(
+            NativeCall(
+                request: request, plan: plan, route: route, handle: handle, record: record,
+                api: responder.api, core: core), from: self)
+    }
+}
+
+extension RequestRouter: Frontend {
+    var traits: FrontendTraits {
+        var traits: FrontendTraits = FrontendTraits()
+        traits.screensConnections = true
+        traits.challengesAtOnce = true
+        return traits
+    }
+
+    /// `NamespaceRouter` passes a request on only when its replica is ready.
+    func obstacle(to _: NativeCall) -> Obstacle? { nil }
+    func isOpen(_ call: NativeCall) -> Bool { transport.isWaiting(call.handle) }
+
+    func assignConnection(of call: NativeCall, to account: Int) -> Bool {
+        accounting.assignConnection(of: call.handle, to: account)
+    }
+
+    func serve(_ call: NativeCall) {
+        guard case .deferred = call.plan else { return dispatch(call.plan, call.request, call.handle) }
+        // A body is parsed only for an admitted client, and may call for more permissions.
+        var parsed: NativeCall = call
+        parsed.plan = responder.api.plan(for: call.request)
+        call.record.audited = .of(call.request, parsed.plan, on: call.route)
+        admission.admit(parsed, from: self)
+    }
+
+    func refuse(_ call: NativeCall, _ refusal: Refusal) {
+        refusals.send(refusal, of: call.record, responder.api.traits(of: call.request), on: call.handle)
+    }
+}

@@ -1,0 +1,150 @@
+// Requests that the node has accepted and not yet responded to.
+package import API
+package import HTTPServer
+package import NodeServices
+package import Primitives
+package import Store
+
+/// A request that waits for the replica. Rare and large cases are `indirect`, which keeps the enum small and
+/// cheap to move.
+package enum PendingRequest {
+    /// A write of one command.
+    case write(RequestHandle, WritePlan)
+    /// An import; its commands are committed one after the other.
+    case importing(ImportState)
+    /// A read that waits for its ReadIndex round.
+    case read(RequestHandle, ReadPlan, since: Instant)
+    /// A request about the node, such as its status, that waits for a ReadIndex round to be linearizable.
+    indirect case local(RequestHandle, LocalPlan)
+    /// A message to a recipient that this node does not know yet.
+    indirect case message(RequestHandle, MessagePlan)
+    /// A batch of messages with a recipient that this node does not know yet.
+    indirect case messages(RequestHandle, [MessagePlan], RequestTraits)
+    /// A read of log entries from disk.
+    indirect case log(RequestHandle, LocalPlan)
+    /// The renewal of a lease that the node keeps alive for a connected client.
+    case renewal(RequestHandle, since: Instant)
+    /// The removal of inbox messages from the replicated state.
+    indirect case removingMessages(MessageRemoval)
+    /// A write for which a password is being hashed.
+    indirect case secret(RequestHandle, SecretPlan)
+    /// A large body that is still arriving from a client that may have no valid credentials.
+    case largeBody(ConnectionID)
+    /// A read index or a password check for admission, another API or another replica. The closure gets
+    /// the error, if there is one.
+    case continuation((ProblemCode?) -> Void)
+    /// A command of another API, or a password that is hashed for it.
+    case proposal((Result<Outcome, Problem>) -> Void)
+    case hashing((Result<Redacted, Problem>) -> Void)
+    /// A command that no client waits for.
+    case background
+
+    package struct MessageRemoval {
+        package var inbox: String
+        package var numbers: [UInt64]
+        /// The client that acknowledged the messages; nil if they were consumed on delivery.
+        package var client: (handle: RequestHandle, plan: LocalPlan)?
+
+        package init(
+            inbox: String, numbers: [UInt64], client: (handle: RequestHandle, plan: LocalPlan)? = nil
+        ) {
+            self.inbox = inbox
+            self.numbers = numbers
+            self.client = client
+        }
+    }
+
+    /// The progress of an import. It is a class, so that the growing response is never copied.
+    package final class ImportState {
+        let handle: RequestHandle
+        var plan: ImportPlan
+        var deadline: Instant
+        let requestID: RequestID
+
+        init(handle: RequestHandle, plan: ImportPlan, deadline: Instant, requestID: RequestID) {
+            (self.handle, self.plan) = (handle, plan)
+            (self.deadline, self.requestID) = (deadline, requestID)
+        }
+    }
+
+    /// The waiting client, and whether its permissions are checked again before the request takes effect. A
+    /// write's permissions are checked when its command is applied.
+    fileprivate var client: (handle: RequestHandle, isCheckedLater: Bool)? {
+        switch self {
+        case .write(let handle, _), .secret(let handle, _):
+            (handle, true)
+        case .importing(let importing): (importing.handle, true)
+        case .removingMessages(let removingMessages): removingMessages.client.map { ($0.handle, true) }
+        case .read(let handle, _, _), .local(let handle, _), .message(let handle, _),
+            .messages(let handle, _, _), .log(let handle, _):
+            (handle, false)
+        case .renewal, .largeBody, .continuation, .proposal, .hashing, .background: nil
+        }
+    }
+}
+
+/// The requests that wait for the replica, keyed by the token that the replica returns with each result.
+package struct RequestTable {
+    private var byToken: [UInt64: PendingRequest] = [:]
+    private var lastToken: UInt64 = 0
+    private var pausedImports: [UInt64] = []
+
+    var isEmpty: Bool { byToken.isEmpty }
+    var count: Int { byToken.count }
+
+    package mutating func insert(_ request: PendingRequest) -> UInt64 {
+        lastToken += 1
+        byToken[lastToken] = request
+        return lastToken
+    }
+
+    package mutating func remove(_ token: UInt64) -> PendingRequest? { byToken.removeValue(forKey: token) }
+
+    var hasPausedImports: Bool { !pausedImports.isEmpty }
+
+    /// Pauses an import until the next event loop iteration.
+    mutating func pause(_ importing: PendingRequest.ImportState) {
+        let token = insert(.importing(importing))
+        pausedImports.append(token)
+    }
+
+    mutating func takePausedImports() -> [PendingRequest.ImportState] {
+        let tokens = pausedImports
+        pausedImports = []
+        return tokens.compactMap { if case .importing(let importing) = remove($0) { importing } else { nil } }
+    }
+
+    /// Drops the requests of clients that have lost their permission. Returns the handles of the requests
+    /// that were kept because their permissions will be checked again later.
+    mutating func cancel(on handles: Set<RequestHandle>) -> Set<RequestHandle> {
+        var staying: Set<RequestHandle> = []
+        byToken = byToken.filter { _, request in
+            guard let client = request.client, handles.contains(client.handle) else { return true }
+            if client.isCheckedLater { staying.insert(client.handle) }
+            return client.isCheckedLater
+        }
+        return staying
+    }
+
+    /// Removes and returns all requests, oldest first. The replica's later results for them are ignored.
+    mutating func removeAll() -> [PendingRequest] {
+        defer { byToken = [:] }
+        return byToken.sorted { $0.key < $1.key }.map(\.value)
+    }
+}
+
+/// Generates request IDs from the time, a per-process value and a counter.
+struct RequestIDGenerator {
+    private let process: UInt64
+    private var counter: UInt64
+
+    init(seed: UInt64) {
+        process = seed
+        counter = seed &* 0x9e37_79b9_7f4a_7c15
+    }
+
+    mutating func next(at wall: WallTime) -> RequestID {
+        counter &+= 1
+        return RequestID(high: UInt64(bitPattern: wall.milliseconds) << 16 | process & 0xffff, low: counter)
+    }
+}

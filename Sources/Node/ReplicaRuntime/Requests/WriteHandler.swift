@@ -1,0 +1,150 @@
+package import API
+import Admission
+import HTTP
+package import NodeServices
+import NodeSettings
+import Primitives
+import Store
+
+/// Proposes client writes, and responds when they are applied or rejected.
+package final class WriteHandler: LoopComponent {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: InFlightRequests
+    private let outbox: Outbox
+    private let quorum: QuorumMonitor
+    private let buffers: ResponseBuffers
+    private let responder: Responder
+    private let submitter: CommandSubmitter
+    private let explainer: WriteExplainer
+    private let longPolls: LongPollManager
+    private let membershipWaits: MembershipChangeWaits
+    private let coordination: CoordinationHandler
+    private let heartbeats: HeartbeatHandler
+    /// Large responses to committed writes, deferred until there is memory to render them. There is at most
+    /// one per connection.
+    private var deferredResponses:
+        [(handle: RequestHandle, plan: WritePlan, outcome: Outcome, context: ResponseContext)] = []
+
+    init(
+        services: RequestServices, longPolls: LongPollManager, membershipWaits: MembershipChangeWaits,
+        coordination: CoordinationHandler, heartbeats: HeartbeatHandler
+    ) {
+        environment = services.environment
+        core = services.core
+        transport = services.transport
+        inFlight = services.inFlight
+        outbox = services.outbox
+        quorum = services.quorum
+        buffers = services.buffers
+        responder = services.responder
+        submitter = services.submitter
+        explainer = services.explainer
+        self.longPolls = longPolls
+        self.membershipWaits = membershipWaits
+        self.coordination = coordination
+        self.heartbeats = heartbeats
+    }
+
+    package func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in hasReadyResponse ? .zero : .never }
+        scheduler.on(.deliver) { [self] in if !deferredResponses.isEmpty { sendDeferredResponses() } }
+    }
+
+    func finish(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle) {
+        if outcome.isCoordination || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.retry != nil {
+            if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
+            return coordination.finish(plan, id, outcome, on: handle)
+        }
+        if case .replayed(let first, let original) = outcome {
+            if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
+            if first.isWaiting { return coordination.wait(for: original, plan, on: handle, isRepeat: true) }
+            if var message = plan.message, message.wait != nil, outbox.record(original) != nil {
+                message.isReplay = true
+                return longPolls.awaitDelivery(of: original, message, on: handle)
+            }
+        }
+        if case .transaction(let result, _) = outcome, !result.succeeded {
+            inFlight[handle]?.audited.details.conditionFailed = true
+        }
+        coordination.endAttempt(plan, on: handle)
+        respond(to: plan, outcome, explainer.writeContext(plan, id), on: handle)
+    }
+
+    func fail(
+        _ plan: WritePlan, _ id: RequestID, _ code: ProblemCode, detail: String?, on handle: RequestHandle
+    ) {
+        coordination.endAttempt(plan, on: handle)
+        let explanation = plan.traits.flags.contains(.explain) ? explainer.explanation(ofFailed: id) : nil
+        responder.reject(handle, code, plan.traits, detail: detail, requestID: id, explanation: explanation)
+    }
+
+    package func write(_ plan: WritePlan, on handle: RequestHandle, mustLog: Bool = false) {
+        guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
+        var operation = plan.operation(at: core.keyspace.revision)
+        if case .coordinate = operation {
+            quorum.addUnreachableMembers(to: &operation)
+            if !mustLog, let action = operation.action, servesWithoutLog(action, plan, on: handle) { return }
+        }
+        if let risk = quorum.quorumRisk(in: operation) {
+            return responder.reject(handle, .unsafeMembership, plan.traits, detail: risk)
+        }
+        if operation.minLevel > core.keyspace.agreedLevel {
+            if let older = plan.withoutFencing { return write(older, on: handle) }
+            return responder.reject(handle, .upgradeUnfinished, plan.traits)
+        }
+        let token = core.pending.insert(.write(handle, plan))
+        let id = core.nextRequestID().sent(by: inFlight.caller(on: handle))
+        inFlight.record(id, on: handle)
+        if plan.traits.flags.contains(.explain) { explainer.begin(id) }
+        submitter.submit(
+            operation, token: token, id: id, deadline: now + plan.timeout,
+            idempotencyKey: plan.idempotencyKey, on: handle)
+    }
+
+    /// Takes over a heartbeat, or rejects a check that can't run. Returns false for all other actions.
+    private func servesWithoutLog(_ action: any Action, _ plan: WritePlan, on handle: RequestHandle) -> Bool {
+        guard type(of: action).code.family == UpdateCheck.code.family else { return false }
+        if let refusal = configuration.checkNetworks.refusal(of: action, on: configuration.name) {
+            responder.reject(handle, .featureDisabled, plan.traits, detail: refusal)
+            return true
+        }
+        guard let update = action as? UpdateCheck, plan.idempotencyKey == nil else { return false }
+        heartbeats.confirm(update, by: inFlight.caller(on: handle), deadline: now + plan.timeout) {
+            [weak self] result in
+            guard let self, transport.isWaiting(handle) else { return }
+            switch result {
+            case .confirmed(let outcome): respond(to: plan, outcome, core.responseContext(), on: handle)
+            case .needsWrite: write(plan, on: handle, mustLog: true)
+            case .failed(let code): responder.reject(handle, code, plan.traits)
+            }
+        }
+        return true
+    }
+
+    /// Responds to a committed write. The write can no longer be rejected, so a large response waits until
+    /// there is enough memory.
+    private func respond(
+        to plan: WritePlan, _ outcome: Outcome, _ context: ResponseContext, on handle: RequestHandle
+    ) {
+        let response = responder.api.render(write: plan, outcome: outcome, context: context)
+        guard response.body.count <= ResponseBuffers.smallOutput || buffers.hasSpareMemory else {
+            return deferredResponses.append((handle, plan, outcome, context))
+        }
+        responder.send(handle, response)
+    }
+
+    var hasDeferredResponses: Bool { !deferredResponses.isEmpty }
+
+    /// Whether a deferred response can be sent now.
+    private var hasReadyResponse: Bool { !deferredResponses.isEmpty && buffers.hasSpareMemory }
+
+    private func sendDeferredResponses() {
+        deferredResponses.removeAll { !transport.isWaiting($0.handle) }
+        while hasReadyResponse {
+            let next = deferredResponses.removeFirst()
+            respond(to: next.plan, next.outcome, next.context, on: next.handle)
+        }
+    }
+}

@@ -1,0 +1,54 @@
+package import NodeCore
+import NodeServices
+import Replication
+
+/// Makes the replicas of namespaces draw on one write allowance and one limit on pending writes. A single
+/// replica can use all of either, and many together can use no more.
+package final class SharedAllowance {
+    private let account: ResourceAccount
+    private let pendingLimit: Int
+    /// The ledger's count of accepted bytes when this replica was last charged.
+    private var chargedUpTo: Int
+    /// What other replicas had accepted by then, since the allowance was renewed.
+    private var charged: Int = 0
+    private var granted: Int = 0
+
+    init(account: ResourceAccount, pendingLimit: Int) {
+        self.account = account
+        self.pendingLimit = pendingLimit
+        chargedUpTo = account.ledger.acceptedBytes
+    }
+
+    private var uncharged: Int { account.ledger.acceptedBytes - chargedUpTo }
+
+    /// Whether other replicas have used so much of the allowance that it should be renewed.
+    var isDepleted: Bool { granted > 0 && charged + uncharged > granted / 4 }
+
+    func renew(bytes: Int) {
+        granted = bytes
+        charged = 0
+        chargedUpTo = account.ledger.acceptedBytes
+    }
+
+    /// Runs a step that may accept writes, within what the other replicas have left.
+    func meter(_ node: inout Node, _ step: (inout Node) -> Void) {
+        let ledger: ResourceLedger = account.ledger
+        let unused: Int = pendingLimit - (ledger.pendingBytes - account.pendingBytes)
+        // A replica always has its own share, so that a busy neighbour can't lock it out.
+        node.shareAllowance(spent: uncharged, pendingBytes: max(unused, pendingLimit / account.divisor))
+        charged += uncharged
+        let before: Int = node.replica.remainingAllowance
+        step(&node)
+        ledger.acceptedBytes += before - node.replica.remainingAllowance
+        chargedUpTo = ledger.acceptedBytes
+        account.pendingBytes = node.replica.pendingWriteBytes
+    }
+
+    /// Gives back what the turn's completed writes and snapshot fetch had used.
+    package func finishTurn(_ node: inout Node) {
+        if account.pendingBytes > 0 { account.pendingBytes = node.replica.pendingWriteBytes }
+        if !account.ledger.fetches.isIdle, !node.isFetchingSnapshot {
+            account.ledger.fetches.finish(for: account)
+        }
+    }
+}

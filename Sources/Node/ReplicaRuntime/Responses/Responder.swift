@@ -1,0 +1,193 @@
+package import API
+import Admission
+import Clocks
+import Consensus
+import Gossip
+package import HTTP
+import Links
+package import NodeServices
+import NodeSettings
+import Platform
+package import Primitives
+import Store
+
+/// The one path by which responses reach clients. It counts, audits and traces each of them.
+package final class Responder: LoopComponent {
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: InFlightRequests
+    private let metrics: NodeMetrics
+    private let doctor: Doctor
+    private let quorum: QuorumMonitor
+    private let tracer: RequestTracer
+    private let clocks: ClockService
+    private let buffers: ResponseBuffers
+    private let auditor: AuditRecorder
+    /// Routes and parses requests, and renders their responses.
+    package private(set) var api: HTTPAPI
+    /// The path under which a namespace is served.
+    private let pathPrefix: String?
+    /// The name of the shard, if the namespace has several.
+    private let shard: String?
+    /// Runs the close hooks of all components.
+    private var onClosed: (RequestHandle) -> Void = { _ in }
+
+    /// The components that record each response.
+    struct Observers {
+        let metrics: NodeMetrics
+        let doctor: Doctor
+        let tracer: RequestTracer
+        let auditor: AuditRecorder
+    }
+
+    init(
+        core: ReplicaCore, transport: any ClientTransport, inFlight: InFlightRequests, quorum: QuorumMonitor,
+        clocks: ClockService, buffers: ResponseBuffers, observers: Observers
+    ) {
+        environment = core.environment
+        self.core = core
+        self.transport = transport
+        self.inFlight = inFlight
+        metrics = observers.metrics
+        doctor = observers.doctor
+        self.quorum = quorum
+        tracer = observers.tracer
+        self.clocks = clocks
+        self.buffers = buffers
+        auditor = observers.auditor
+        api = HTTPAPI(environment.configuration, environment.memberList)
+        pathPrefix = api.settings.pathPrefix
+        shard = environment.configuration.namespace.flatMap { Namespace.split($0).shard == nil ? nil : $0 }
+    }
+
+    package func register(with scheduler: TurnScheduler) {
+        onClosed = { [unowned scheduler] in scheduler.requestClosed($0) }
+    }
+
+    func updateMemberNames() {
+        api.update(members: memberList.members.map(\.name))
+    }
+
+    /// Makes every component drop its state for a request that was aborted, or whose client is gone.
+    func notifyClosed(_ handle: RequestHandle) { onClosed(handle) }
+
+    /// Records that a request's response was sent or has started.
+    func recordResponse(on handle: RequestHandle, _ response: borrowing Response) {
+        if let request = inFlight[handle] { recordResponse(to: request, response) }
+    }
+
+    package func recordResponse(to request: InFlightRequest, _ response: borrowing Response) {
+        let status: Int = response.status
+        request.conclude(
+            isDenied: response.problem?.isAccessDenial == true,
+            count: { metrics.recordResponse(request, status, at: now) },
+            audit: { auditor.recordResponse(to: request, response) })
+    }
+
+    /// Adds the trace and clock headers that the request asked for to its response, and makes its links stay
+    /// in the namespace.
+    func addHeaders(to response: inout Response, for handle: RequestHandle) {
+        if let pathPrefix { response.prefixLinks(with: pathPrefix) }
+        if let shard { response.addField("Parley-Shard", shard) }
+        if tracer.trace(of: handle) != nil { tracer.endTrace(of: handle, &response, using: api) }
+        if let time = clocks.takeResponseTime(for: handle) { api.add(time, to: &response) }
+    }
+
+    package func send(_ handle: RequestHandle, _ response: consuming Response) {
+        if response.body.count > ResponseBuffers.largeOutputInKernel {
+            if response.body.count > ChunkedBody.threshold { return sendInParts(handle, response) }
+            transport.limitUnsent(handle, to: ResponseBuffers.largeOutputInKernel)
+        }
+        recordResponse(on: handle, response)
+        addHeaders(to: &response, for: handle)
+        transport.respond(to: handle, response)
+    }
+
+    package func reject(
+        _ handle: RequestHandle, _ code: ProblemCode, _ traits: RequestTraits, detail: String? = nil,
+        requestID: RequestID? = nil, lag: Int64? = nil, explanation: ResponseContext.Explanation? = nil,
+        isExpected: Bool = false
+    ) {
+        // Expected errors, such as "no leader" in response to a query for the leader, do not count as
+        // rejections in `parley doctor`.
+        if !isExpected { doctor.recordRejection(code, at: now) }
+        var context = core.responseContext()
+        context.requestID = requestID
+        context.lagMilliseconds = lag
+        context.explanation = explanation
+        let detail = detail ?? quorum.detail(for: code)
+        send(handle, api.problem(code, detail: detail, traits: traits, context: context))
+    }
+
+    /// Returns whether a request is handled on this node; if not, it was redirected or rejected.
+    func mayServeLocally(
+        _ routing: Routing, _ target: [UInt8], _ traits: RequestTraits, on handle: RequestHandle
+    ) -> Bool {
+        if core.isRemoved {
+            reject(
+                handle, .noLeader, traits,
+                detail: policy.removalDetail)
+            return false
+        }
+        guard routing != .forward, core.raft.role != .leader else { return true }
+        if core.leaderHint == nil {
+            reject(handle, .noLeader, traits)
+        } else if routing == .never {
+            reject(handle, .notLeader, traits)
+        } else {
+            send(handle, api.redirect(target: target, traits: traits, context: core.responseContext()))
+        }
+        return false
+    }
+
+    /// Starts a response whose body is sent in chunks.
+    func sendInParts(
+        _ handle: RequestHandle, _ head: consuming Response, length: Int? = nil, _ body: ChunkedBody.Source
+    ) {
+        recordResponse(on: handle, head)
+        addHeaders(to: &head, for: handle)
+        transport.limitUnsent(handle, to: ResponseBuffers.largeOutputInKernel)
+        if transport.beginStream(handle, head, length: length, isFinite: true) {
+            buffers.add(body, for: handle)
+        }
+    }
+
+    /// Sends a large rendered body in chunks, because copying it all at once would be slow.
+    func sendInParts(_ handle: RequestHandle, _ response: consuming Response) {
+        let body = response.body
+        response.body = []
+        sendInParts(handle, response, length: body.count, .bytes(body, sent: 0))
+    }
+
+    package func rejectPeer(_ handle: RequestHandle, _ code: ProblemCode, _ detail: String) {
+        let response = api.problem(code, detail: detail, context: core.responseContext())
+        transport.respond(to: handle, response)
+    }
+
+    /// Rejects a peer request that lacks valid peer credentials. The response reveals nothing about the
+    /// cluster.
+    package func rejectUnprovenPeer(on handle: RequestHandle) {
+        let response = api.problem(.unprovenPeer, context: ResponseContext(revision: .zero))
+        transport.respond(to: handle, response)
+    }
+}
+
+extension HTTPAPI {
+    init(_ configuration: NodeConfiguration, _ memberList: MemberList) {
+        var settings = HTTPAPI.Settings(
+            nodeName: configuration.name, advertisedURL: memberList.localMember.clientURL,
+            clusterName: configuration.clusterName, version: parleyVersion)
+        settings.pathPrefix = configuration.namespace.map { "/ns/\($0)" }
+        settings.corsOrigins = configuration.corsOrigins
+        settings.allowedHosts = configuration.allowHosts
+        settings.limits.pageBytes = configuration.memory.share(of: .max)
+        settings.limits.passwordHashBytes = PasswordHash.maxMemory(within: configuration.memory.limit)
+        settings.memberNames = memberList.members.map(\.name)
+        settings.timeZoneFile = TimeZoneDatabase.file(named:)
+        settings.algorithms =
+            [.raft, .membership, .link, .clock, .event, .broadcast, .snapshot, .lease]
+            + LockKind.allCases.map { .lock($0) } + [.task, .job, .group]
+        self.init(settings: settings)
+    }
+}

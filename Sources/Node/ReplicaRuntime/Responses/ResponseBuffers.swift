@@ -1,0 +1,90 @@
+import NodeServices
+import Primitives
+
+/// Sends large response bodies in chunks, and limits the memory that unsent responses use.
+package final class ResponseBuffers: LoopComponent {
+    package let environment: NodeEnvironment
+    private let transport: any ClientTransport
+    /// Large response bodies that are being sent.
+    private var bodies: [RequestHandle: ChunkedBody] = [:]
+    /// The maximum bytes that unsent responses may use. It is adjusted as the free memory changes.
+    package var limit = Int.max
+
+    init(environment: NodeEnvironment, transport: any ClientTransport) {
+        self.environment = environment
+        self.transport = transport
+    }
+
+    package func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in hasReadyBody ? .zero : .never }
+        scheduler.on(.deliver) { [self] in sendNextParts() }
+        scheduler.onRequestClosed { [self] in
+            if bodies.removeValue(forKey: $0) != nil { updateAccount() }
+        }
+    }
+
+    package var isEmpty: Bool { bodies.isEmpty }
+
+    func add(_ body: ChunkedBody.Source, for handle: RequestHandle) {
+        bodies[handle] = ChunkedBody(body)
+        updateAccount()
+    }
+
+    private func updateAccount() { account.responseBytes = bodies.values.reduce(0) { $0 + $1.byteCount } }
+
+    /// The memory of responses that clients have not read yet, in all replicas of the node.
+    var byteCount: Int { transport.bufferedOutput + account.ledger.responseBytes }
+
+    /// Whether there is memory for output that could be postponed. The last quarter of the limit is reserved
+    /// for responses that cannot be postponed and would otherwise be rejected.
+    var hasSpareMemory: Bool { fits(limit / 4 * 3) }
+
+    private func fits(_ limit: Int) -> Bool { byteCount < limit }
+
+    static var smallOutput: Int { 4 << 10 }
+
+    /// Whether more output may be buffered for a connection. A small amount is always allowed, so that small
+    /// reads keep working.
+    func mayBuffer(_ count: Int, on handle: RequestHandle) -> Bool {
+        transport.outputCount(of: handle) + count <= Self.smallOutput || fits(limit)
+    }
+
+    /// Sends the next chunk of each large body whose client has read most of the previous one.
+    private func sendNextParts() {
+        guard !bodies.isEmpty else { return }
+        for handle in bodies.keys.sorted(by: { $0.slot < $1.slot }) where isReady(handle) {
+            let before: Int = bodies[handle]?.byteCount ?? 0
+            defer { account.responseBytes += (bodies[handle]?.byteCount ?? 0) - before }
+            guard let part = bodies[handle]?.next() else {
+                bodies[handle] = nil
+                transport.endStream(handle)
+                continue
+            }
+            if transport.write(handle, part) { continue }
+            // The chunk did not fit beside the data already queued, which can happen with a large value. Keep
+            // it for a later attempt.
+            if transport.isWaiting(handle) {
+                bodies[handle]?.putBack(part)
+            } else {
+                bodies[handle] = nil
+            }
+        }
+    }
+
+    /// Whether any large body is ready for its next chunk.
+    private var hasReadyBody: Bool { !bodies.isEmpty && bodies.keys.contains { isReady($0) } }
+
+    private func isReady(_ handle: RequestHandle) -> Bool {
+        guard let body = bodies[handle] else { return false }
+        let unsent = transport.outputCount(of: handle)
+        guard body.pendingChunk == nil ? unsent < Self.streamBuffer : unsent == 0 else { return false }
+        return !body.needsMemory || hasSpareMemory
+    }
+
+    /// The limit on a large response's unsent bytes in the socket buffer. By default the kernel would buffer
+    /// megabytes, which count against a container's memory limit but not against the node's memory budget.
+    package static var largeOutputInKernel: Int32 { 256 << 10 }
+
+    /// The number of bytes of a large body that may be queued for a slow client.
+    private static var streamBuffer: Int { 64 << 10 }
+}

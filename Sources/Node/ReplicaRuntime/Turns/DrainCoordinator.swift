@@ -1,0 +1,91 @@
+import API
+import NodeCore
+import NodeSettings
+package import Primitives
+
+/// Stops a replica gracefully: another one takes over, and the requests in flight finish.
+package final class DrainCoordinator: LoopComponent {
+    /// How long a stopping leader tries to transfer leadership.
+    package static let transferTimeout: Instant.TimeAmount = .seconds(2)
+    /// When requests still in flight are failed. Supervisors often kill a process after ten seconds.
+    private static let requestTimeout: Instant.TimeAmount = .seconds(8)
+    private static let checkInterval: Instant.TimeAmount = .milliseconds(20)
+
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let buffers: ResponseBuffers
+    private let responder: Responder
+    private let delegates: ReplicaDelegates
+    private let hostedReplica: HostedReplica
+    private let downloads: BackupDownloads
+    package private(set) var began: Instant?
+    /// Whether all requests have ended.
+    package private(set) var isDrained: Bool = false
+    package var areDependentsDrained: () -> Bool = { true }
+
+    init(services: RequestServices, hostedReplica: HostedReplica, downloads: BackupDownloads) {
+        environment = services.environment
+        core = services.core
+        buffers = services.buffers
+        responder = services.responder
+        delegates = services.delegates
+        self.hostedReplica = hostedReplica
+        self.downloads = downloads
+    }
+
+    package func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in began == nil ? .never : now + Self.checkInterval }
+        scheduler.on(.afterEffects) { [self] in advance() }
+    }
+
+    package func begin() {
+        began = now
+        environment.runState = .handingOver
+        if canTransferLeadership { core.step(.transferLeadership(to: nil)) }
+    }
+
+    private var canTransferLeadership: Bool { core.isLeader && memberList.members.count > 1 }
+
+    private func advance() {
+        guard let began else { return }
+        guard environment.isDraining else {
+            if !canTransferLeadership || now >= began + Self.transferTimeout {
+                environment.runState = .draining
+                hostedReplica.endLongRequests()
+            }
+            return
+        }
+        // Repeat this while draining, because requests in flight may since have started to wait for, or to
+        // hold, a resource such as a lock.
+        hostedReplica.settleWhileDraining()
+        let isLate: Bool = now >= began + Self.requestTimeout
+        if isLate { failPendingRequests() }
+        guard !isDrained else { return }
+        isDrained =
+            isLate || hostedReplica.isIdle && buffers.isEmpty && downloads.isEmpty && areDependentsDrained()
+    }
+
+    /// Fails the requests that are still in flight, so that their clients know whether they can retry
+    /// elsewhere.
+    private func failPendingRequests() {
+        for request in core.pending.removeAll() {
+            switch request {
+            case .write(let handle, let plan): responder.reject(handle, .outcomeUnknown, plan.traits)
+            case .importing(let importing):
+                responder.reject(importing.handle, .outcomeUnknown, importing.plan.traits)
+            case .removingMessages(let removal):
+                delegates.state?.finishRemoval(removal, count: 0, failure: .outcomeUnknown)
+            case .read(let handle, let plan, _): responder.reject(handle, .shuttingDown, plan.traits)
+            case .local(let handle, let plan), .log(let handle, let plan):
+                responder.reject(handle, .shuttingDown, plan.traits)
+            case .message(let handle, let plan): responder.reject(handle, .shuttingDown, plan.traits)
+            case .messages(let handle, _, let traits): responder.reject(handle, .shuttingDown, traits)
+            case .secret(let handle, let plan): responder.reject(handle, .shuttingDown, plan.traits)
+            case .continuation(let resume): resume(.shuttingDown)
+            case .proposal(let completion): completion(.failure(Problem(.outcomeUnknown)))
+            case .hashing(let completion): completion(.failure(Problem(.shuttingDown)))
+            case .renewal, .largeBody, .background: break
+            }
+        }
+    }
+}

@@ -1,0 +1,83 @@
+import API
+import NodeCore
+import PeerTransport
+import Replication
+import Workers
+
+/// Performs the I/O that the replica requests (its effects): disk writes and peer traffic.
+final class EffectRouter: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let metrics: NodeMetrics
+    private let peerChannel: any PeerChannel
+    private let diskQueue: WorkQueue<LogCommand>
+    private let checkpointQueue: WorkQueue<CheckpointCommand>
+    private let tracer: RequestTracer
+    private let explainer: WriteExplainer
+    private let peerSender: PeerSender
+    private let resources: ResourceLimitEnforcer
+    private let consistency: ConsistencyChecker
+    private let snapshots: SnapshotTransfer
+    private let hostedReplica: HostedReplica
+    private let resumer: RequestResumer
+
+    init(
+        services: RequestServices, operations: OperationsComponents, peerSender: PeerSender,
+        snapshots: SnapshotTransfer, hostedReplica: HostedReplica, resumer: RequestResumer
+    ) {
+        environment = services.environment
+        core = services.core
+        metrics = services.metrics
+        peerChannel = services.peerChannel
+        diskQueue = services.queues.disk
+        checkpointQueue = services.queues.checkpoints
+        tracer = services.tracer
+        explainer = services.explainer
+        self.peerSender = peerSender
+        resources = operations.resources
+        consistency = operations.consistency
+        self.snapshots = snapshots
+        self.hostedReplica = hostedReplica
+        self.resumer = resumer
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.effects) { [self] in
+            hostedReplica.performEffects(delegate: self)
+            if metrics.isTimingCommit { metrics.recordCommit(core.commitIndex, at: now) }
+        }
+    }
+
+    func perform(_ effect: NodeEffect) {
+        switch effect {
+        case .log(let command):
+            if case .persist(let persist) = command {
+                let isLeader = core.isLeader
+                metrics.recordPersist(persist, isLeader: isLeader, at: now)
+                explainer.recordPersist(persist, isLeader: isLeader)
+            }
+            diskQueue.deliver(command)
+        case .checkpoint(let command):
+            if case .write = command { return resources.beginCheckpoint(command) }
+            if case .receive = command { snapshots.adjustQueuedParts(1) }
+            checkpointQueue.deliver(command)
+        case .post(let envelope): peerSender.post(envelope)
+        case .respond(let request, let envelope, let wantsJSON):
+            peerSender.respond(request, envelope, wantsJSON: wantsJSON)
+        case .fetch(let id, let reference, let source): snapshots.fetch(id, reference, from: source)
+        case .cancelFetch(let id): _ = peerChannel.post(.cancelFetch(id: id))
+        case .consistency(let effect): consistency.perform(effect)
+        case .client(.traced(let id, let trace, let peer, let reason)):
+            tracer.logForwardedWrite(id, trace, from: peer, reason)
+        case .client: break  // `HostedReplica` handles effects for clients.
+        }
+    }
+
+    var spaceRejection: (code: ProblemCode, detail: String?) { resources.rejectionReason }
+
+    func resume(_ request: PendingRequest, failure: ProblemCode?) {
+        resumer.resume(request, failure: failure)
+    }
+}
+
+extension EffectRouter: HostedReplicaDelegate {}

@@ -1,0 +1,85 @@
+package import NodeServices
+public import NodeSettings
+import Platform
+public import Primitives
+import Store
+
+/// The settings, time, member list and run state that every component of a replica reads.
+@usableFromInline package final class NodeEnvironment {
+    enum RunState: Comparable {
+        case running
+        /// A shutdown signal arrived. If this node is the leader, it is transferring leadership. Clients are
+        /// still served.
+        case handingOver
+        /// New client requests are rejected while those in flight finish.
+        case draining
+    }
+
+    @usableFromInline package let configuration: NodeConfiguration
+    package let report: @Sendable (NodeLogEvent) -> Void
+    /// The memory budget. It is stored here because `configuration.memory` reads the container's limits on
+    /// every access.
+    package let memoryBudget: MemoryBudget
+    /// What this replica uses of the node's budgets.
+    package let account: ResourceAccount
+    package let startedAt: Instant
+    /// The start time of the current event loop iteration. The times are plain numbers that are only read
+    /// or assigned whole, so their frequent accesses need no exclusivity checks.
+    @exclusivity(unchecked) @usableFromInline package var now: Instant
+    /// The wall-clock time, corrected if the machine's clock is wrong.
+    @exclusivity(unchecked) var wall: WallTime
+    /// The wall-clock time to use for log entries.
+    @exclusivity(unchecked) var logTime: WallTime
+    @usableFromInline package var memberList: MemberList
+    let policy: ReplicaPolicy
+    /// The number of replicas in the process, which share its memory.
+    package var replicaCount = 1
+    var runState: RunState = .running {
+        didSet { assert(runState > oldValue, "a shutdown only advances") }
+    }
+    /// A fatal error. In the root replica it ends the event loop after the current iteration. A namespace's
+    /// replica is closed and opened again.
+    package var failure: String?
+    /// Whether the failure has left the replica without its state, so that it can't finish its requests.
+    package var hasLostState: Bool = false
+
+    package init(
+        configuration: NodeConfiguration, memberList: MemberList, policy: ReplicaPolicy,
+        ledger: ResourceLedger,
+        report: @escaping @Sendable (NodeLogEvent) -> Void
+    ) {
+        self.configuration = configuration
+        memoryBudget = configuration.memory
+        account = ResourceAccount(
+            namespace: configuration.namespace.map { Namespace.split($0).namespace } ?? Namespace.defaultName,
+            in: ledger)
+        self.policy = policy
+        self.memberList = memberList
+        self.report = report
+        startedAt = Clock.now()
+        now = startedAt
+        wall = Clock.wallTime()
+        logTime = wall
+    }
+
+    package var isStopping: Bool { runState != .running }
+    package var isDraining: Bool { runState == .draining }
+}
+
+/// Gives a component direct access to the most used properties of its `NodeEnvironment`.
+@usableFromInline package protocol EnvironmentAccess: AnyObject {
+    var environment: NodeEnvironment { get }
+}
+
+extension EnvironmentAccess {
+    @inlinable package var now: Instant { environment.now }
+    package var wall: WallTime { environment.wall }
+    package var logTime: WallTime { environment.logTime }
+    @inlinable package var configuration: NodeConfiguration { environment.configuration }
+    @inlinable package var memberList: MemberList { environment.memberList }
+    package var account: ResourceAccount { environment.account }
+    package var policy: ReplicaPolicy { environment.policy }
+
+    package func report(_ event: NodeLogEvent) { environment.report(event) }
+    package func name(of node: NodeID) -> String { environment.memberList.name(of: node) }
+}

@@ -1,0 +1,33 @@
+// Messages between the node's threads. They exchange only values and share no state.
+package import NodeCore
+package import NodeServices
+package import NodeStorage
+package import PeerTransport
+package import Primitives
+package import Replication
+
+/// A message to a replica from one of its workers.
+package enum ReplicaInput: Sendable {
+    /// A report from the log worker, with the time spent writing and syncing.
+    case log(LogReport, duration: Instant.TimeAmount)
+    /// A report from the checkpoint worker.
+    case checkpoint(CheckpointReport)
+    /// The checkpoint worker has processed this many snapshot chunks.
+    case chunksProcessed(Int)
+    /// A fatal error.
+    case fatal(String)
+    /// A report from the peer transport.
+    case peer(PeerReport)
+    /// HTTP and TCP health checks have ended.
+    case probes([ProbeReport], epoch: UInt64)
+    /// A large response has been rendered.
+    case read(LongReadResult)
+    /// A backup was read for a client.
+    case backup(BackupReport)
+    /// A scheduled backup has started, finished or failed.
+    case scheduledBackup(BackupProgress?, failure: String?)
+    /// An incremental backup file was written, or failed.
+    case incrementalBackup(upTo: LogIndex?, failure: String?)
+    /// The digest of a state copy for the consistency check; nil if hashing was aborted.
+    case hashed(DigestRound, UInt64?)
+}

@@ -1,0 +1,83 @@
+import API
+package import DiskIO
+import NodeCore
+import NodeServices
+import NodeSettings
+package import Platform
+package import WAL
+package import Workers
+
+/// The queues between the event loop and one replica's workers.
+package struct ReplicaQueues {
+    package static let capacity: Int = 65_536
+
+    /// The workers' reports to the event loop.
+    package let mailbox: Mailbox<ReplicaInput>
+    let disk: WorkQueue<LogCommand> = WorkQueue(capacity: ReplicaQueues.capacity)
+    let checkpoints: WorkQueue<CheckpointCommand> = WorkQueue(capacity: 4_096)
+    let longReads: WorkQueue<LongRead?> = WorkQueue(capacity: 2)  // One read, and the signal to stop.
+    let backups: WorkQueue<BackupCommand> = WorkQueue(capacity: 256)
+
+    package init() throws(SystemError) { mailbox = try Mailbox(capacity: ReplicaQueues.capacity) }
+}
+
+/// The workers that do one replica's disk I/O and render its large responses.
+package final class ReplicaWorkers {
+    private let queues: ReplicaQueues
+    private let handles: [WorkerHandle]
+    private var isStopping: Bool = false
+
+    /// Starts the workers on the node's pools.
+    package init(
+        log: consuming WriteAheadLog<PosixDisk>, on logPool: WorkerPool, store: CheckpointStore<PosixDisk>,
+        services: RequestServices
+    ) {
+        let environment: NodeEnvironment = services.environment
+        let api: HTTPAPI = services.responder.api
+        let diskDelay: InjectedDiskDelay? = services.shared.faultControl?.diskDelay
+        let queues: ReplicaQueues = services.queues
+        let pools: NodeWorkers = services.shared.workers
+        let reports: Mailbox<ReplicaInput> = queues.mailbox
+        self.queues = queues
+        handles = [
+            logPool.start(
+                LogWorker(log: log, inbox: queues.disk, reports: reports, injectedDelay: diskDelay),
+                reading: queues.disk),
+            pools.checkpoints.start(
+                CheckpointWorker(
+                    store: store, cluster: environment.memberList.cluster, inbox: queues.checkpoints,
+                    reports: reports, memory: environment.memoryBudget.forSecondState),
+                reading: queues.checkpoints),
+            pools.reads.start(
+                LongReadWorker(api: api, inbox: queues.longReads, reports: reports), reading: queues.longReads
+            ),
+            pools.reads.start(
+                BackupWorker(store: store, inbox: queues.backups, reports: reports, uploads: pools.uploads),
+                reading: queues.backups),
+        ]
+    }
+
+    /// Discards the reports since ``requestStop()``, and returns whether ``stop()`` would return at once.
+    package func haveEnded() -> Bool {
+        assert(isStopping, "the reports of a running replica would be lost")
+        var reports: [ReplicaInput] = []
+        queues.mailbox.drain(into: &reports)
+        return handles.allSatisfy(\.isFinished)
+    }
+
+    /// Asks the workers to stop. One that is loading or verifying a snapshot takes a while.
+    package func requestStop() {
+        guard !isStopping else { return }
+        isStopping = true
+        queues.checkpoints.deliver(.stop)
+        queues.disk.deliver(.stop)
+        queues.longReads.deliver(nil)
+        queues.backups.deliver(.stop)
+    }
+
+    /// Stops the workers and waits for them.
+    package func stop() {
+        requestStop()
+        for handle in handles { handle.join() }
+    }
+}

@@ -1,0 +1,39 @@
+import NodeServices
+import ReplicaRuntime
+
+/// Passes the audit records of all replicas to the audit streams and the audit file.
+final class AuditPublisher: LoopComponent {
+    let environment: NodeEnvironment
+    private let auditor: AuditRecorder
+    private let streams: Streams
+    private let gate: ConnectionAdmission
+    private let auditTrail: AuditTrail
+    private let auditFile: AuditFile?
+    private var publishedPosition: UInt64 = 0
+
+    init(services: RequestServices) {
+        environment = services.environment
+        auditor = services.auditor
+        streams = services.streams
+        gate = services.gate
+        auditTrail = services.auditTrail
+        auditFile = services.shared.auditFile
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.admission) { [self] in if gate.hasRejections { auditor.recordEarlyRejections() } }
+        scheduler.on(.idle) { [self] in publish() }
+    }
+
+    private func publish() {
+        auditTrail.flushBursts(at: wall)
+        let position: UInt64 = auditTrail.lastPosition
+        guard position != publishedPosition else { return }
+        assert(position > publishedPosition, "positions in the audit trail only increase")
+        publishedPosition = position
+        streams.wake(.audit)
+        guard let records = auditTrail.unwritten, !records.isEmpty else { return }
+        auditFile?.post(records)
+        auditTrail.markWritten()
+    }
+}

@@ -1,0 +1,20 @@
+import NodeServices
+import ReplicaRuntime
+
+/// Wires credentials, the screening of large bodies, and the audit endpoint.
+struct AuthComponents {
+    let issuer: CredentialIssuer
+    let largeBodies: LargeBodyScreen
+    let passwords: PasswordVerifier
+    let auditEndpoint: AuditEndpoint
+
+    init(services: RequestServices, replica: HostedReplica, process: ProcessResources) {
+        passwords = PasswordVerifier(
+            core: services.core, cache: process.shared.passwords, queue: process.passwordQueue)
+        issuer = CredentialIssuer(
+            services: services, passwords: passwords, passwordQueue: process.passwordQueue,
+            writes: replica.writes)
+        largeBodies = LargeBodyScreen(services: services, http: process.http)
+        auditEndpoint = AuditEndpoint(services: services, streamer: replica.streamer)
+    }
+}

@@ -1,0 +1,41 @@
+import NodeSettings
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// Proposes the cluster's initial member list. A namespace takes its list from the catalogue instead.
+final class MemberBootstrapper: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let submitter: CommandSubmitter
+    /// The earliest time to propose the initial member list again.
+    private var nextBootstrap = Instant.zero
+
+    init(services: RequestServices) {
+        environment = services.environment
+        core = services.core
+        submitter = services.submitter
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in bootstrapDeadline }
+        scheduler.on(.timers) { [self] in if bootstrapDeadline <= now { bootstrapMembers() } }
+    }
+
+    /// When this node, as leader, should propose the initial member list. The proposal is due once all
+    /// members run a release that supports replicated member lists.
+    private var bootstrapDeadline: Instant {
+        let isDue =
+            core.keyspace.memberList.version == 0 && core.isLeader
+            && core.keyspace.agreedLevel >= .members
+        return isDue ? nextBootstrap : .never
+    }
+
+    private func bootstrapMembers() {
+        assert(core.isLeader, "only the leader knows that all members support the list")
+        // Retry in a second if this fails.
+        nextBootstrap = now + .seconds(1)
+        let members = memberList.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }
+        submitter.submitInternal(.act(AnyAction(BootstrapMembers { $0.members = members })))
+    }
+}

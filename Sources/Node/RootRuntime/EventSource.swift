@@ -1,0 +1,35 @@
+package import Platform
+package import Primitives
+
+/// A part of the process with descriptors of its own, which the event loop drives beside the root replica.
+package protocol EventSource: AnyObject {
+    /// When the source needs a turn even without an event.
+    var deadline: Instant { get }
+    /// Reads from a ready descriptor. Returns false if the event belongs to another source.
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool
+    /// Passes the requests that have arrived to the replicas, after the root replica's `admission` phase.
+    func dispatch(on poller: borrowing Poller)
+    /// Runs after the root replica's `deliver` phase.
+    func finishTurn(on poller: borrowing Poller)
+    /// Runs after the last turn. Sources close in reverse order.
+    func close()
+}
+
+extension EventSource {
+    package func finishTurn(on poller: borrowing Poller) {}
+    package func close() {}
+}
+
+/// The tokens of the event loop's poller. Listeners have further ranges, which differ in their top byte.
+package enum PollerToken {
+    package static let mailbox: UInt64 = 1
+    package static let signals: UInt64 = 2
+    package static let datagrams: UInt64 = 3
+    package static let relay: UInt64 = 4
+    package static let etcdReads: UInt64 = 5
+    static let nodeMailbox: UInt64 = 6
+    package static let peers: UInt64 = 9
+    package static let consulReads: UInt64 = 15
+    /// The mailboxes of the namespaces' replicas, offset by group ID.
+    package static let replicas: Range<UInt64> = (1 << 32)..<(1 << 56)
+}

@@ -1,0 +1,20 @@
+package import NodeSettings
+package import PeerAuthentication
+package import Platform
+package import Primitives
+
+/// A message to the event loop from a thread that serves the whole node.
+package enum NodeInput: Sendable {
+    /// Discovery has found a running cluster. This empty node must restart to enter it under another node ID.
+    case clusterFound
+    /// The `host:port` in a peer's URL resolves to these addresses.
+    case addresses(NodeID, authority: String, [SocketAddress])
+    /// The host name in a peer's URL was looked up.
+    case lookup(NodeID, index: String, duration: Instant.TimeAmount, isFound: Bool)
+    /// A password was hashed.
+    case password(PasswordResult)
+    /// Files with certificates or keys have changed.
+    case secrets(SecretReloader.Event)
+    /// The audit log has failed, recovered or been reopened.
+    case audit(NodeLogEvent)
+}

@@ -1,0 +1,59 @@
+import Diagnostics
+import NodeServices
+package import NodeSettings
+import PeerAuthentication
+package import Primitives
+import ReplicaRuntime
+import TLS
+
+/// Passes what the node's own threads report to the components that it concerns.
+package final class NodeInputRouter: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let doctor: Doctor
+    private let gate: ConnectionAdmission
+    private let datagrams: DatagramTransport
+    private let serverSecrets: TLSCredentials?
+    private let issuer: CredentialIssuer
+    private let discovery: DiscoveryHandler
+    package var onAddresses: (ResolvedAddresses, NodeID) -> Void = { _, _ in }
+
+    init(services: RequestServices, issuer: CredentialIssuer, discovery: DiscoveryHandler) {
+        environment = services.environment
+        doctor = services.doctor
+        gate = services.gate
+        datagrams = services.datagrams
+        serverSecrets = services.shared.serverSecrets
+        self.issuer = issuer
+        self.discovery = discovery
+    }
+
+    func route(_ input: NodeInput) {
+        switch input {
+        case .clusterFound: discovery.recordClusterFound()
+        case .addresses(let peer, let authority, let addresses):
+            if let first = addresses.first { datagrams.setAddress(first, of: peer) }
+            onAddresses(ResolvedAddresses(authority: authority, all: addresses), peer)
+        case .lookup(let peer, let host, let took, let isFound):
+            let name = DNSStats(of: name(of: peer), authority: host, elapsed: took, isResolved: isFound)
+            doctor.record(name, of: peer)
+        case .password(let result): issuer.finishHashing(result)
+        case .secrets(let event): handleSecrets(event)
+        case .audit(let event): report(event)
+        }
+    }
+
+    private func handleSecrets(_ event: SecretReloader.Event) {
+        switch event {
+        case .certificates:
+            report(.notice("the TLS files have changed: new connections use them"))
+            for warning in serverSecrets?.warnings(hasPeers: !memberList.peers.isEmpty) ?? [] {
+                report(.warning(warning))
+            }
+        case .failure(let reason): report(.warning("keys and certificates stay as they were: \(reason)"))
+        case .reloaded(let line, let hasFailed): report(hasFailed ? .warning(line) : .notice(line))
+        case .keys(let keys):
+            gate.keyring.update(keys)
+            report(.notice("the cluster keys have changed: \(keys.count) keys are accepted"))
+        }
+    }
+}

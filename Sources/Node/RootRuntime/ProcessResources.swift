@@ -1,0 +1,30 @@
+package import NodeServices
+package import PeerAuthentication
+package import PeerTransport
+package import Platform
+
+/// The sockets, files and thread queues of the process that the replicas of namespaces do not use.
+package struct ProcessResources {
+    package let shared: SharedServices
+    package let http: HTTPTransport
+    let mailbox: Mailbox<NodeInput>
+    /// The part of the root replica's `peerChannel` that the event loop drives.
+    package let inlineTransport: InlinePeerTransport
+    let resolver: DNSResolver
+    package let passwordQueue: Mailbox<PasswordJob?>
+    package var secretFiles: SecretReloader?
+    package var etcdSockets: [APISocket] = []
+    package var consulSockets: [APISocket] = []
+
+    package init(
+        shared: SharedServices, http: HTTPTransport, mailbox: Mailbox<NodeInput>,
+        inlineTransport: InlinePeerTransport, resolver: DNSResolver, passwordQueue: Mailbox<PasswordJob?>
+    ) {
+        self.shared = shared
+        self.http = http
+        self.mailbox = mailbox
+        self.inlineTransport = inlineTransport
+        self.resolver = resolver
+        self.passwordQueue = passwordQueue
+    }
+}

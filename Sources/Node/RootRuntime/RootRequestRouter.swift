@@ -1,0 +1,73 @@
+import API
+import NodeServices
+import ReplicaRuntime
+
+/// Passes the requests that only the root replica receives to their handlers.
+final class RootRequestRouter: RequestDelegate {
+    private let responder: Responder
+    private let writes: WriteHandler
+    private let issuer: CredentialIssuer
+    private let auditEndpoint: AuditEndpoint
+    private let largeBodies: LargeBodyScreen
+    private let messageSender: MessageSender
+    private let events: EventHandler
+    private let globalSnapshots: GlobalSnapshotHandler
+    private let faultEndpoint: FaultEndpoint
+    private let queries: NodeQueryHandler
+
+    init(
+        replica: ReplicaComponents, auth: AuthComponents, messaging: MessagingComponents,
+        faultEndpoint: FaultEndpoint, queries: NodeQueryHandler
+    ) {
+        responder = replica.services.responder
+        writes = replica.hostedReplica.writes
+        issuer = auth.issuer
+        auditEndpoint = auth.auditEndpoint
+        largeBodies = auth.largeBodies
+        messageSender = messaging.messageSender
+        events = messaging.events
+        globalSnapshots = messaging.globalSnapshots
+        self.faultEndpoint = faultEndpoint
+        self.queries = queries
+    }
+
+    func dispatch(_ plan: Plan, on handle: RequestHandle) {
+        switch plan {
+        case .write(let plan): writes.write(messageSender.stamped(plan), on: handle)
+        case .message(let plan): messageSender.send(plan, on: handle, isCurrent: false)
+        case .messages(let plans, let traits): messageSender.send(plans, traits, on: handle, isCurrent: false)
+        case .messageRecord(let id, let traits):
+            messageSender.serveRecord(id, traits, on: handle)
+        case .events(let plan): events.serve(plan, on: handle)
+        case .audit(let plan): auditEndpoint.serve(plan, on: handle)
+        case .broadcast(let plan): messageSender.broadcast(plan, on: handle)
+        case .fault(let plan): faultEndpoint.serve(plan, on: handle)
+        case .secret(let plan): issuer.issue(plan, on: handle)
+        default: assertionFailure("the replica serves its other requests itself")
+        }
+    }
+
+    func attempt(_ plan: LocalPlan, on handle: RequestHandle) -> Bool { queries.attempt(plan, on: handle) }
+
+    func resume(_ request: PendingRequest, failure: ProblemCode?) {
+        switch request {
+        case .message(let handle, let plan):
+            if let failure { return responder.reject(handle, failure, plan.traits) }
+            messageSender.send(plan, on: handle, isCurrent: true)
+        case .messages(let handle, let plans, let traits):
+            if let failure { return responder.reject(handle, failure, traits) }
+            messageSender.send(plans, traits, on: handle, isCurrent: true)
+        case .largeBody(let connection): largeBodies.rejectIfUnauthenticated(on: connection)
+        default: assertionFailure("the replica serves its other requests itself")
+        }
+    }
+
+    func resume(_ waiter: Waiter, isOver: Bool) {
+        switch waiter.cause {
+        case .message(let plan): queries.resume(waiter, plan: plan, isOver: isOver)
+        case .snapshot(let plan, let id): globalSnapshots.resume(plan, id, waiter, isOver: isOver)
+        case .delivery(let plan, let id): messageSender.resume(waiter, plan: plan, id: id, isOver: isOver)
+        default: assertionFailure("the replica serves its other requests itself")
+        }
+    }
+}

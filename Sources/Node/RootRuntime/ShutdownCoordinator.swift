@@ -1,0 +1,59 @@
+import NodeServices
+import NodeSettings
+import Primitives
+import ReplicaRuntime
+
+/// Stops the node gracefully: its replicas drain, and then its connections close. None is reset.
+final class ShutdownCoordinator: LoopComponent {
+    private static let closeTimeout: Instant.TimeAmount = .seconds(1)
+    private static let handshakeTimeout: Instant.TimeAmount = .milliseconds(100)
+
+    let environment: NodeEnvironment
+    private let drain: DrainCoordinator
+    private let http: HTTPTransport
+    private let gossip: GossipDriver
+    /// When the node stops waiting for connections to close by themselves.
+    private var closeDeadline: Instant = .never
+    /// When the process exits, after any connection handshakes in flight have completed.
+    private var endsAt: Instant = .never
+
+    init(drain: DrainCoordinator, http: HTTPTransport, gossip: GossipDriver) {
+        environment = drain.environment
+        self.drain = drain
+        self.http = http
+        self.gossip = gossip
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        // Peers stay connected until then, because the requests in flight depend on their messages.
+        scheduler.on(.afterEffects) { [self] in if drain.isDrained { closeConnections() } }
+    }
+
+    var hasStopped: Bool { now >= endsAt }
+
+    /// Handles SIGTERM and SIGINT.
+    func requestStop() {
+        if let began = drain.began {
+            // A second signal ends the process. One that comes soon after the first is ignored, because a
+            // terminal and a parent process may both send the same signal.
+            if now >= began + DrainCoordinator.transferTimeout {
+                environment.failure = "stopped immediately by a second signal"
+            }
+            return
+        }
+        report(.stopping)
+        gossip.leave()
+        drain.begin()
+    }
+
+    private func closeConnections() {
+        if closeDeadline == .never {
+            closeDeadline = now + Self.closeTimeout
+            http.finishConnections()
+        } else if endsAt == .never, http.isQuiet || now >= closeDeadline {
+            endsAt = now + Self.handshakeTimeout
+            if isPlanted(.stopResetsClients) { return }
+            http.dropNewConnections()
+        }
+    }
+}
