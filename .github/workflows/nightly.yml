@@ -43,7 +43,7 @@ jobs:
           persist-credentials: false
       - run: bash .ci/setup && swift build -c release -debug-info-format none
       # An artifact does not keep file modes.
-      - run: tar -C .build/release -cf programs.tar parley parley-lab
+      - run: tar -C .build/release -cf programs.tar parley parley-lab libparley-simulation.so
       - uses: actions/upload-artifact@v4
         with:
           name: programs
