@@ -3,6 +3,8 @@
 public enum PlantedNodeBug: String, Sendable {
     /// A node reports that it is ready before its replicas have been rebuilt.
     case readyBeforeRebuild
+    /// A restarted node serves namespaces before it has confirmed its copy of the catalogue.
+    case trustsOutdatedCatalogue
     /// A namespace's writes do not count against the node's memory.
     case namespaceIgnoresMemory
     /// A node stops without copying its last writes to the backups.

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/personality.h>
 #include <sys/socket.h>
@@ -52,13 +53,29 @@ int simulation_listen(const char *path) { return open_socket(path, SOCK_STREAM, 
 int simulation_accept(int listener) { return accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC); }
 int simulation_dial(const char *path, int type) { return open_socket(path, type, 0); }
 
+/// Returns a CPU that no other simulator has claimed, or else the current one. A claim is a name in the
+/// abstract namespace of Unix sockets, so it ends with its process.
+static int claim_cpu(int claim, const cpu_set_t *allowed) {
+    for (int cpu = 0; cpu < CPU_SETSIZE; cpu++) {
+        if (!CPU_ISSET(cpu, allowed)) continue;
+        struct sockaddr_un name = {.sun_family = AF_UNIX};
+        snprintf(name.sun_path + 1, sizeof name.sun_path - 1, "parley-simulation-cpu-%d", cpu);
+        if (bind(claim, (struct sockaddr *)&name, sizeof name) == 0) return cpu;
+    }
+    return sched_getcpu();
+}
+
 void simulation_pin(int is_pinned) {
     static cpu_set_t original;
+    static int claim;
     cpu_set_t wanted = original;
     if (is_pinned) {
         sched_getaffinity(0, sizeof original, &original);
         CPU_ZERO(&wanted);
-        CPU_SET(sched_getcpu(), &wanted);
+        claim = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        CPU_SET(claim_cpu(claim, &original), &wanted);
+    } else {
+        close(claim);
     }
     sched_setaffinity(0, sizeof wanted, &wanted);
 }

@@ -110,17 +110,31 @@ int sync_file_range(int file, off64_t offset, off64_t count, unsigned flags) { r
 int posix_fadvise(int file, off_t offset, off_t count, int advice) { return 0; }
 
 int open(const char *path, int flags, ...) {
+    // The statistics of the host's cgroups vary in length, which would change the heap.
+    if (strcmp(path, "/proc/self/cgroup") == 0) path = "/dev/null";
     va_list list;
     va_start(list, flags);
     int file = REAL(open)(path, flags, flags & O_CREAT ? va_arg(list, int) : 0);
     va_end(list);
+    if (file >= 0) REAL(posix_fadvise)(file, 0, 0, POSIX_FADV_RANDOM);  // No read-ahead into holes.
     if (strcmp(path, "/proc/self/statm") == 0) statm = file;
     return file;
 }
 
+/// Reads the hole at the end of a log segment without filling the page cache with zeros.
+static ssize_t read_sparse(int file, void *buffer, size_t count, off_t offset) {
+    off_t position = lseek(file, 0, SEEK_CUR);
+    bool is_hole = lseek(file, offset, SEEK_DATA) < 0 && errno == ENXIO &&
+                   offset + (off_t)count <= lseek(file, 0, SEEK_END);
+    lseek(file, position, SEEK_SET);
+    if (!is_hole) return REAL(pread)(file, buffer, count, offset);
+    memset(buffer, 0, count);
+    return (ssize_t)count;
+}
+
 ssize_t pread(int file, void *buffer, size_t count, off_t offset) {
     static int64_t next_measurement;
-    if (file != statm) return REAL(pread)(file, buffer, count, offset);
+    if (file != statm) return read_sparse(file, buffer, count, offset);
     if (machine.now >= next_measurement) {
         struct mallinfo2 heap = mallinfo2();
         memory_bytes = (int64_t)(heap.uordblks + heap.hblkhd) / memory_granularity * memory_granularity;

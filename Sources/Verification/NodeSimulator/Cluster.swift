@@ -10,6 +10,8 @@ final class Cluster {
     static let namespaces: [String] = ["", "/ns/orders", "/ns/carts"]
     /// How long a change of `default` may take to reach a connected node, including an election.
     static let propagationDelay: Instant.TimeAmount = .seconds(3)
+    /// In milliseconds. A longer one gives each turn more input, and makes the run cheaper.
+    private static let schedulingPeriods: [Int] = [0, 5, 10, 15, 20, 20, 25, 25]
     private static let voterCount: Int = 3
     private static let recoveryTimeout: Instant.TimeAmount = .seconds(90)
     /// Kubernetes' default.
@@ -25,12 +27,15 @@ final class Cluster {
     var name: String = "simulated"
     var adminToken: String?
     var appToken: String?
+    /// Until then, nearly all of a node's disk space is preallocation that it can give back.
+    var hasBulkData: Bool = false
     /// When the last fault ended; never during one.
     var healedAt: Instant = .zero
     /// The same for the faults that can keep a running node from learning of a change.
     var reconnectedAt: Instant = .zero
     private let programs: NodeSimulation.Programs
     private let snapshotLogSize: String
+    private let schedulingPeriod: Instant.TimeAmount
     private var processes: [SimulatedProcess] = []
 
     init(scheduler: Scheduler, programs: NodeSimulation.Programs, directory: String) throws {
@@ -39,13 +44,14 @@ final class Cluster {
         network = try Network(scheduler: scheduler, directory: directory)
         takesBackups = scheduler.random.coinFlip()
         snapshotLogSize = scheduler.pick(["1MiB", "64MiB"])
+        schedulingPeriod = .milliseconds(scheduler.pick(Self.schedulingPeriods))
         members = (0..<Self.voterCount).map { _ in addMachine() }
     }
 
     var voters: [Machine] { Array(network.machines.prefix(Self.voterCount)) }
 
     func addMachine() -> Machine {
-        let machine: Machine = Machine(number: network.machines.count + 1)
+        let machine: Machine = Machine(number: network.machines.count + 1, schedulingPeriod: schedulingPeriod)
         machine.clockError = scheduler.random.duration(.zero, .milliseconds(50))
         network.machines.append(machine)
         return machine

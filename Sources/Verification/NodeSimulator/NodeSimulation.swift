@@ -58,11 +58,11 @@ package enum NodeSimulation {
             RevocationWorkload(cluster), NamespaceWorkload(cluster), MixedWorkload(cluster),
         ]
         // Without some of the load, other states are reached, such as quiescent groups.
-        let workloads: [Workload] = [journal] + optional.filter { _ in scheduler.random.coinFlip() }
+        let workloads: [Workload] = [journal] + optional.filter { _ in scheduler.plan.coinFlip() }
         for workload in workloads { workload.start() }
-        for _ in 0..<scheduler.random.number(in: 2...4) {
+        for _ in 0..<scheduler.plan.number(in: 2...4) {
             try await scheduler.sleep(upTo: .seconds(3))
-            if scheduler.random.coinFlip() {
+            if scheduler.plan.coinFlip() {
                 try await Faults(cluster).injectOne()
             } else {
                 try await procedures.performOne()

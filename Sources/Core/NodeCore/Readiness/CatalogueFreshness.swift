@@ -42,6 +42,7 @@ package struct CatalogueFreshness: Sendable {
         nodes: [NodeID: NodeObservation], at now: Instant
     ) {
         guard !isConfirmed else { return }
+        if isPlanted(.trustsOutdatedCatalogue) { return confirm() }
         for report in nodes.values.compactMap(\.report)
         where report[.first].appliedIndex > local.appliedIndex && report[.first].state != .unavailable {
             obsoleteGroups.formUnion(Set(hosted).subtracting(report.callerGroups))

@@ -39,6 +39,6 @@ int simulation_listen(const char *path);
 int simulation_accept(int listener);
 int simulation_dial(const char *path, int type);
 
-/// Keeps this process and its children on the current CPU, or undoes that. Only one of them runs at a time,
+/// Keeps this process and its children on one CPU, or undoes that. Only one of them runs at a time,
 /// and waking another CPU is several times slower than a context switch.
 void simulation_pin(int is_pinned);

@@ -60,6 +60,20 @@ final class Client {
         }
     }
 
+    /// Tries each node once per interval, until the response is final.
+    func retry(_ request: Request, every interval: Instant.TimeAmount) async throws -> Response {
+        let start: Instant = scheduler.now
+        while scheduler.now < cluster.recoveryDeadline(since: start) {
+            let nextRound: Instant = scheduler.now + interval
+            for _ in cluster.members {
+                let response: Response = try await send(request)
+                if !response.isTransient { return response }
+            }
+            try await scheduler.sleep(for: max(.zero, nextRound - scheduler.now))
+        }
+        throw Invariant.recovery.violation("\(request) still fails at every node")
+    }
+
     /// Repeats a request that must succeed.
     @discardableResult func require(_ line: String, _ body: String = "") async throws -> Response {
         let response: Response = try await retry(Request(line, body))

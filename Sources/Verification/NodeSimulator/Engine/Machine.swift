@@ -4,20 +4,24 @@ import Primitives
 final class Machine {
     /// 127.77.0.0, so that a process without the preloaded library could reach no other host.
     private static let network: UInt32 = 0x7f4d_0000
-    static let usualSyncLatency: Instant.TimeAmount = .milliseconds(1)
 
     let number: Int
     /// The node's process; nil while it is stopped.
     var server: SimulatedProcess?
     var dataDirectory: String
     var diskCapacity: Int = 4 << 30
-    var syncLatency: Instant.TimeAmount = Machine.usualSyncLatency
+    var syncLatency: Instant.TimeAmount
+    /// Unless it is zero, processes run only at multiples of this period, as under a CPU quota.
+    private let schedulingPeriod: Instant.TimeAmount
     var clockError: Instant.TimeAmount = .zero
     var pausedUntil: Instant = .zero
     /// The numbers of the machines with which this one can't communicate.
     var unreachable: Set<Int> = []
 
-    init(number: Int) {
+    init(number: Int, schedulingPeriod: Instant.TimeAmount = .zero) {
+        self.schedulingPeriod = schedulingPeriod
+        // Otherwise every sync would take a whole period.
+        syncLatency = schedulingPeriod == .zero ? .milliseconds(1) : Instant.TimeAmount(nanoseconds: 1)
         self.number = number
         dataDirectory = "volume-\(number)"
     }
@@ -25,6 +29,14 @@ final class Machine {
     var name: String { "n\(number)" }
     var address: UInt32 { Self.network + UInt32(number) }
     var host: String { "127.77.0.\(number)" }
+
+    /// Returns when a process runs that becomes runnable at `time`.
+    func nextTurn(at time: Instant) -> Instant {
+        let earliest: Instant = max(time, pausedUntil)
+        let period: Int64 = schedulingPeriod.nanoseconds
+        guard earliest != .never, period > 0 else { return earliest }
+        return Instant(nanoseconds: (earliest.nanoseconds + period - 1) / period * period)
+    }
 
     func reaches(_ other: Machine) -> Bool {
         !unreachable.contains(other.number) && !other.unreachable.contains(number)

@@ -25,6 +25,8 @@ final class Scheduler {
     }
 
     var random: SeededRandom
+    /// Draws the workloads, faults and procedures, so that a seed keeps them when the server changes.
+    var plan: SeededRandom
     var hash: TraceHash = TraceHash()
     var statistics: Statistics = Statistics()
     private(set) var now: Instant = .zero
@@ -37,6 +39,7 @@ final class Scheduler {
 
     init(seed: UInt64, trace: ((Instant, String) -> Void)?) {
         random = SeededRandom(seed: seed)
+        plan = SeededRandom(seed: random.next())
         tracer = trace
     }
 
@@ -100,4 +103,5 @@ final class Scheduler {
     }
 
     func pick<Element>(_ elements: [Element]) -> Element { elements[random.below(elements.count)] }
+    func pickForPlan<Element>(_ elements: [Element]) -> Element { elements[plan.below(elements.count)] }
 }

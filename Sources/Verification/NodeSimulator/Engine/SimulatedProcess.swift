@@ -61,7 +61,7 @@ final class SimulatedProcess {
 
     func wake(at time: Instant = .zero) {
         guard status == nil else { return }
-        let time: Instant = max(time, scheduler.now, machine.pausedUntil)
+        let time: Instant = machine.nextTurn(at: max(time, scheduler.now))
         guard time < nextTurn else { return }
         nextTurn = time
         scheduler.schedule(at: time) { [self] in

@@ -9,6 +9,7 @@ struct Faults {
     }
 
     private static let maxDuration: Instant.TimeAmount = .seconds(24)
+    private static let smallDisk: Int = Cluster.memoryLimit + (8 << 20)
     private static let bulkValue: String = String(repeating: "x", count: 200_000)
 
     private let cluster: Cluster
@@ -20,27 +21,32 @@ struct Faults {
     }
 
     func injectOne() async throws {
-        let kind: Kind = scheduler.pick(Kind.allCases)
-        let victim: Machine = scheduler.pick(cluster.members)
+        let kind: Kind = scheduler.pickForPlan(Kind.allCases)
+        let victim: Machine = scheduler.pickForPlan(cluster.members)
         let others: [Machine] = cluster.members.filter { $0 !== victim }
-        let duration: Instant.TimeAmount = scheduler.random.logUniform(.milliseconds(500), Self.maxDuration)
+        // An outage matters most when it outlasts the leases.
+        let minDuration: Instant.TimeAmount = kind == .outage ? .seconds(5) : .milliseconds(500)
+        let duration: Instant.TimeAmount = scheduler.plan.logUniform(minDuration, Self.maxDuration)
         scheduler.statistics.count(kind.rawValue)
         scheduler.trace("fault: \(kind) on \(victim.name) for \(duration.milliseconds) ms")
         switch kind {
         case .crash: try await crash([victim], for: duration, disconnects: false)
         case .outage:
-            try await crash(scheduler.pick([others, cluster.members]), for: duration, disconnects: true)
+            try await crash(
+                scheduler.pickForPlan([others, cluster.members]), for: duration, disconnects: true)
         case .pause:
             victim.pausedUntil = scheduler.now + duration
             try await last(duration)
         case .isolation, .brokenLink:
-            victim.unreachable = Set((kind == .isolation ? others : [scheduler.pick(others)]).map(\.number))
+            victim.unreachable = Set(
+                (kind == .isolation ? others : [scheduler.pickForPlan(others)]).map(\.number))
             try await last(duration)
             victim.unreachable = []
         case .slowDisk:
-            victim.syncLatency = scheduler.random.logUniform(.milliseconds(20), .milliseconds(300))
+            let latency: Instant.TimeAmount = victim.syncLatency
+            victim.syncLatency = scheduler.plan.logUniform(.milliseconds(20), .milliseconds(300))
             try await last(duration)
-            victim.syncLatency = Machine.usualSyncLatency
+            victim.syncLatency = latency
         case .fullDisk:
             let capacity: Int = victim.diskCapacity
             victim.diskCapacity = victim.server?.diskBytes ?? 0
@@ -75,11 +81,16 @@ struct Faults {
     /// Writes until memory or the disks are full. Deleting the data must give the space back.
     private func fillTenant() async throws {
         let client: Client = Client(cluster, token: cluster.adminToken)
-        let namespace: String = scheduler.pick(Cluster.namespaces)
+        let namespace: String = scheduler.pickForPlan(Cluster.namespaces)
         let capacities: [Int] = cluster.members.map(\.diskCapacity)
-        if scheduler.random.coinFlip() {
-            for machine in cluster.members { machine.diskCapacity = Cluster.memoryLimit + (8 << 20) }
+        if scheduler.plan.coinFlip() {
+            for machine in cluster.members {
+                // A disk can't be smaller than the data on it.
+                machine.diskCapacity = max(
+                    Self.smallDisk, cluster.hasBulkData ? machine.server?.diskBytes ?? 0 : 0)
+            }
         }
+        cluster.hasBulkData = true
         var rejections: Int = 0
         var count: Int = 0
         while rejections < cluster.members.count {

@@ -9,6 +9,9 @@ final class Procedures {
         case rollingRestart, diskReplacement, hostReplacement, drain, move, leaderTransfer, backup
     }
 
+    /// A new cloud volume is slow at first.
+    private static let newDiskLatency: Instant.TimeAmount = .milliseconds(30)
+
     private let cluster: Cluster
     private let scheduler: Scheduler
     private let admin: Client
@@ -39,13 +42,13 @@ final class Procedures {
         try await admin.require("PUT /auth?enabled=true")
         try await addHost()
         try await admin.require("PUT /ns/orders")
-        try await admin.require("PUT /ns/carts", #"{"shards":\#(scheduler.random.number(in: 2...3))}"#)
+        try await admin.require("PUT /ns/carts", #"{"shards":\#(scheduler.plan.number(in: 2...3))}"#)
         try await awaitPlacement()
     }
 
     func performOne() async throws {
-        let kind: Kind = scheduler.pick(Kind.allCases)
-        let machine: Machine = scheduler.pick(cluster.members)
+        let kind: Kind = scheduler.pickForPlan(Kind.allCases)
+        let machine: Machine = scheduler.pickForPlan(cluster.members)
         scheduler.statistics.count(kind.rawValue)
         scheduler.trace("operator: \(kind)")
         for member in cluster.members { try await awaitReady(member) }
@@ -60,7 +63,7 @@ final class Procedures {
             let nodes: [String] = cluster.members.filter { $0 !== machine }.map(\.name)
             try await admin.retry(Request("PATCH /ns/orders", #"{"nodes":\#(nodes)}"#))
         case .leaderTransfer:
-            try await admin.send(Request("POST \(scheduler.pick(["", "/ns/orders"]))/leader/transfer"))
+            try await admin.send(Request("POST \(scheduler.pickForPlan(["", "/ns/orders"]))/leader/transfer"))
         case .backup:
             // It fails while a namespace is unavailable or is being deleted.
             guard try await cluster.run(["backup", "archive"]) == nil else { return }
@@ -96,12 +99,15 @@ final class Procedures {
     }
 
     private func roll(replacesDisks: Bool) async throws {
-        let order: [Machine] = scheduler.pick([cluster.members, cluster.members.reversed()])
+        let order: [Machine] = scheduler.pickForPlan([cluster.members, cluster.members.reversed()])
         try await checkStop(order[0])
+        let latencies: [Instant.TimeAmount] = order.map(\.syncLatency)
+        defer { for (machine, latency) in zip(order, latencies) { machine.syncLatency = latency } }
         for machine in order {
             try await cluster.stop(machine)
             if replacesDisks {
                 try Files.removeRecursively("\(cluster.network.directory)/\(machine.dataDirectory)")
+                machine.syncLatency = scheduler.plan.duration(.milliseconds(1), Self.newDiskLatency)
             }
             try await scheduler.sleep(upTo: .seconds(1))
             try cluster.start(machine)

@@ -6,6 +6,8 @@ import Simulator
 final class LockWorkload: Workload {
     private static let ttl: Instant.TimeAmount = .seconds(RenewedLock.ttlSeconds)
     private static let renewalInterval: Instant.TimeAmount = .seconds(2)
+    /// Many clients repeat a failed renewal only after a third of the TTL.
+    private static let slowRetryInterval: Instant.TimeAmount = .seconds(3)
     private static let attemptTimeout: Instant.TimeAmount = .milliseconds(1_500)
     private static let maxTenure: Instant.TimeAmount = .seconds(15)
     /// A hold's line reports the time that was left when it was sent.
@@ -47,8 +49,11 @@ final class LockWorkload: Workload {
         guard let lock = try await RenewedLock.acquire(name, with: client, through: access) else { return }
         try claim(name, for: client, until: lock.requestedAt + Self.ttl)
         let end: Instant = scheduler.now + scheduler.random.duration(.zero, Self.maxTenure)
+        let isPatient: Bool = scheduler.random.coinFlip()
         while scheduler.now < end, !isStopping {
-            let response: Response = try await client.retry(lock.renewal)
+            let response: Response =
+                try await isPatient
+                ? client.retry(lock.renewal, every: Self.slowRetryInterval) : client.retry(lock.renewal)
             try Invariant.leaseKept.require(lock.isRenewed(by: response), "\(lock.renewal) gets \(response)")
             try claim(name, for: client, until: client.sentAt + Self.ttl)
             try await scheduler.sleep(for: Self.renewalInterval)

@@ -1,10 +1,13 @@
 import JSON
 import Primitives
+import Simulator
 
 /// Creates and deletes a namespace under the same name.
 final class NamespaceWorkload: Workload {
     private static let probes: Int = 20
 
+    private static let maxLifetime: Instant.TimeAmount = .seconds(10)
+    private static let reconnectDelay: Instant.TimeAmount = .milliseconds(10)
     private var lastRevision: Int64 = 0
 
     override func start() {
@@ -13,32 +16,64 @@ final class NamespaceWorkload: Workload {
     }
 
     private func cycle(_ client: Client, admin: Client) async throws {
-        try await admin.retry(Request("PUT /ns/scratch"), until: \.isSuccess)
-        let first: Response = try await client.retry(Request("GET /ns/scratch/kv/key"))
-        try Invariant.deletion.require(!first.isSuccess, "a new namespace has an old key")
-        let write: Response = try await client.retry(
-            Request("PUT /ns/scratch/kv/key", "value"), until: \.isSuccess)
-        let revision: Int64 = write.json["revision"]?.integer ?? 0
-        try Invariant.deletion.require(
-            revision > lastRevision, "revision \(revision) follows \(lastRevision)")
-        lastRevision = revision
-        try await scheduler.sleep(upTo: .seconds(5))
-        try await client.require("GET /ns/scratch/kv/key")
+        let replicas: Int = scheduler.pick([1, 3])
+        try await admin.retry(Request("PUT /ns/scratch", #"{"replicas":\#(replicas)}"#), until: \.isSuccess)
+        try await use(with: client, mayBeLost: replicas == 1)
         try await admin.retry(Request("DELETE /ns/scratch?confirm=scratch")) {
             $0.isSuccess || $0.status == 404
         }
         let deletedAt: Instant = scheduler.now
+        // A node that starts later must not serve the namespace, even for a moment.
+        for machine in cluster.members where machine.server == nil {
+            while cluster.members.contains(where: { $0 === machine }),
+                try await probe(machine, with: client, after: deletedAt).status == 0
+            {
+                try await scheduler.sleep(for: Self.reconnectDelay)
+            }
+        }
         try await scheduler.sleep(for: Cluster.propagationDelay)
         for _ in 0..<Self.probes where !isStopping {
-            let request: Request = scheduler.pick([
-                Request("PUT /ns/scratch/kv/late", "value"),
-                Request("GET /ns/scratch/kv/key?consistency=stale"),
-            ])
-            let response: Response = try await client.send(request, to: scheduler.pick(cluster.members))
-            try Invariant.deletion.require(
-                !response.isSuccess || cluster.reconnectedAt > deletedAt,
-                "\(request) succeeds after the deletion")
+            _ = try await probe(scheduler.pick(cluster.members), with: client, after: deletedAt)
             try await scheduler.sleep(upTo: .milliseconds(200))
         }
+    }
+
+    /// A single replica goes down with its node, and the operator then gives the namespace up.
+    private func use(with client: Client, mayBeLost: Bool) async throws {
+        let first: Response = try await client.retry(Request("GET /ns/scratch/kv/key")) {
+            mayBeLost || !$0.isTransient
+        }
+        try Invariant.deletion.require(!first.isSuccess, "a new namespace has an old key")
+        let write: Response = try await client.retry(Request("PUT /ns/scratch/kv/key", "value")) {
+            mayBeLost || $0.isSuccess
+        }
+        guard write.isSuccess else { return }
+        let revision: Int64 = write.json["revision"]?.integer ?? 0
+        try Invariant.deletion.require(
+            revision > lastRevision, "revision \(revision) follows \(lastRevision)")
+        lastRevision = revision
+        let end: Instant = scheduler.now + scheduler.random.duration(.zero, Self.maxLifetime)
+        while scheduler.now < end, !isStopping {
+            try await scheduler.sleep(upTo: .seconds(1))
+            let read: Response = try await client.retry(Request("GET /ns/scratch/kv/key?timeout=300ms")) {
+                mayBeLost || !$0.isTransient
+            }
+            if read.isTransient { return }
+            try Invariant.durable.require(read.isSuccess, "a written key gets \(read)")
+        }
+    }
+
+    private func probe(_ machine: Machine, with client: Client, after deletedAt: Instant) async throws
+        -> Response
+    {
+        let request: Request = scheduler.pick([
+            Request("PUT /ns/scratch/kv/late", "value"),
+            Request("GET /ns/scratch/kv/key?consistency=stale"),
+        ])
+        let response: Response = try await client.send(request, to: machine)
+        try Invariant.deletion.require(
+            !response.isSuccess || cluster.reconnectedAt > deletedAt,
+            "\(request) succeeds after the deletion")
+        return response
     }
 }

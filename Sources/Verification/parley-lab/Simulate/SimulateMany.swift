@@ -97,7 +97,8 @@ struct SimulateMany: ~Copyable {
 
     private mutating func start(_ slot: Int) throws(CommandFailure) {
         guard !isStopping, next < count else { return }
-        let end = count - next > Self.batch ? next + Self.batch : count
+        // Batches shrink towards the end, so that all workers stay busy.
+        let end: Int = next + min(count - next, Self.batch, (count - next) / (2 * workers.count) + 1)
         let numbers = next..<end
         next = end
         workers[slot] = try worker(numbers, slot)
