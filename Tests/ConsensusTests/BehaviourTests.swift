@@ -274,6 +274,17 @@ import Testing
         #expect(solo.raft.configuration.voters.count == 3 && solo.raft.configurationIndex == .zero)
     }
 
+    @Test func `a peer that has lost exactly the compacted entries gets a snapshot`() {
+        var solo = Solo(term: 1, log: [1])
+        solo.lead()
+        _ = solo.receive(2, 2, matched(2, after: position(1, 1)))
+        let snapshot = SnapshotReference(position: position(2, 2), configuration: solo.raft.configuration)
+        solo.turn(.compacted(snapshot, firstIndex: LogIndex(3)))
+        let loss = AppendResponse(
+            previous: position(2, 2), outcome: .rejected(hint: .origin, last: AppendResponse.stateLost))
+        #expect(sent(solo.receive(2, 2, .appendResponse(loss))).contains(.installSnapshot(snapshot)))
+    }
+
     @Test func `a stale checkpoint does not roll back the snapshot or the log`() {
         var solo = Solo(term: 1, log: [1, 1, 1], commit: 3)
         let configuration = solo.raft.configuration

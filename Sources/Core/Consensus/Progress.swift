@@ -111,8 +111,9 @@ struct Progress: Sendable {
 
     /// Restarts replication to a peer that may have lost acknowledged entries. If the peer's report is stale,
     /// the only cost is one extra probe.
-    mutating func lostState(retry: LogIndex) {
-        guard match >= retry else { return }
+    mutating func lostState(previous: LogIndex, retry: LogIndex) {
+        // `retry` is never before the leader's first entry, so it misses a loss of only compacted entries.
+        guard match >= min(previous, retry) else { return }
         match = .zero
         commitSent = .zero
         retries = 0

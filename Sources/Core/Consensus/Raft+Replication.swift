@@ -83,7 +83,9 @@ extension Raft {
             // entries that can't match: the follower's hint is the last position that can (paper, section
             // 5.3).
             let retry = log.lastPosition(notAfter: hint).index.next
-            if last == AppendResponse.stateLost { leadership?.peers[peerIndex].lostState(retry: retry) }
+            if last == AppendResponse.stateLost {
+                leadership?.peers[peerIndex].lostState(previous: response.previous.index, retry: retry)
+            }
             leadership?.peers[peerIndex].rejected(previous: response.previous.index, retry: retry)
         }
     }
