@@ -86,6 +86,15 @@ extension Mailbox {
         #expect(events.take(2).sorted() == [3, 4])
     }
 
+    @Test func `one tenant's blocked steps leave a thread to the others`() throws {
+        let pool: WorkerPool = try WorkerPool(named: "test", maxThreads: 3)
+        for number in 0..<5 { block(WorkerPool(sharing: pool, tenant: "a"), as: number) }
+        WorkerPool(sharing: pool, tenant: "b").run { _ = events.post(9) }
+        #expect(events.take(3).sorted() == [0, 1, 9])
+        gate.wakeup.signal()
+        #expect(events.take(3).sorted() == [2, 3, 4])
+    }
+
     @Test func `a blocked step delays neither the deadlines nor the jobs of others`() throws {
         let pool: WorkerPool = try WorkerPool(named: "test", maxThreads: 2)
         defer { gate.wakeup.signal() }

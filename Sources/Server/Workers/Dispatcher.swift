@@ -27,7 +27,7 @@ final class Dispatcher: Sendable {
 
     private struct State {
         let maxThreads: Int
-        var queue: RunQueue = RunQueue()
+        var queue: RunQueue
         /// The most recently used thread is last and is woken first, because its caches are warm.
         var idle: [(thread: PoolThread, until: Instant)] = []
         var threadCount: Int = 1
@@ -81,7 +81,7 @@ final class Dispatcher: Sendable {
     init(name: String, maxThreads: Int, priority: WorkerPool.Priority) throws(SystemError) {
         self.name = name
         self.priority = priority
-        state = Mutex(State(maxThreads: maxThreads))
+        state = Mutex(State(maxThreads: maxThreads, queue: RunQueue(stepsPerTenant: max(1, maxThreads - 1))))
         try addThread()
     }
 

@@ -31,10 +31,12 @@ public final class WorkerHandle: Sendable {
     @exclusivity(unchecked) nonisolated(unsafe) var phase: Phase = .idle
     /// Owned by the thread that has taken the worker from the run queue.
     @exclusivity(unchecked) nonisolated(unsafe) private var body: (() -> Instant?)?
+    let tenant: String?
     private let dispatcher: Dispatcher
     private let isReleased: Atomic<Bool> = Atomic(false)
 
-    init(dispatcher: Dispatcher, step: @escaping () -> Instant?) {
+    init(dispatcher: Dispatcher, tenant: String?, step: @escaping () -> Instant?) {
+        self.tenant = tenant
         self.dispatcher = dispatcher
         body = step
     }

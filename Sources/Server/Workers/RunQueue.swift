@@ -7,6 +7,11 @@ struct RunQueue {
     private var timers: [(deadline: Instant, worker: WorkerHandle)] = []
     /// The number of workers that have not finished.
     private(set) var workerCount: Int = 0
+    private let stepsPerTenant: Int
+    /// Each tenant's due workers, oldest first. Only the first `stepsPerTenant` are runnable or running.
+    private var tenants: [String: [WorkerHandle]] = [:]
+
+    init(stepsPerTenant: Int) { self.stepsPerTenant = stepsPerTenant }
 
     /// When the next step is due.
     var deadline: Instant { runnable.isEmpty ? timers.first?.deadline ?? .never : .zero }
@@ -40,6 +45,7 @@ struct RunQueue {
 
     mutating func endStep(of worker: WorkerHandle, next deadline: Instant?) {
         assert(worker.phase == .running || worker.phase == .runningWithInput, "the worker was not running")
+        if let tenant = worker.tenant { release(worker, of: tenant) }
         guard let deadline else {
             worker.phase = .finished
             workerCount -= 1
@@ -58,6 +64,16 @@ struct RunQueue {
 
     private mutating func enqueue(_ worker: WorkerHandle) {
         worker.phase = .runnable
+        if let tenant = worker.tenant {
+            tenants[tenant, default: []].append(worker)
+            guard tenants[tenant, default: []].count <= stepsPerTenant else { return }
+        }
         runnable.append(worker)
+    }
+
+    private mutating func release(_ worker: WorkerHandle, of tenant: String) {
+        let rest: [WorkerHandle] = tenants[tenant, default: []].filter { $0 !== worker }
+        tenants[tenant] = rest.isEmpty ? nil : rest
+        if rest.count >= stepsPerTenant { runnable.append(rest[stepsPerTenant - 1]) }
     }
 }

@@ -17,14 +17,22 @@ public final class WorkerPool: Sendable {
     }
 
     private let dispatcher: Dispatcher
+    private let owner: (pool: WorkerPool, tenant: String)?
 
     /// Starts the first thread, so that starting a worker cannot fail. The others start on demand.
     public init(named name: String, maxThreads: Int, priority: Priority = .normal) throws(SystemError) {
         precondition(maxThreads > 0, "a pool needs a thread")
         dispatcher = try Dispatcher(name: name, maxThreads: maxThreads, priority: priority)
+        owner = nil
     }
 
-    deinit { dispatcher.close() }
+    /// Uses the threads of another pool, but never all of them for one tenant.
+    public init(sharing pool: WorkerPool, tenant: String) {
+        dispatcher = pool.dispatcher
+        owner = (pool, tenant)
+    }
+
+    deinit { if owner == nil { dispatcher.close() } }
 
     /// Takes ownership of a worker and schedules its first step.
     @inlinable @discardableResult
@@ -52,7 +60,7 @@ public final class WorkerPool: Sendable {
     }
 
     @usableFromInline func add(step: @escaping () -> Instant?) -> WorkerHandle {
-        let handle: WorkerHandle = WorkerHandle(dispatcher: dispatcher, step: step)
+        let handle: WorkerHandle = WorkerHandle(dispatcher: dispatcher, tenant: owner?.tenant, step: step)
         dispatcher.add(handle)
         return handle
     }

@@ -82,7 +82,7 @@ package struct ResourceCondition: Equatable {
 /// One replica's entry in the ``ResourceLedger``.
 package final class ResourceAccount {
     package let ledger: ResourceLedger
-    private let namespace: String
+    package let namespace: String
     /// The replica's group gets one part in this many of each budget that is divided in advance.
     package var divisor: Int = 1 { didSet { assert(divisor >= 1, "a share is at most the whole budget") } }
     package var usage: ResourceUsage = ResourceUsage() {

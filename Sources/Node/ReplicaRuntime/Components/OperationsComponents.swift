@@ -34,7 +34,7 @@ package struct OperationsComponents {
         backups = BackupCoordinator(
             services: services, mailbox: services.queues.mailbox, diskQueue: services.queues.disk,
             backupQueue: services.queues.backups, writer: owned.backupWriter,
-            uploads: services.shared.workers.uploads,
+            uploads: services.uploads,
             reasonNotCurrent: { [statusReporter] in statusReporter.reasonNotCurrent })
         diskSpace.backedUpIndex = { [unowned backups] in backups.copiedIndex }
         downloads = BackupDownloads(

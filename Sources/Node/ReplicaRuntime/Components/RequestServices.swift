@@ -1,5 +1,6 @@
 package import Admission
 package import NodeServices
+import Workers
 
 /// The lowest layer of a replica's components: its tables, and the components that send responses.
 ///
@@ -45,6 +46,11 @@ package struct RequestServices {
     package var inboxes: Inboxes { shared.inboxes }
     package var outbox: Outbox { shared.outbox }
     package var auditTrail: AuditTrail { shared.auditTrail }
+
+    /// The threads for scheduled backups, of which one namespace never gets all.
+    var uploads: WorkerPool {
+        WorkerPool(sharing: shared.workers.uploads, tenant: environment.account.namespace)
+    }
 
     package init(core: ReplicaCore, shared: SharedServices, resources: ReplicaResources) {
         environment = core.environment

@@ -52,7 +52,8 @@ package final class ReplicaWorkers {
                 LongReadWorker(api: api, inbox: queues.longReads, reports: reports), reading: queues.longReads
             ),
             pools.reads.start(
-                BackupWorker(store: store, inbox: queues.backups, reports: reports, uploads: pools.uploads),
+                BackupWorker(
+                    store: store, inbox: queues.backups, reports: reports, uploads: services.uploads),
                 reading: queues.backups),
         ]
     }
