@@ -195,7 +195,7 @@ let package = Package(
         target(
             "Node/NamespaceRuntime",
             [
-                "Admission", "Consensus", "DiskIO", "HTTP", "NodeCore", "NodeServices", "NodeSettings",
+                "API", "Admission", "Consensus", "DiskIO", "HTTP", "NodeCore", "NodeServices", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "Replication", "Store", "WAL",
             ]),

@@ -160,7 +160,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "NamespaceRuntime": (
             [
-                "Admission", "Consensus", "DiskIO", "HTTP", "NodeCore", "NodeServices", "NodeSettings",
+                "API", "Admission", "Consensus", "DiskIO", "HTTP", "NodeCore", "NodeServices", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "Replication", "Store", "WAL",
             ], []

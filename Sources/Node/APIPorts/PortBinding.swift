@@ -54,7 +54,7 @@ final class PortBinding {
     /// Returns why the replica can't serve a call now.
     func obstacle(for exposure: Exposure) -> Obstacle? {
         if root.environment.isDraining { return .permanent(.shuttingDown) }
-        guard let replica else {
+        guard let replica, replica.namespace?.servesRequests != false else {
             let problem: String = monitor.reason(forMissing: namespace ?? "")
             return .permanent(.unavailable("the namespace of this port \(problem)"))
         }

@@ -1,5 +1,7 @@
+import API
 import Admission
 import Consensus
+import HTTP
 import NodeServices
 import Primitives
 import ReplicaRuntime
@@ -138,7 +140,10 @@ final class AccessMirror: LoopComponent, AccessAuthority {
         then completion: @escaping (PasswordVerdict) -> Void
     ) {
         lastID += 1
-        passwordChecks[lastID] = completion
+        // Registered with the replica, so that a drain waits for the verdict.
+        let token: UInt64 = core.pending.insert(
+            .continuation { completion(.unchecked(Problem($0 ?? .shuttingDown))) })
+        passwordChecks[lastID] = { [core] in if core.pending.remove(token) != nil { completion($0) } }
         let version: UInt64? = core.keyspace.access.users[user]?.passwordVersion
         root.send(.verifyPassword(id: lastID, password, user: user, version: version, address: address))
     }

@@ -165,6 +165,10 @@ package final class NamespaceReplica: EnvironmentAccess {
     }
 
     package var servesRequests: Bool { acceptsClients && placement.namespace.isReady }
+    /// Whether the replica takes no new requests, but will still respond to some.
+    package var isFinishingRequests: Bool {
+        !servesRequests && !isDrained && !components.hostedReplica.isIdle
+    }
     package var isQuiescent: Bool { core.raft.isQuiescent }
     package var memoryBytes: Int { core.node.replica.memoryUsage.total }
 

@@ -27,6 +27,7 @@ import Testing
     }
 
     @Test func `a verdict reaches its own caller, in the replica's next turn`() throws {
+        let pendingBefore = replica.core.pending.count
         var rejected: [String] = []
         for user in ["ann", "bob"] {
             mirror.verify(Redacted([1]), of: user, from: "127.0.0.1") {
@@ -38,6 +39,7 @@ import Testing
         #expect(rejected.isEmpty && replica.scheduler.nextDeadline == .zero)
         replica.scheduler.run(.timers)
         #expect(rejected == ["bob"])
+        #expect(replica.core.pending.count == pendingBefore + 1, "a drain must wait for the other verdict")
     }
 
     @Test func `a call waits for the version that the root replica reports, but not forever`() throws {

@@ -33,6 +33,8 @@ extension ConsulCall {
 /// Connects one Consul port to the replica that it serves: passes calls through admission, and wakes
 /// blocking queries.
 final class ConsulListener: EnvironmentAccess {
+    private static let replicaStopped: ConsulError = .unavailable("the replica on this node has stopped")
+
     let environment: NodeEnvironment
     fileprivate let socket: APISocket
     private let root: RootReplica
@@ -69,12 +71,14 @@ final class ConsulListener: EnvironmentAccess {
     private func followNamespace(_ name: String) {
         let replica = host.servingReplica(ofNamespace: name)
         guard replica !== binding?.replica.namespace else { return }
+        binding?.server.failBlocked(Self.replicaStopped)
+        guard binding?.replica.namespace?.isFinishingRequests != true else { return }
         close()
         if let replica { bind(replica.handle, namespace: replica) }
     }
 
     func close() {
-        for call in Array(calls.values) { call.fail(.unavailable("the replica on this node has stopped")) }
+        for call in Array(calls.values) { call.fail(Self.replicaStopped) }
         binding = nil
         port.bind(to: nil)
     }

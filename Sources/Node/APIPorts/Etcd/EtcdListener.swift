@@ -67,6 +67,7 @@ final class EtcdListener: EnvironmentAccess {
         let replica = host.servingReplica(ofNamespace: name)
         guard replica !== binding?.replica.namespace else { return }
         binding?.server.endLongCalls { _ in .stopped }
+        guard binding?.replica.namespace?.isFinishingRequests != true else { return }
         close()
         if let replica { bind(replica.handle, namespace: replica) }
     }
