@@ -112,6 +112,21 @@ final class Procedures {
             try await scheduler.sleep(upTo: .seconds(1))
             try cluster.start(machine)
             try await awaitReady(machine)
+            try await requireVotes(of: machine)
+        }
+    }
+
+    /// A node that has become ready must not be the reason why another one can't be stopped.
+    private func requireVotes(of machine: Machine) async throws {
+        let other: Machine = scheduler.pick(cluster.members.filter { $0 !== machine })
+        let response: Response = try await admin.send(
+            Request("GET /members/\(other.name)/check-stop"), to: machine)
+        // The namespace `scratch` may have been created since.
+        for group in response.json["at_risk"]?.elements ?? [] where group["name"]?.string != "scratch" {
+            let missing: [JSONValue] = group["unavailable"]?.elements ?? []
+            try Invariant.readiness.require(
+                !missing.contains { $0.string == machine.name },
+                "\(machine.name) is ready, but the stop check gets \(response)")
         }
     }
 

@@ -8,7 +8,10 @@ final class NamespaceWorkload: Workload {
 
     private static let maxLifetime: Instant.TimeAmount = .seconds(10)
     private static let reconnectDelay: Instant.TimeAmount = .milliseconds(10)
+    private static let deletion: Request = Request("DELETE /ns/scratch?confirm=scratch")
     private var lastRevision: Int64 = 0
+    /// A creation or deletion that has timed out may take effect at any later time, so the name is given up.
+    private var hasUnknownOutcome: Bool = false
 
     override func start() {
         let admin: Client = Client(cluster, token: cluster.adminToken)
@@ -17,11 +20,12 @@ final class NamespaceWorkload: Workload {
 
     private func cycle(_ client: Client, admin: Client) async throws {
         let replicas: Int = scheduler.pick([1, 3])
-        try await admin.retry(Request("PUT /ns/scratch", #"{"replicas":\#(replicas)}"#), until: \.isSuccess)
-        try await use(with: client, mayBeLost: replicas == 1)
-        try await admin.retry(Request("DELETE /ns/scratch?confirm=scratch")) {
-            $0.isSuccess || $0.status == 404
+        if !hasUnknownOutcome {
+            try await change(Request("PUT /ns/scratch", #"{"replicas":\#(replicas)}"#), with: admin)
         }
+        if !hasUnknownOutcome { try await use(with: client, mayBeLost: replicas == 1) }
+        try await change(Self.deletion, with: admin)
+        guard !hasUnknownOutcome else { return }
         let deletedAt: Instant = scheduler.now
         // A node that starts later must not serve the namespace, even for a moment.
         for machine in cluster.members where machine.server == nil {
@@ -36,6 +40,27 @@ final class NamespaceWorkload: Workload {
             _ = try await probe(scheduler.pick(cluster.members), with: client, after: deletedAt)
             try await scheduler.sleep(upTo: .milliseconds(200))
         }
+        // A node that is cut off serves the old namespace until it learns of the deletion.
+        for machine in cluster.members where cluster.reconnectedAt > deletedAt {
+            try await admin.retry(Request("GET /ns"), to: machine) {
+                $0.isSuccess || !cluster.members.contains { $0 === machine }
+            }
+        }
+    }
+
+    private func change(_ request: Request, with admin: Client) async throws {
+        try await admin.retry(request) { response in
+            if response.status == 0 && scheduler.now >= admin.sentAt + admin.timeout
+                || response.code == "outcome_unknown"
+            {
+                hasUnknownOutcome = true
+            }
+            return response.isSuccess || response.status == 404
+        }
+    }
+
+    override func verify() async throws {
+        try await change(Self.deletion, with: Client(cluster, token: cluster.adminToken))
     }
 
     /// A single replica goes down with its node, and the operator then gives the namespace up.

@@ -17,6 +17,10 @@ struct SimulateCommand: ParsableCommand {
     private var failures: SimulateOptions.Failures { options.failures }
 
     func run() throws {
+        for (option, count) in [("--seeds", runs.seeds), ("--jobs", runs.jobs), ("--minutes", runs.minutes)]
+        where count ?? 1 < 1 {
+            throw CommandFailure.usage("\(option) must be at least 1")
+        }
         let reduction = try reduction()
         try plant()
         if Profile(clusters.profile) == nil, clusters.nodes != nil || clusters.reduce != nil || failures.marks
@@ -40,7 +44,7 @@ struct SimulateCommand: ParsableCommand {
         let first = runs.from?.number ?? Entropy.seed()
         var many = try SimulateMany(
             trial: trial, first: first, count: runs.seeds ?? (runs.minutes == nil ? 100 : Int.max),
-            jobs: min(64, max(1, runs.jobs)), minutes: runs.minutes, stopsAtFirst: failures.stopAtFirst,
+            jobs: min(64, runs.jobs), minutes: runs.minutes, stopsAtFirst: failures.stopAtFirst,
             tries: failures.tries, showsMarks: failures.marks, twice: runs.twice)
         guard try many.run() else { throw ExitCode(ExitStatus.failure.rawValue) }
     }
