@@ -272,6 +272,10 @@ def audit(way, user):
     yield "the audit log has a deletion's range", [{"start": "app/t/", "end": "app/t0"}], user.last_record("ranges")
     way.fail_condition(user.token).verdict()
     yield "and a failed condition", False, user.last_record("succeeded")
+    if isinstance(way, Native):
+        way.delete_tree(user.token).body()
+        way.call(user.token, "POST", "/kv", b'{"key":"other","value":"v"}').verdict()
+        yield "and a denied line of an import", False, user.last_record("succeeded")
     if way is consul:
         way.call(user.token, *way.register("db")).body()
         way.call(user.token, "PUT", "/agent/check/fail/service:db").body()
@@ -284,6 +288,7 @@ def rates(way, user):
     way.put(user.token, b"app/large", LARGE).body()
     yield "bytes count on every port", {"limited"}, user.read_on_node_of(way)
     yield "the refusal is audited", "rate_limited", user.last_record("problem", way.node)
+    yield "with its namespace", "shop", user.last_record("namespace", way.node)
     yield "a probe is exempt", "ok", way.probe(user.token).verdict()
     yield "so are renewals and releases", {"ok"}, {way.call(user.token, *call).verdict() for call in renewals}
     yield "but not a write that looks like one", "limited", way.false_renewal(user.token).verdict()
@@ -308,8 +313,18 @@ def slots(way, user):
     stream = way.follow(user.token, b"app/k")
     yield f"{way.slot} are limited", "limited", way.follow(user.token, b"app/k").verdict(stream=True)
     yield "across ports", "limited", another()
+    if isinstance(way, Native):
+        yield "also those of locks", "limited", way.call(user.token, "GET", "/locks/l/watch?max=1").verdict()
     stream.close()
     yield "until the client leaves", "ok", eventually(another, "ok")
+    if isinstance(way, Native):
+        user.limit(waiters=1)
+        holds = []
+        for _ in range(2):
+            holds.append(way.call(user.token, "POST", f"/locks/l{next(numbers)}/acquire?hold&wait=9s&ttl=1m"))
+            yield "a granted hold is no waiter", 200, holds[-1].head().status
+        for hold in holds:
+            hold.close()
 
 
 def connections(way, user):

@@ -74,7 +74,8 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         let long = "/kv/" + String(repeating: "k", count: 4_096)
         for _ in 0..<1_000 { trail.record(record(long)) }
         let kept = trail.newest(AuditQuery(), limit: .max)
-        #expect(kept.reduce(0) { $0 + $1.request.byteCount } <= 1 << 20 && kept.count > 200)
+        #expect(kept.reduce(0) { $0 + $1.request.byteCount } <= 1 << 20 && kept.count == 1_000)
+        #expect(kept.first?.isAbridged == true && kept.suffix(200).allSatisfy { !$0.isAbridged })
         #expect(kept.last?.id.number == 1_000)
     }
 

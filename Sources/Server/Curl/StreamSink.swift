@@ -8,7 +8,8 @@ final class StreamSink {
 
     /// How many bytes may be delivered and not yet acknowledged.
     private static let window = 64 << 10
-    private static let maxHeadBytes = 64 << 10
+    /// Fits the cursor of the longest key in several fields.
+    private static let maxHeadBytes: Int = 256 << 10
 
     private let slot: Int
     private let ready: ReadySlots

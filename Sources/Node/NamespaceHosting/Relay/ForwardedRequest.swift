@@ -65,6 +65,7 @@ final class ForwardedRequest: RelayedWork {
             }
             if request.method == .head { return end([]) }
             if let hold {
+                service.services.rateLimits.endWait(on: handle)
                 let relayed = RelayedHold(hold, of: request, in: namespace, writer: writer, service: service)
                 return service.add(relayed, on: handle).adopt(call, body: body)
             }

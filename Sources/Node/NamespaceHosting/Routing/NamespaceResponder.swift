@@ -8,6 +8,9 @@ import ReplicaRuntime
 /// Responds to the requests for a namespace that reach no replica. With authentication, only known users are
 /// relayed, redirected or told that a namespace is missing.
 struct NamespaceResponder {
+    /// The name is the client's text, and goes into the audit log.
+    private static let maxNameLength: Int = 80
+
     private let root: RootReplica
     private let frontend: RelayFrontend
 
@@ -18,32 +21,32 @@ struct NamespaceResponder {
 
     private var services: RequestServices { root.services }
 
-    func redirect(_ request: Request, to replicas: [String], on handle: RequestHandle) {
-        admit(request, .denialsOnly, on: handle) { _ in
+    func redirect(_ pending: NamespaceRequest, to replicas: [String]) {
+        admit(pending, .denialsOnly) { _ in
             let response = services.responder.api.redirect(
-                request, to: replicas, context: root.core.responseContext())
-            send(response, to: request, on: handle)
+                pending.request, to: replicas, context: root.core.responseContext())
+            send(response, to: pending)
         }
     }
 
-    func reject(_ request: Request, _ problem: Problem, on handle: RequestHandle) {
+    func reject(_ pending: NamespaceRequest, _ problem: Problem) {
         // A node that is stopping or out of service must not authenticate, and says so to every client.
         guard problem.code == .shuttingDown || problem.code == .outOfService else {
-            return admit(request, .denialsOnly, on: handle) { _ in send(problem, to: request, on: handle) }
+            return admit(pending, .denialsOnly) { _ in send(problem, to: pending) }
         }
         var problem = problem
         problem.closesConnection = true
-        if admits(request, on: handle) { send(problem, to: request, on: handle) }
+        if admits(pending) { send(problem, to: pending) }
     }
 
     /// Returns whether the request's connection and host are acceptable, and rejects it if not.
-    private func admits(_ request: Request, on handle: RequestHandle) -> Bool {
+    private func admits(_ pending: NamespaceRequest) -> Bool {
         if let rejection = root.gate.rejection(
-            of: request, from: services.transport.connectionInfo(of: handle))
+            of: pending.request, from: services.transport.connectionInfo(of: pending.handle))
         {
-            send(rejection, to: request, on: handle)
-        } else if let problem = services.responder.api.hostProblem(of: request) {
-            send(problem, to: request, on: handle)
+            send(rejection, to: pending)
+        } else if let problem = services.responder.api.hostProblem(of: pending.request) {
+            send(problem, to: pending)
         } else {
             return true
         }
@@ -52,46 +55,49 @@ struct NamespaceResponder {
 
     /// Calls `proceed` with the request to forward if the client may have this node relay it.
     func admitForRelay(
-        _ request: Request, on handle: RequestHandle, then proceed: @escaping (Request) -> Void
+        _ pending: NamespaceRequest, then proceed: @escaping (Request) -> Void
     ) {
         // A CORS preflight request has no credentials.
-        if request.method == .options { return admits(request, on: handle) ? proceed(request) : () }
+        if pending.request.method == .options { return admits(pending) ? proceed(pending.request) : () }
         // A replica of an earlier release would serve every request whose limit is left to it.
-        admit(request, .relaying(defersRenewals: root.level >= .outageGrace), on: handle, then: proceed)
+        admit(pending, .relaying(defersRenewals: root.level >= .outageGrace), then: proceed)
     }
 
     /// Calls `proceed` if the root replica admits the request, and rejects it otherwise.
     func admit(
-        _ request: Request, _ metering: Metering, on handle: RequestHandle,
+        _ pending: NamespaceRequest, _ metering: Metering,
         then proceed: @escaping (Request) -> Void
     ) {
-        guard admits(request, on: handle) else { return }
-        let ticket: Ticket = begin(request, on: handle)
-        if services.transport.origin(of: handle) == nil { ticket.metering = metering }
+        guard admits(pending) else { return }
+        let ticket: Ticket = begin(pending)
+        if services.transport.origin(of: pending.handle) == nil { ticket.metering = metering }
         services.admission.admit(
             UnroutedCall(
-                request: request, handle: handle, ticket: ticket, api: services.responder.api,
+                request: pending.request, handle: pending.handle, ticket: ticket, api: services.responder.api,
                 proceed: proceed), from: frontend)
     }
 
-    func send(_ problem: Problem, to request: Request, on handle: RequestHandle) {
+    func send(_ problem: Problem, to pending: NamespaceRequest) {
         let api = services.responder.api
         send(
-            api.problem(problem, traits: api.traits(of: request), context: root.core.responseContext()),
-            to: request, on: handle)
+            api.problem(
+                problem, traits: api.traits(of: pending.request), context: root.core.responseContext()),
+            to: pending)
     }
 
-    func send(_ response: Response, to request: Request, on handle: RequestHandle) {
-        begin(request, on: handle)
-        services.responder.send(handle, response)
+    func send(_ response: Response, to pending: NamespaceRequest) {
+        begin(pending)
+        services.responder.send(pending.handle, response)
     }
 
-    @discardableResult private func begin(_ request: Request, on handle: RequestHandle) -> Ticket {
+    @discardableResult private func begin(_ pending: NamespaceRequest) -> Ticket {
         let ticket: InFlightRequest = InFlightRequest(
-            audited: AuditedRequest(request), connectionInfo: services.transport.connectionInfo(of: handle),
+            audited: AuditedRequest(pending.request),
+            connectionInfo: services.transport.connectionInfo(of: pending.handle),
             startedAt: root.now)
         ticket.metering = .unmetered
-        services.inFlight.begin(ticket, on: handle)
+        ticket.namespace = String(decoding: pending.name.utf8.prefix(Self.maxNameLength), as: UTF8.self)
+        services.inFlight.begin(ticket, on: pending.handle)
         return ticket
     }
 }

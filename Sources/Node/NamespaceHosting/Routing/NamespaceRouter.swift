@@ -209,9 +209,9 @@ final class NamespaceRouter: EnvironmentAccess {
             guard !urls.isEmpty, pending.scope != .replica || host.directory(of: namespace) == nil else {
                 return expire(pending, "has no running replica on this node")
             }
-            responder.redirect(pending.request, to: urls, on: pending.handle)
+            responder.redirect(pending, to: urls)
         } else {
-            responder.admitForRelay(pending.request, on: pending.handle) { [relay] request in
+            responder.admitForRelay(pending) { [relay] request in
                 relay.forward(request, to: namespace, on: pending.handle)
             }
         }
@@ -243,21 +243,21 @@ final class NamespaceRouter: EnvironmentAccess {
             return waitForCreation(of: unready, pending)
         }
         // Parse the body, and multiply the request, only for a known user.
-        responder.admit(pending.request, .denialsOnly, on: pending.handle) { [self] _ in
+        responder.admit(pending, .denialsOnly) { [self] _ in
             switch quick ?? router.route(pending.request) {
             case .shard(let index, let request):
                 pending.request = request
                 select(index, of: sharding, for: pending)
                 serveOrPark(pending)
             case .merged(let merger):
-                responder.admit(pending.request, .relaying(defersRenewals: false), on: pending.handle) {
+                responder.admit(pending, .relaying(defersRenewals: false)) {
                     [relay] request in
                     relay.merge(merger, for: request, shards: shards, on: pending.handle)
                 }
             case .response(var response):
                 root.responder.api.complete(&response, context: root.core.responseContext())
-                responder.send(response, to: pending.request, on: pending.handle)
-            case .rejected(let problem): responder.send(problem, to: pending.request, on: pending.handle)
+                responder.send(response, to: pending)
+            case .rejected(let problem): responder.send(problem, to: pending)
             }
         }
         return true
@@ -320,7 +320,7 @@ final class NamespaceRouter: EnvironmentAccess {
 
     /// Returns true, because the request is finished.
     @discardableResult private func reject(_ pending: NamespaceRequest, _ problem: Problem) -> Bool {
-        responder.reject(pending.request, problem, on: pending.handle)
+        responder.reject(pending, problem)
         return true
     }
 }

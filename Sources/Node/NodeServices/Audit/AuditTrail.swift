@@ -19,6 +19,8 @@ package final class AuditTrail: StreamableLog {
         private var head = 0
         private(set) var count = 0
         private var byteCount = 0
+        /// How many of the oldest records are known to fit their share of `maxBytes`.
+        private var checked: Int = 0
         private(set) var dropped: UInt64 = 0
 
         subscript(number: Int) -> AuditRecord {
@@ -34,7 +36,17 @@ package final class AuditTrail: StreamableLog {
             byteCount += record.request.byteCount
             slots[(head + count) % Self.maxRecords] = consume record
             count += 1
-            while byteCount > Self.maxBytes, count > 1 { dropOldest() }
+            while byteCount > Self.maxBytes, checked < count - 1 { abridgeNext() }
+        }
+
+        /// Long names must not displace the records of other requests.
+        private mutating func abridgeNext() {
+            let bytes: Int = self[checked].request.byteCount
+            if bytes > Self.maxBytes / Self.maxRecords {
+                slots[(head + checked) % Self.maxRecords]?.abridge()
+                byteCount -= bytes
+            }
+            checked += 1
         }
 
         private mutating func dropOldest() {
@@ -44,6 +56,7 @@ package final class AuditTrail: StreamableLog {
             }
             head = (head + 1) % Self.maxRecords
             count -= 1
+            checked = max(0, checked - 1)
         }
 
         /// Returns the number of records whose sequence number is at most `number`.

@@ -68,6 +68,7 @@ package final class AuditRecorder: LoopComponent {
     private func makeRecord(of request: InFlightRequest) -> AuditRecord {
         var record = makeRecord(of: request.audited, from: request.client)
         (record.principal, record.requestID) = (request.principal, request.id)
+        if let namespace = request.namespace { record.namespace = namespace }
         return record
     }
 

@@ -40,6 +40,11 @@ package final class RequestAccounts: LoopComponent {
         return true
     }
 
+    /// Ends the wait of a request whose response goes on as a hold.
+    package func endWait(on handle: RequestHandle) {
+        if let ticket = inFlight.last(on: handle), ticket.holds(.waiter) { ticket.release(.waiter) }
+    }
+
     /// Applies changed limits to an open request.
     func update(_ ticket: Ticket, on handle: RequestHandle) {
         if let account = admission.updateAccount(of: ticket) {

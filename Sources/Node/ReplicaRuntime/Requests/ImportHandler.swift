@@ -1,4 +1,5 @@
 import API
+import Admission
 import NodeServices
 import Platform
 import Primitives
@@ -60,6 +61,7 @@ final class ImportHandler: LoopComponent {
             if let code = importing.plan.failure {
                 return responder.reject(handle, code, importing.plan.traits, requestID: importing.requestID)
             }
+            inFlight[handle]?.audited.details.conditionFailed = importing.plan.hasFailedLines
             var context = core.responseContext()
             context.requestID = importing.requestID
             responder.send(handle, responder.api.render(import: importing.plan, context: context))

@@ -21,6 +21,8 @@ extension ClientInfo {
 package final class InFlightRequest: Ticket {
     var audited: AuditedRequest { didSet { isMutating = audited.isMutating } }
     let startedAt: Instant
+    /// The namespace of a request that this node relays or rejects, because it reaches no replica here.
+    package var namespace: String?
     /// The request ID of a write.
     var id: RequestID?
     fileprivate var generation: UInt32 = 0

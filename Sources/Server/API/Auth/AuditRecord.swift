@@ -57,6 +57,12 @@ public struct AuditedRequest: Sendable {
             route.entry.hasCapture ? AuditDetails() : plan.auditDetails)
     }
 
+    fileprivate var withoutNames: AuditedRequest {
+        var kept: AuditDetails = AuditDetails()
+        kept.conditionFailed = details.conditionFailed
+        return AuditedRequest(method, route, isMutating: isMutating, [], [], kept)
+    }
+
     /// The number of bytes that this value retains.
     public var byteCount: Int { path.count + query.count + details.byteCount }
 }
@@ -64,7 +70,9 @@ public struct AuditedRequest: Sendable {
 /// The audit record of a mutating or rejected request.
 public struct AuditRecord: Sendable {
     /// The audited request.
-    public let request: AuditedRequest
+    public private(set) var request: AuditedRequest
+    /// Whether the names have been dropped to save memory.
+    package private(set) var isAbridged: Bool = false
     /// The record's ID, unique within this node process.
     public var id = TransitionID(process: 0, number: 0)
     /// The node's wall-clock time when it responded.
@@ -91,6 +99,11 @@ public struct AuditRecord: Sendable {
 
     /// Creates a record for `request`.
     public init(_ request: AuditedRequest) { self.request = request }
+
+    package mutating func abridge() {
+        request = request.withoutNames
+        isAbridged = true
+    }
 }
 
 extension ProblemCode {
@@ -238,6 +251,7 @@ extension HTTPAPI {
         json.field("status", record.status.map { UInt64($0) })
         if let problem = record.problem { json.field("problem", problem.name) }
         if let id = record.requestID { json.field("request_id", id.description) }
+        if record.isAbridged { json.field("abridged", true) }
         if record.suppressedCount > 0 { json.field("more", record.suppressedCount) }
     }
 
@@ -265,6 +279,7 @@ extension HTTPAPI {
     /// Returns the resource name in the path, or the whole path if no route matched. The name is
     /// percent-decoded, so that an unusual encoding cannot hide it from searches.
     private func name(in request: AuditedRequest) -> [UInt8]? {
+        guard !request.path.isEmpty else { return nil }
         guard let entry = request.route?.entry else { return request.path }
         guard entry.hasCapture else { return nil }
         guard let captures = captures(of: request.path, on: entry) else { return request.path }

@@ -45,6 +45,7 @@ public struct ImportPlan: Sendable {
 
     /// The commands that are parsed and have no outcome yet.
     var batches: [Batch] { reader.batches }
+    package var hasFailedLines: Bool { report.failed > 0 }
 
     /// The error if the import's first command was not committed or its outcome is unknown; otherwise nil.
     public var failure: ProblemCode? {

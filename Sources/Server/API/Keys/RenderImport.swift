@@ -56,7 +56,7 @@ struct ImportReport: Sendable {
     private(set) var body: [UInt8] = []
     private(set) var revision = Revision.zero
     private var applied = 0
-    private var failed = 0
+    private(set) var failed = 0
 
     mutating func add(_ badLines: [ImportReader.BadLine]) {
         for bad in badLines { write(bad.line, .failed(bad.code, bad.detail)) }

@@ -96,10 +96,12 @@ extension HTTPAPI {
         return request.fieldText("prefer")?.contains("wait") == true ? settings.limits.maximumWait : .zero
     }
 
+    /// Whether the response is a stream that counts as one of the client's watches.
     package func isWatch(_ request: HTTP.Request) -> Bool {
-        request.path.starts(with: "/watch/".utf8)
-            || request.path.count < 32
-                && PercentEncoding.decode(request.path[...])?.starts(with: "/watch".utf8) == true
+        guard !request.path.starts(with: "/kv/".utf8), let pattern = route(of: request)?.entry.pattern else {
+            return false
+        }
+        return pattern.hasPrefix("/watch") || pattern.hasSuffix("/watch") || pattern == "/transitions"
     }
 
     /// Redirects a request to the first of a namespace's replicas. `request` has the path within the

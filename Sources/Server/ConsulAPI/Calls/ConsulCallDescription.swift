@@ -46,7 +46,11 @@ extension ConsulError {
         case .shuttingDown: self = .unavailable("shutting_down: The node is stopping.")
         case .outOfService(let reason), .unavailable(let reason): self = .unavailable(reason)
         case .notCaughtUp: self = .noLeader
-        case .tooManyWaiting, .passwordUnchecked, .limited: self = .rateLimited
+        case .tooManyWaiting, .passwordUnchecked: self = .rateLimited
+        case .limited(let exceeded):
+            self = ConsulError(
+                Self.rateLimited.status,
+                "\(Self.rateLimited.message) (\(exceeded.limit.rawValue): \(exceeded.maximum))")
         case .unauthenticated(.noCredentials), .unauthenticated(.unknownCertificate): self = .missingToken
         case .unauthenticated: self = .unknownToken
         case .denied(let rejection): self.init(rejection)
