@@ -1,8 +1,8 @@
 import Primitives
-import Store
 import Testing
 
 @testable import Admission
+@testable import Store
 
 @Suite struct AdmissionControlTests {
     private struct NoLeader: Error {}
@@ -35,6 +35,20 @@ import Testing
         node.allowOneRequest()
         #expect(outcome(hasToken: true) == "served")
         #expect(outcome(hasToken: true) == "limited")
+    }
+
+    @Test func `a password check that began before the shutdown is completed`() {
+        let call = node.send { $0.credentials = .password(user: "ann", TestNode.secret) }
+        node.outage = .shuttingDown
+        node.finishReads()
+        #expect(call.outcome == "served")
+    }
+
+    @Test func `while authentication is off, a token selects no other limits`() {
+        node.keyspace.access.isEnabled = false
+        node.allowOneRequest()
+        #expect(node.send { $0.credentials = .none }.outcome == "served")
+        #expect(node.send { $0.identityRule = .onceUsersExist }.outcome == "limited")
     }
 
     @Test func `a node that is out of service answers only diagnostics`() {

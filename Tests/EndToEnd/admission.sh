@@ -18,7 +18,16 @@ PARLEY_AUTH_TOKEN=$(get -X POST "$(url 1)/auth/bootstrap" | jq -r .token)
 export PARLEY_AUTH_TOKEN
 "$PARLEY_BIN" role set app --allow read,write,watch=shop/kv:app/\* --allow read,acquire=shop/leases \
     --allow read,write=shop/services --allow read,watch,acquire=shop/locks >/dev/null
+relayed_watch=(curl -s -o /dev/null -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$(url 2)/ns/shop/watch?key=k")
+"${relayed_watch[@]}" -m 60 -D "$WORK/early-head" &
+early_watch=$!
+within 30 grep -qs ' 200' "$WORK/early-head"
 get -o /dev/null -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" -X PUT "$(url 1)/auth?enabled=true"
+"$PARLEY_BIN" limit set '*' --watches 1 >/dev/null
+is_limited() { [ "$("${relayed_watch[@]}" -m 1 -w '%{http_code}')" = 429 ]; }
+check "a relayed watch counts for its user once authentication is enabled" within 20 is_limited
+kill "$early_watch"
+get -o /dev/null -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" -X DELETE "$(url 1)/auth/limits/%2A"
 
 run_rules() { python3 "$(dirname "$0")/admission_rules.py" "$PORT" "$etcd" "$consul" $((PORT + 1)) >"$WORK/results"; }
 check "the whole table runs" run_rules

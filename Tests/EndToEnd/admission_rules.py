@@ -289,6 +289,9 @@ def rates(way, user):
     yield "bytes count on every port", {"limited"}, user.read_on_node_of(way)
     yield "the refusal is audited", "rate_limited", user.last_record("problem", way.node)
     yield "with its namespace", "shop", user.last_record("namespace", way.node)
+    refused = way.get(user.token, b"app/k")
+    yield "it says when to retry", True, int(refused.head().getheader("Retry-After", "0")) > 1
+    refused.close()
     yield "a probe is exempt", "ok", way.probe(user.token).verdict()
     yield "so are renewals and releases", {"ok"}, {way.call(user.token, *call).verdict() for call in renewals}
     yield "but not a write that looks like one", "limited", way.false_renewal(user.token).verdict()

@@ -69,6 +69,8 @@ package final class AdmissionControl {
         switch host.outage {
         case nil: break
         case .outOfService? where call.isDiagnostic: break
+        // The call arrived before the shutdown, which waits for it.
+        case .shuttingDown? where progress.isFresh && progress.failure == nil: break
         case let outage?: return frontend.refuse(call, outage)
         }
         switch frontend.obstacle(to: call) {
@@ -239,9 +241,11 @@ package final class AdmissionControl {
     @discardableResult package func updateAccount(of ticket: Ticket) -> Int? {
         guard ticket.metering != .unmetered else { return nil }
         let all: [String: RateLimits] = host.accessState.limits
-        let limits: RateLimits? =
-            ticket.caller.flatMap { all[$0.principal.user] } ?? all[RateLimits.defaultUser]
-        ticket.move(to: limits.map { limiter.account(of: ticket.consumer, $0, at: host.now) })
+        // While authentication is off, a token is optional and must not select other limits.
+        let user: String? = host.access.isEnabled ? ticket.caller?.principal.user : nil
+        let consumer: RateLimitKey = user.map(RateLimitKey.user) ?? .address(ticket.client.address)
+        let limits: RateLimits? = user.flatMap { all[$0] } ?? all[RateLimits.defaultUser]
+        ticket.move(to: limits.map { limiter.account(of: consumer, $0, at: host.now) })
         return ticket.usage?.number ?? 0
     }
 

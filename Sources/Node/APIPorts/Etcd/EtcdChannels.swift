@@ -63,6 +63,7 @@ final class GatewayChannel: CallChannel {
         guard hasBegun else {
             if let error {
                 (response.status, response.body) = (error.code.http.status, GatewayFormat.body(of: error))
+                if error == .tooManyRequests { response.addField("Retry-After", String(error.retryAfter)) }
             }
             return transport.respond(response, on: connection)
         }

@@ -96,6 +96,7 @@ struct NamespaceResponder {
             connectionInfo: services.transport.connectionInfo(of: pending.handle),
             startedAt: root.now)
         ticket.metering = .unmetered
+        if !services.admission.access.isEnabled { ticket.keepHead(of: pending.request) }
         ticket.namespace = String(decoding: pending.name.utf8.prefix(Self.maxNameLength), as: UTF8.self)
         services.inFlight.begin(ticket, on: pending.handle)
         return ticket

@@ -15,12 +15,13 @@ package final class HTTPTransport {
     package let clock: LoopClock
     private var server: HTTPServer
     private var inbound: [Inbound]
-    private var handles = RequestHandleTable()
-    private var origins = RelayOrigins()
+    // No access to these tables calls back into the transport, so they need no exclusivity checks.
+    @exclusivity(unchecked) private var handles = RequestHandleTable()
+    @exclusivity(unchecked) private var origins = RelayOrigins()
     /// The connections whose relayed request has ended in this turn.
-    private var finishedRelays: [ConnectionID] = []
+    @exclusivity(unchecked) private var finishedRelays: [ConnectionID] = []
     /// The tickets that hold a watch or a waiter, by connection slot.
-    private var holders: [Ticket?] = []
+    @exclusivity(unchecked) private var holders: [Ticket?] = []
 
     /// `inbound` holds the requests that arrived before the event loop started.
     package init(clock: LoopClock, server: consuming HTTPServer, inbound: [Inbound]) {

@@ -68,6 +68,12 @@ final class Reauthorizer: LoopComponent {
         var denied: [(handle: RequestHandle, problem: Problem)] = []
         for (handle, request) in inFlight.all where !request.isSuspended && transport.isWaiting(handle) {
             defer { accounts.update(request, on: handle) }
+            if access.isEnabled, case .relaying = request.metering, request.caller == nil,
+                let head = request.head
+            {
+                // Its replica authorizes a relayed request, but its user's limits apply here.
+                _ = authenticator.reauthorize(request, responder.api.credentials(inHeadOf: head))
+            }
             guard !request.isConcluded || transport.isStreaming(handle), let route = request.audited.route,
                 access.requiresIdentity(HTTPAPI.identityRule(request.audited.method, route)),
                 let problem = denial(of: request, route, on: handle)

@@ -18,11 +18,11 @@ import TLS
     /// Whether this node may vote yet, and the state of the startup checks that decide this.
     package var eligibility: VoteEligibility
     package var pending = RequestTable()
-    package var leaderHint: ResponseContext.Leader?
+    @exclusivity(unchecked) package var leaderHint: ResponseContext.Leader?
     package var leaderSince: WallTime?
     /// Why client requests are rejected; nil while the node is in service. Updated from `node.outOfService`
     /// at the end of each event loop iteration.
-    package var outOfService: OutOfService?
+    @exclusivity(unchecked) package var outOfService: OutOfService?
     /// Nil for the root replica, which has an allowance of its own.
     package let sharedAllowance: SharedAllowance?
     private var requestIDs: RequestIDGenerator

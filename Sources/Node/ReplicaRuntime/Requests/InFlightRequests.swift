@@ -1,7 +1,7 @@
 // Information about the client requests in flight, for metrics and the audit log.
 package import API
 package import Admission
-import HTTP
+package import HTTP
 package import HTTPServer
 package import NodeServices
 package import Primitives
@@ -41,7 +41,7 @@ package final class InFlightRequest: Ticket {
         self.isMutating = isMutating
     }
 
-    func keepHead(of request: Request) {
+    package func keepHead(of request: Request) {
         head = request
         head?.body = []
     }
@@ -50,7 +50,7 @@ package final class InFlightRequest: Ticket {
 /// The request in flight on each connection. Stored in an array indexed by connection slot for speed, because
 /// every request accesses it twice.
 package final class InFlightRequests {
-    private var bySlot: [InFlightRequest?] = []
+    @exclusivity(unchecked) private var bySlot: [InFlightRequest?] = []
 
     /// The request in flight on a connection.
     subscript(handle: RequestHandle) -> InFlightRequest? {

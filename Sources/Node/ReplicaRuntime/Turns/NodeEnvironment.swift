@@ -34,12 +34,12 @@ import Store
     let policy: ReplicaPolicy
     /// The number of replicas in the process, which share its memory.
     package var replicaCount = 1
-    var runState: RunState = .running {
+    @exclusivity(unchecked) var runState: RunState = .running {
         didSet { assert(runState > oldValue, "a shutdown only advances") }
     }
     /// A fatal error. In the root replica it ends the event loop after the current iteration. A namespace's
     /// replica is closed and opened again.
-    package var failure: String?
+    @exclusivity(unchecked) package var failure: String?
     /// Whether the failure has left the replica without its state, so that it can't finish its requests.
     package var hasLostState: Bool = false
 

@@ -51,7 +51,10 @@ extension EtcdError {
         case .shuttingDown: self = .stopped
         case .outOfService(let reason), .unavailable(let reason): self.init(.unavailable, reason)
         case .notCaughtUp: self = .noLeader
-        case .tooManyWaiting, .passwordUnchecked, .limited: self = .tooManyRequests
+        case .tooManyWaiting, .passwordUnchecked: self = .tooManyRequests
+        case .limited(let exceeded):
+            self = .tooManyRequests
+            retryAfter = exceeded.retryAfter
         case .unauthenticated(.noCredentials): self = .emptyUserName
         case .unauthenticated(.unknownCertificate): self = .permissionDenied
         case .unauthenticated: self = .invalidToken

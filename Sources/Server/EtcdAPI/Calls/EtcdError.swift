@@ -32,10 +32,14 @@ package struct EtcdError: Error, Sendable, Equatable {
 
     package let code: Code
     package let message: String
+    /// The seconds after which to retry. Only the gateway reports them, and they do not affect equality.
+    package var retryAfter: Int = 1
 
     package init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
 
     private init(_ code: Code, etcd text: String) { self.init(code, "etcdserver: " + text) }
+
+    package static func == (a: EtcdError, b: EtcdError) -> Bool { a.code == b.code && a.message == b.message }
 
     static func invalidArgument(_ message: String) -> EtcdError { EtcdError(.invalidArgument, message) }
 
