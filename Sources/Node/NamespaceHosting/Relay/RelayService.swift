@@ -94,7 +94,7 @@ final class RelayService: EnvironmentAccess {
     func requestDrained(_ handle: RequestHandle) { if !work.isEmpty { work[handle]?.resume() } }
 
     func finishTurn(on poller: borrowing Poller) {
-        guard nextCheck != .never else { return }
+        guard deadline != .never else { return }
         if !paused.isEmpty {
             let handles = paused
             paused = []
