@@ -27,8 +27,6 @@ final class Cluster {
     var name: String = "simulated"
     var adminToken: String?
     var appToken: String?
-    /// Until then, nearly all of a node's disk space is preallocation that it can give back.
-    var hasBulkData: Bool = false
     /// When the last fault ended; never during one.
     var healedAt: Instant = .zero
     /// The same for the faults that can keep a running node from learning of a change.

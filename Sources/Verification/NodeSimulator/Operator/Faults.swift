@@ -84,13 +84,14 @@ struct Faults {
         let namespace: String = scheduler.pickForPlan(Cluster.namespaces)
         let capacities: [Int] = cluster.members.map(\.diskCapacity)
         if scheduler.plan.coinFlip() {
-            for machine in cluster.members {
-                // A disk can't be smaller than the data on it.
-                machine.diskCapacity = max(
-                    Self.smallDisk, cluster.hasBulkData ? machine.server?.diskBytes ?? 0 : 0)
+            // A disk can't be smaller than its files, so it shrinks again after the nodes have freed space.
+            for _ in 0..<2 {
+                for machine in cluster.members {
+                    machine.diskCapacity = max(Self.smallDisk, machine.server?.diskBytes ?? 0)
+                }
+                try await scheduler.sleep(for: .seconds(3))
             }
         }
-        cluster.hasBulkData = true
         var rejections: Int = 0
         var count: Int = 0
         while rejections < cluster.members.count {
