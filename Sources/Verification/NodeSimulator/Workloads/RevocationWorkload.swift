@@ -15,7 +15,10 @@ final class RevocationWorkload: Workload {
         let user: String = "guest\(round)"
         let key: String = "\(user)/secret"
         let access: KeyAccess = scheduler.pick(KeyAccess.all)
+        let grantedAt: Instant = scheduler.now
         try await admin.require("PUT /auth/users/\(user)", #"{"roles":["app"]}"#)
+        // An attempt without a response may still take effect, and grant the role again.
+        let wasRetried: Bool = admin.sentAt > grantedAt
         let token: JSONValue = try await admin.require("POST /auth/tokens", #"{"user":"\#(user)"}"#).json
         guest.token = token["token"]?.string
         guest.node = scheduler.pick(cluster.members)
@@ -43,7 +46,7 @@ final class RevocationWorkload: Workload {
         while let line = try await watch?.nextLine(until: deadline) {
             if !access.events(in: line).isEmpty { leaks.append("a watch") }
         }
-        guard isOrdered || cluster.reconnectedAt <= revokedAt else { return }
+        guard !wasRetried, isOrdered || cluster.reconnectedAt <= revokedAt else { return }
         try Invariant.revocation.require(
             leaks.isEmpty, "after \(revocation), \(access) still allows \(leaks)")
     }
