@@ -105,6 +105,7 @@ final class Procedures {
         defer { for (machine, latency) in zip(order, latencies) { machine.syncLatency = latency } }
         for machine in order {
             try await cluster.stop(machine)
+            let hosted: Set<String> = replicas(on: machine)
             if replacesDisks {
                 try Files.removeRecursively("\(cluster.network.directory)/\(machine.dataDirectory)")
                 machine.syncLatency = scheduler.plan.duration(.milliseconds(1), Self.newDiskLatency)
@@ -112,15 +113,21 @@ final class Procedures {
             try await scheduler.sleep(upTo: .seconds(1))
             try cluster.start(machine)
             try await awaitReady(machine)
-            try await requireVotes(of: machine)
+            try await requireVotes(of: machine, hosting: hosted)
         }
     }
 
+    private func replicas(on machine: Machine) -> Set<String> {
+        Set((try? Files.list("\(cluster.network.directory)/\(machine.dataDirectory)/groups")) ?? [])
+    }
+
     /// A node that has become ready must not be the reason why another one can't be stopped.
-    private func requireVotes(of machine: Machine) async throws {
+    private func requireVotes(of machine: Machine, hosting hosted: Set<String>) async throws {
         let other: Machine = scheduler.pick(cluster.members.filter { $0 !== machine })
         let response: Response = try await admin.send(
             Request("GET /members/\(other.name)/check-stop"), to: machine)
+        // A replica that has begun to move here since can't have caught up.
+        guard replicas(on: machine).isSubset(of: hosted) else { return }
         // The namespace `scratch` may have been created since.
         for group in response.json["at_risk"]?.elements ?? [] where group["name"]?.string != "scratch" {
             let missing: [JSONValue] = group["unavailable"]?.elements ?? []
