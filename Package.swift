@@ -34,8 +34,8 @@ let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration:
 /// Settings for test targets. Nothing depends on them, so they are always compiled as a whole.
 let testSettings: [SwiftSetting] = common + unoptimized + wholeModule
 
-/// Settings for the simulator, which would spend about 7% of its time on exclusivity checks. It is
-/// single-threaded, and debug builds keep the checks.
+/// Settings for single-threaded targets that would spend much of their time on exclusivity checks (7% in
+/// the simulator). Debug builds keep the checks.
 let uncheckedExclusivity: [SwiftSetting] = [
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
 ]
@@ -136,7 +136,7 @@ let package = Package(
             "Server/BackupStorage",
             ["Primitives", "HTTP", "Store", "WAL", "API", "Platform", "DiskIO", "Curl", "Cryptography"]),
         target("Server/DNS", ["Primitives"], pure),
-        target("Server/Admission", ["Primitives", "Store", "Cryptography"], pure),
+        target("Server/Admission", ["Primitives", "Store", "Cryptography"], pure + uncheckedExclusivity),
         target("Server/COpenAPI"),
         target("Server/CWebUI", [], exclude: ["page", "monitoring"]),
         target(

@@ -51,6 +51,25 @@ import Testing
         #expect(node.send { $0.identityRule = .onceUsersExist }.outcome == "limited")
     }
 
+    @Test func `a full write window delays only ordinary writes, which are then authorized again`() {
+        let window = node.admission.scheduler.writes
+        window.update(.init(count: 10_000, bytes: 1), maxBytes: .max, isEnforced: true)
+        let write = node.send { $0.mayWrite = true }
+        let read = node.send()
+        let renewal = node.send {
+            $0.mayWrite = true
+            $0.declaredClass = .renewal
+        }
+        node.scheduler.turn()
+        #expect([write, read, renewal].map(\.outcome) == ["waiting", "served", "served"])
+        node.keyspace.access.tokens = [:]
+        node.setRoles([])
+        window.update(.init(count: 0, bytes: 0), maxBytes: .max, isEnforced: true)
+        node.scheduler.turn()
+        node.finishReads()
+        #expect(write.outcome == "denied")
+    }
+
     @Test func `a node that is out of service answers only diagnostics`() {
         node.outage = .outOfService("")
         #expect(node.send().outcome == "outOfService")

@@ -14,6 +14,7 @@ final class TestCall: Ticket, CallDescription {
     var operation: Operation?
     var permissions: [RequiredPermission] = []
     var isDiagnostic: Bool = false
+    var mayWrite = false
     /// `served`, or the name of the refusal.
     var outcome: String = "waiting"
 }
@@ -30,10 +31,12 @@ final class TestNode: AdmissionHost, Frontend {
     var currentObstacle: Obstacle?
     let hasFailed: Bool = false
     let traits: FrontendTraits = FrontendTraits()
+    let scheduler = TestScheduler()
     private var reads: [((any Error)?) -> Void] = []
     private var isPasswordVerified: Bool = false
     private(set) lazy var admission: AdmissionControl = AdmissionControl(
-        host: self, policy: TransportPolicy(requiresEncryption: true), limiter: RateLimiter())
+        host: self, policy: TransportPolicy(requiresEncryption: true), limiter: RateLimiter(),
+        scheduler: scheduler.calls)
 
     init() {
         var token: AccessToken = AccessToken()
@@ -82,8 +85,9 @@ final class TestNode: AdmissionHost, Frontend {
     func isRecoveryToken(_: Redacted) -> Bool { false }
     func isVerified(_: Redacted, of _: String) -> Bool { isPasswordVerified }
 
-    func verify(_ password: Redacted, of _: String, from _: String, then: @escaping (PasswordVerdict) -> Void)
-    {
+    func verify(
+        _ password: Redacted, of _: String, for _: WaitingClient, then: @escaping (PasswordVerdict) -> Void
+    ) {
         isPasswordVerified = password.bytes == Self.secret.bytes
         then(isPasswordVerified ? .correct : .wrong)
     }

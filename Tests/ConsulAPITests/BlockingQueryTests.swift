@@ -56,7 +56,7 @@ import Testing
     @Test func `a queued evaluation is skipped when its client has left`() {
         for key in 0..<300 { node.put("kv/\(key)") }
         node.holdsJobs = true
-        let (jobs, queries) = (node.jobCount, (0..<3).map { _ in node.get("kv/?keys") })
+        let (jobs, queries) = (node.jobCount, (0..<3).map { node.get("kv/?keys&wait=\($0)s") })
         queries[1].call?.cancel()
         node.finishJobs()
         #expect(queries.map(\.status) == [200, nil, 200] && node.jobCount == jobs + 2)

@@ -1,3 +1,4 @@
+import Admission
 import ConsulAPI
 import HTTP
 import JSON
@@ -107,7 +108,7 @@ import Testing
 
     @Test func `a response that does not fit in memory is refused`() {
         node.put("kv/a", String(repeating: "x", count: 10_000))
-        node.responseBudget = 0
+        node.scheduler.node.responses.limit = 0
         #expect(
             ["kv/a", "kv/a?raw", "kv/?recurse", "kv/?keys"].map { node.get($0).status } == [
                 500, 500, 500, 200,

@@ -31,16 +31,16 @@ final class Exchange: ConsulChannel {
 final class TestNode: ConsulBackend {
     var keyspace = Keyspace()
     var now = Instant.zero
-    var responseBudget = 1 << 30
+    let scheduler = TestScheduler()
     let members = [ConsulMember(name: "n1", host: "::1", port: 7071)]
     let leaderContact = (isKnown: true, age: Int64(0))
     /// Whether slow jobs wait for ``finishJobs()``.
     var holdsJobs = false
-    private(set) var jobCount = 0
-    private var jobs: [() -> Void] = []
+    var jobCount: Int { scheduler.executor.jobCount }
     private(set) lazy var server = ConsulServer(
         backend: self,
-        admission: AdmissionControl(host: self, policy: TransportPolicy(), limiter: RateLimiter()),
+        admission: AdmissionControl(
+            host: self, policy: TransportPolicy(), limiter: RateLimiter(), scheduler: scheduler.calls),
         datacenter: "dc1")
 
     init() { apply(.coordinate(.agree(.consulAPI))) }
@@ -71,7 +71,7 @@ final class TestNode: ConsulBackend {
         try #require(put("session/create", body).json["ID"]?.string)
     }
 
-    func finishJobs() { while !jobs.isEmpty { jobs.removeFirst()() } }
+    func finishJobs() { scheduler.finishJobs() }
 
     /// Fires the timers that have this duration.
     func fireTimers(of milliseconds: Int64) {
@@ -86,14 +86,6 @@ final class TestNode: ConsulBackend {
         _ action: any Action, by _: ResolvedPrincipal?, then: @escaping (Result<Outcome, ConsulError>) -> Void
     ) {
         then(.success(apply(.act(action))))
-    }
-
-    func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
-        -> Bool
-    {
-        jobCount += 1
-        jobs.append { then(work()) }
-        return true
     }
 
     func row(_ key: [UInt8]) -> Row? { try? keyspace.row(key).get() }
@@ -117,7 +109,7 @@ extension TestNode: AdmissionHost {
     func refreshAccess(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
     func isRecoveryToken(_: Redacted) -> Bool { false }
     func isVerified(_: Redacted, of _: String) -> Bool { false }
-    func verify(_: Redacted, of _: String, from _: String, then: @escaping (PasswordVerdict) -> Void) {
+    func verify(_: Redacted, of _: String, for _: WaitingClient, then: @escaping (PasswordVerdict) -> Void) {
         then(.wrong)
     }
 }

@@ -121,6 +121,7 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         (backup(nil, age: minute), []),
         (backup(nil, age: minute * 60), [.backupOverdue]),
         (backup("permission denied", age: minute), [.backupFailed]),
+        (OverloadStats(namespace: "shop", user: "ann", address: nil), [.overloaded]),
         (refusals(["no_leader": 9]), []),
         (refusals(["no_leader": 9, "overloaded": 4]), [.clientsRefused]),
         (WatcherStats(behind: 2, open: 3, for: .seconds(9)), []),

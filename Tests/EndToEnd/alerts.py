@@ -73,6 +73,7 @@ BAD = {
         "parley_uptime_seconds": f"9999{ALL}",
     },
     "DescriptorsFull": {"process_open_fds": f"90{ALL}", "process_max_fds": f"100{ALL}"},
+    "Overloaded": {"parley_overloaded": f"1{ALL}"},
     "StandsStill": {"parley_late_seconds_total": f"0+3{ALL}"},
     "StandsStillLong": {"parley_late_seconds_total": f"0+6{ALL}"},
     "NoBackup": {"parley_backup_age_seconds": f"9000{ALL}", "parley_backup_interval_seconds": f"600{ALL}"},

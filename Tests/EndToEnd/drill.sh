@@ -53,6 +53,10 @@ same "exit code of a drill with a slow disk" 0 "$CODE"
 check "which is the leader's" holds '.timeline[0].event | test("the disk of n[123], the leader, takes 300 ms longer")'
 check "and is well again" within 5 as_it_was
 
+drill overload --for 3s
+same "exit code of an overload drill" 0 "$CODE"
+same "which removes its keys" 0 "$(get "$(url 1)/kv?prefix=parley-drill/&count" | jq .count)"
+
 # Stopped in the middle, a drill undoes what it did, and judges what there is.
 "$PARLEY_BIN" drill partition --for 30s >"$WORK/told" 2>&1 </dev/null &
 cut_off() { grep -q "can't reach" "$WORK/told"; }

@@ -43,6 +43,8 @@ sees "the nodes are there, with their addresses" "all('main tbody tr').length ==
 sees "it weighs less than 200 kB" 'performance.getEntriesByType("resource").reduce((sum, file) => sum + file.transferSize, 0) < 200000'
 sees "each node reports its term and revision" 'all("[data-label=Term]").filter((cell) => cell.textContent > 0 && cell.nextSibling.textContent > 1).length === 3'
 sees "without namespaces there is no selector and no placement tab" '!document.querySelector("#namespace") && !text("#views").includes("Placement")'
+view load
+sees "the load view names the client" 'text("main").includes("127.0.0.1")'
 view cluster
 sees "the topology has no fault controls" 'all(".diagram .node").length === 3 && !document.querySelector(".diagram .button")'
 sees "and the links, with their round trips" 'all(".diagram .link").length === 3 && text(".diagram .label").includes("ms")'

@@ -20,13 +20,14 @@ stall() { # stall COUNT TARGET [HEADER [BODY]]: sends requests whose responses a
     done
 }
 release() { local connection; for connection in "${connections[@]}"; do exec {connection}>&-; done; connections=(); }
-is_rejected() { [ "$(curl -s -m 10 "$(url 1)$1" | jq -r .code 2>/dev/null)" = overloaded ]; }
+is_queued() { get "$(url 1)/top" | jq -e 'any(.items[]; .waiting > 0)' >/dev/null; }
 is_freed() { [ "$(unread)" -lt 100000 ]; }
 
 begin
 put 'big/[1-12]' 1000000
 stall 40 '/kv?prefix=big/'
-check "beside 40 unread lists a large read is rejected" within 8 is_rejected /kv/big/1
+check "most of 40 unread lists wait for memory" within 8 is_queued
+same "a large read from another address is served" 1000000 "$(get --interface 127.0.0.2 "$(url 1)/kv/big/1" | wc -c)"
 same "a small one is served" x "$(get "$(url 1)/kv/small")"
 same "and so is a write" 201 "$(status -X PUT "$(url 1)/kv/other" -d 1)"
 release

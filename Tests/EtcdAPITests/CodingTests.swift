@@ -14,6 +14,13 @@ import Testing
         writer.choice(5, "sort_order", 2, of: ["NONE", "ASCEND", "DESCEND"])
     }
 
+    @Test func `only a very large line of a gateway stream is split`() {
+        let wrapper = "{\"result\":}\n".utf8.count
+        #expect(GatewayFormat.chunks(ofLine: [49]).map(\.count) == [wrapper + 1])
+        let chunks = GatewayFormat.chunks(ofLine: [UInt8](repeating: 49, count: 9 << 20))
+        #expect(chunks.map(\.count) == [wrapper - 2, 8 << 20, 1 << 20, 2])
+    }
+
     @Test func `one definition gives protobuf and JSON without zero values`() {
         let negative: [UInt8] = [0xfe] + repeatElement(0xff, count: 8) + [1]
         #expect(MessageWriter.encode(.protobuf, fields) == [10, 2, 0, 255, 24] + negative + [64, 1, 40, 2])

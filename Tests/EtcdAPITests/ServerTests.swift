@@ -9,9 +9,10 @@ import Testing
 /// A store of one node that commits at once, without users.
 private final class Node: EtcdReplica, EtcdAuthority {
     var keyspace = Keyspace()
-    var offloads = 0
+    let scheduler = TestScheduler()
     let now: Instant = .zero
-    let (status, isNamespace, responseBudget) = (ReplicaStatus(), false, Int.max)
+    let status = ReplicaStatus()
+    let isNamespace = false
     var header: ResponseHeader { ResponseHeader(revision: keyspace.revision) }
 
     @discardableResult func apply(_ operation: Operation) -> Outcome {
@@ -39,21 +40,13 @@ private final class Node: EtcdReplica, EtcdAuthority {
         then(.success(apply(operation)))
     }
 
-    func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
-        -> Bool
-    {
-        offloads += 1
-        then(work())
-        return true
-    }
-
     func readIndex(then: @escaping (EtcdError?) -> Void) { then(nil) }
     func millisecondsLeft(onTimer _: UInt64) -> Int64? { nil }
     func transferLeadership(to _: NodeID, then: @escaping (EtcdError?) -> Void) { then(.noLeader) }
     func logIn(_: String, _: Redacted, for _: EtcdCall, then: @escaping (Result<String, EtcdError>) -> Void) {
         then(.failure(.authNotEnabled))
     }
-    func hash(_ password: Redacted, then: @escaping (Result<Redacted, EtcdError>) -> Void) {
+    func hash(_ password: Redacted, for _: EtcdCall, then: @escaping (Result<Redacted, EtcdError>) -> Void) {
         then(.success(password))
     }
 }
@@ -75,7 +68,7 @@ extension Node: AdmissionHost {
     func refreshAccess(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
     func isRecoveryToken(_: Redacted) -> Bool { false }
     func isVerified(_: Redacted, of _: String) -> Bool { false }
-    func verify(_: Redacted, of _: String, from _: String, then: @escaping (PasswordVerdict) -> Void) {
+    func verify(_: Redacted, of _: String, for _: WaitingClient, then: @escaping (PasswordVerdict) -> Void) {
         then(.wrong)
     }
 }
@@ -106,7 +99,8 @@ private final class Client: CallChannel {
     private let admission: AdmissionControl
 
     init() {
-        admission = AdmissionControl(host: node, policy: TransportPolicy(), limiter: RateLimiter())
+        admission = AdmissionControl(
+            host: node, policy: TransportPolicy(), limiter: RateLimiter(), scheduler: node.scheduler.calls)
         server = EtcdServer(replica: node, authority: node, admission: admission)
     }
 
@@ -117,6 +111,7 @@ private final class Client: CallChannel {
         call.receive(Array(request.utf8))
         admission.updateAccount(of: call)
         server.begin(call)
+        node.scheduler.finishJobs()
         return client
     }
 
@@ -125,7 +120,49 @@ private final class Client: CallChannel {
     }
 
     private func deliver() {
-        repeat { server.deliver() } while server.hasWork(at: node.keyspace.revision)
+        repeat {
+            server.deliver()
+            node.scheduler.finishJobs()
+        } while server.hasWork(at: node.keyspace.revision)
+    }
+
+    @Test func `a revision that exceeds the memory arrives in fragments, or is reported as compacted`() {
+        for key in 0..<8 { node.put("k\(key)", bytes: 1 << 20) }
+        node.scheduler.node.responses.limit = 8 << 20
+        let fragmented = watchAll(#","prev_kv":true,"fragment":true"#)
+        let whole = watchAll(#","prev_kv":true"#)
+        node.apply(.deleteRange(.all))
+        node.put("later")
+        deliver()
+        #expect(fragmented.summary == "10 10 10 10 10 10 10 10 11")
+        #expect(whole.summary == "compacted 11")
+    }
+
+    @Test func `a large revision takes several steps, and each watch gets its part`() {
+        let keys = ["a"] + (0..<9_000).map { "k\($0)" }
+        let clients = [watchAll(), watchAll(), watchKeyA(from: 0)]
+        node.put("a")
+        deliver()
+        node.apply(.batch(keys.map { BatchPut(key: Array($0.utf8), value: []) }, createOnly: false))
+        node.put("a")
+        server.deliver()
+        node.scheduler.finishJobs()
+        #expect(clients[0].summary == "2")
+        let late = watchKeyA(from: 2)
+        deliver()
+        for client in clients.prefix(2) {
+            #expect(client.summary == "2 " + String(repeating: "3 ", count: keys.count) + "4")
+        }
+        #expect(clients[2].summary == "2 3 4" && late.summary == "2 3 4")
+    }
+
+    @Test func `a large value reaches many watches over several steps`() {
+        let clients = (0..<24).map { _ in watchAll() }
+        node.put("a", bytes: 400_000)
+        server.deliver()
+        #expect(clients.contains { $0.summary.isEmpty })
+        deliver()
+        #expect(clients.allSatisfy { $0.summary == "2" })
     }
 
     @Test func `a stalled watch delays no other, and gets progress only after its events`() {
@@ -323,6 +360,6 @@ private final class Client: CallChannel {
             let request = #"{"key":"\#(key)","range_end":"AA==","limit":200,"revision":2}"#
             #expect(call(.range, request).messages.first?["count"]?.string == "\(12_000 - page * 200)")
         }
-        #expect(node.offloads == 1)
+        #expect(node.scheduler.executor.jobCount == 1)
     }
 }

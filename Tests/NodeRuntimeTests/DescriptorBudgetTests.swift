@@ -15,7 +15,7 @@ import Testing
 
     @Test func `idle peer connections use only the descriptors that clients and files leave`() {
         #expect(DescriptorBudget.sparePeerConnections(clients: 12_000, descriptors: 4_096) == 0)
-        #expect(DescriptorBudget.sparePeerConnections(clients: 12_000, descriptors: 22_272) == 4_000)
+        #expect(DescriptorBudget.sparePeerConnections(clients: 12_000, descriptors: 21_280) == 4_000)
     }
 
     @Test(arguments: [(2, 4_000, 136), (999, 4_000, 4_124), (999, 10, 138), (79, 0, 128)])

@@ -1,3 +1,4 @@
+import Admission
 import API
 import Clocks
 import HTTP
@@ -191,7 +192,8 @@ import Testing
         let importing = { (slot: UInt32) -> PendingRequest in
             .importing(
                 PendingRequest.ImportState(
-                    handle: handle(slot), plan: Self.emptyImport, deadline: .never,
+                    handle: handle(slot), ticket: Ticket(client: ClientInfo(address: "")),
+                    plan: Self.emptyImport, deadline: .never,
                     requestID: RequestID(high: 0, low: 0)))
         }
         #expect(table.isEmpty)

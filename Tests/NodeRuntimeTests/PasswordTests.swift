@@ -11,6 +11,16 @@ import Testing
     private static func bytes(_ text: String) -> Redacted { Redacted(Array(text.utf8)) }
 
     /// RFC 7914, section 12.
+    @Test func `a check that was shed does not count as a wrong password`() {
+        let cache = PasswordCache()
+        for ticket in 0...UInt64(PasswordCache.maxFailures) {
+            #expect(
+                cache.beginAttempt("ann", Self.bytes("right"), nil, from: "a", ticket: ticket, at: .zero)
+                    == .new)
+            #expect(cache.finishCheck(ticket, isCorrect: nil, at: .zero) == [ticket])
+        }
+    }
+
     @Test func `scrypt and SHA-256 match the standard test vectors`() {
         let hash = Crypto.scrypt(
             Array("pleaseletmein".utf8), salt: Array("SodiumChloride".utf8), cost: 14, blocks: 8, lanes: 1,
@@ -24,14 +34,13 @@ import Testing
     }
 
     @Test func `a password verifies against its hash, which encodes the scrypt parameters`() throws {
-        let made = PasswordLoop.result(
-            of: PasswordJob(ticket: 1, password: Self.bytes("correct horse"), storedHash: nil))
+        let made = PasswordJob(password: Self.bytes("correct horse"), storedHash: nil).result()
         let text = String(decoding: try #require(made.hash).bytes, as: UTF8.self)
         #expect(text.hasPrefix("scrypt:14:8:5:"))
         let form = try #require(PasswordHash(text))
         #expect(form.text == text)
         func isValid(_ password: String) -> Bool {
-            PasswordLoop.result(of: PasswordJob(ticket: 1, password: Self.bytes(password), storedHash: form))
+            PasswordJob(password: Self.bytes(password), storedHash: form).result()
                 .succeeded
         }
         #expect(isValid("correct horse"))
@@ -54,12 +63,11 @@ import Testing
         #expect(!form.isCostly && form.memoryBytes == PasswordHash.maxMemory(within: 64 << 20))
         (form.cost, form.blockSize, form.parallelism) = (17, 16, 1)
         #expect(form.isCostly)
-        let result = PasswordLoop.result(
-            of: PasswordJob(ticket: 1, password: Self.bytes("x"), storedHash: form), maxMemory: 16 << 20)
+        let result = PasswordJob(password: Self.bytes("x"), storedHash: form).result(maxMemory: 16 << 20)
         #expect(!result.succeeded && result.warning?.contains("256 MiB") == true)
     }
 
-    @Test func `a verified password is cached for one minute`() {
+    @Test func `a verified password is cached for one minute after its last use`() {
         let known = PasswordCache()
         let (now, form) = (Instant.zero + .seconds(100), Self.bytes("form"))
         func show(_ password: String, _ ticket: UInt64, _ form: Redacted? = form)
@@ -71,7 +79,8 @@ import Testing
         #expect(show("a", 2) == .inProgress)
         #expect(known.finishCheck(1, isCorrect: true, at: now) == [1, 2])
         #expect(known.isVerified("zoe", Self.bytes("a"), form, at: now + .seconds(59)))
-        #expect(!known.isVerified("zoe", Self.bytes("a"), form, at: now + .seconds(60)))
+        #expect(known.isVerified("zoe", Self.bytes("a"), form, at: now + .seconds(118)))
+        #expect(!known.isVerified("zoe", Self.bytes("a"), form, at: now + .seconds(178)))
         #expect(!known.isVerified("zoe", Self.bytes("b"), form, at: now))
         // The password has been changed since.
         #expect(!known.isVerified("zoe", Self.bytes("a"), Self.bytes("other"), at: now))

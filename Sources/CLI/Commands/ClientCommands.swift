@@ -23,7 +23,8 @@ package let clientCommands: [CommandGroup] = [
     CommandGroup(
         name: "Cluster",
         subcommands: [
-            DoctorSubcommand.self, StatusCommand.self, Members.self, NamespaceSubcommand.self,
+            DoctorSubcommand.self, TopSubcommand.self, StatusCommand.self, Members.self,
+            NamespaceSubcommand.self,
             PlacementSubcommand.self,
             LeaderCommand.self, Transfer.self,
             GossipSubcommand.self, VerifySubcommand.self,

@@ -39,6 +39,7 @@ package struct Finding: Sendable, Equatable {
         case portUnavailable = "port_unavailable"
         case placementBlocked = "placement_blocked"
         case sharedZone = "shared_zone"
+        case overloaded
         case linkCut = "link_cut"
         case datagramsLost = "datagrams_lost"
         case diskSlow = "disk_slow"

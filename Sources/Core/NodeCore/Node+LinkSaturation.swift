@@ -1,5 +1,5 @@
 import Consensus
-import Primitives
+package import Primitives
 import Replication
 
 // Detects from request latency whether a leader's network link is saturated. A slow disk can't cause a false
@@ -8,6 +8,9 @@ import Replication
 extension Node {
     /// The longest time that a request may be in flight on a healthy link.
     static var linkSaturationThreshold: Instant.TimeAmount { .milliseconds(500) }
+
+    /// Requests are slow while this node is busy, and another leader would be just as busy.
+    package mutating func postponeLinkCheck(until time: Instant) { nextLinkCheck = max(nextLinkCheck, time) }
 
     /// Notifies the replica if this leader's link is saturated: a request to a live voter is overdue, and all
     /// other live voters are slow too. If only one were slow, its own link would be the cause.

@@ -5,6 +5,9 @@ import Store
 extension Replica {
     /// Fewer entries are applied faster than a turn is ended again.
     private static let minDeferredEntries: UInt64 = 4
+    /// The rest of a larger entry is mostly values, which are only copied.
+    private static let maxCountedBytes: Int = 8 << 10
+    private static let bytesPerLaggingEntry: Int = 16
 
     /// Decides whether new entries leave for the disk and the peers before the committed ones are applied,
     /// so that the two overlap. A term's first entry never waits, because its commit makes a leader ready.
@@ -20,10 +23,13 @@ extension Replica {
     /// Applies committed entries, up to the limit per loop iteration, and responds to the waiting clients.
     mutating func applyCommitted(at now: Instant, into effects: inout [ReplicaEffect]) {
         var budget = limits.appliesPerTurn
+        // A replica that falls behind spends more of each turn on catching up.
+        let lag: Int = Int(raft.commit.rawValue) - Int(keyspace.appliedIndex.rawValue)
+        var bytes: Int = limits.applyBytesPerTurn + max(0, lag) * Self.bytesPerLaggingEntry
         var end = raft.commit
         if isPlanted(.appliesUncommitted) { end = raft.lastIndex }
         if isPlanted(.appliesDurable) { end = raft.durableIndex }
-        entries: while keyspace.appliedIndex < end, budget > 0 {
+        entries: while keyspace.appliedIndex < end, budget > 0, bytes > 0 {
             budget -= 1
             let index = keyspace.appliedIndex.next
             guard var entry = cache[index] else {
@@ -35,7 +41,7 @@ extension Replica {
             }
             if entry.term > appliedTerm { beginAppliedTerm(entry.term, at: now) }
             switch entry.kind {
-            case .command: guard apply(entry, at: now, into: &effects) else { break entries }
+            case .command: guard apply(entry, bytes: &bytes, at: now, into: &effects) else { break entries }
             case .noop: keyspace.skip(index: entry.index, term: entry.term)
             case .configuration:
                 guard let decoded = try? Configuration(decoding: entry.payload) else {
@@ -57,7 +63,7 @@ extension Replica {
     /// keys waits for the next event loop iteration. Pending messages are then sent first, so followers can
     /// apply the command at the same time as the leader.
     private mutating func apply(
-        _ entry: Entry, at now: Instant, into effects: inout [ReplicaEffect]
+        _ entry: Entry, bytes: inout Int, at now: Instant, into effects: inout [ReplicaEffect]
     ) -> Bool {
         let limit = entry.index == deferredIndex ? .max : limits.changesPerTurn
         let outcome = keyspace.apply(
@@ -66,6 +72,8 @@ extension Replica {
             deferredIndex = entry.index
             return false
         }
+        let isPut: Bool = if case .put = outcome { true } else { false }
+        if !isPut { bytes -= min(entry.payload.count, Self.maxCountedBytes) }
         if !writes.isEmpty, let id = Command.requestID(of: entry.payload), let pending = writes.remove(id) {
             effects.append(.applied(token: pending.token, id, outcome))
         }

@@ -67,6 +67,7 @@ extension Replica {
     package var remainingAllowance: Int { allowance.bytes }
     /// The bytes of this node's writes that have no outcome yet.
     package var pendingWriteBytes: Int { writes.bytes }
+    package var pendingClientWrites: Int { writes.clientCount }
 
     /// Deducts the writes that the node's other replicas have accepted, and limits the pending writes to
     /// what those replicas leave.

@@ -32,6 +32,8 @@ public struct Replica: Sendable {
         public var batchDelay = Instant.TimeAmount.milliseconds(5)
         /// The maximum number of entries applied per loop iteration.
         public var appliesPerTurn = 8_192
+        /// The same for the bytes of entries other than puts, which can have many operations.
+        public var applyBytesPerTurn: Int = 16 << 10
         /// A command that changes more keys than this is deferred to the start of the next event loop
         /// iteration. Its changes are then added to the revision history in chunks of this size.
         public var changesPerTurn = 4_096

@@ -37,6 +37,7 @@ final class PortBinding {
     }
 
     func admit<F: Frontend>(_ call: F.Call, from frontend: F) {
+        call.ticket.startedAt = root.now
         if namespace != nil { replica?.wake() }
         admission.admit(call, from: frontend)
     }

@@ -14,13 +14,13 @@ class ReplicaAdapter: EnvironmentAccess {
     let core: ReplicaCore
     /// Nil for the root replica.
     let namespace: NamespaceReplica?
-    private let worker: ReadWorker
     /// Whether the replica has input that only its next turn will process.
     final var needsTurn = false
 
-    init(_ handle: ReplicaHandle, namespace: NamespaceReplica?, worker: ReadWorker) {
+    init(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
         (environment, core) = (handle.environment, handle.core)
-        (self.handle, self.namespace, self.worker) = (handle, namespace, worker)
+        self.handle = handle
+        self.namespace = namespace
     }
 
     final var keyspace: Keyspace { core.keyspace }
@@ -36,9 +36,4 @@ class ReplicaAdapter: EnvironmentAccess {
         core.step(.read(token: core.pending.insert(.continuation(then)), deadline: deadline))
     }
 
-    final func offload<Value: Sendable>(
-        _ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void
-    ) -> Bool {
-        worker.submit(work, then: then)
-    }
 }

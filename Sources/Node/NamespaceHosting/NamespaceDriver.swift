@@ -27,6 +27,11 @@ package final class NamespaceDriver: EventSource {
         return true
     }
 
+    func readUrgentInput() {
+        for replica in namespaces.host.replicas { replica.drainMailbox() }
+        namespaces.relay.client.drainReports()
+    }
+
     func dispatch(on poller: borrowing Poller) {
         http.forEachEvent { event in
             switch event {

@@ -56,7 +56,9 @@ final class RootGateway {
                 let detail: String = "this node has not caught up with a change of the password"
                 return reply(.verdict(id: id, .unchecked(Problem(.namespaceUnavailable, detail))))
             }
-            root.passwords.verify(password, of: user, from: address) { reply(.verdict(id: id, $0)) }
+            root.passwords.verify(password, of: user, for: root.passwords.remoteClient(at: address)) {
+                reply(.verdict(id: id, $0))
+            }
         }
     }
 }

@@ -136,7 +136,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     }
 
     func verify(
-        _ password: Redacted, of user: String, from address: String,
+        _ password: Redacted, of user: String, for client: WaitingClient,
         then completion: @escaping (PasswordVerdict) -> Void
     ) {
         lastID += 1
@@ -145,6 +145,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
             .continuation { completion(.unchecked(Problem($0 ?? .shuttingDown))) })
         passwordChecks[lastID] = { [core] in if core.pending.remove(token) != nil { completion($0) } }
         let version: UInt64? = core.keyspace.access.users[user]?.passwordVersion
-        root.send(.verifyPassword(id: lastID, password, user: user, version: version, address: address))
+        root.send(
+            .verifyPassword(id: lastID, password, user: user, version: version, address: client.address))
     }
 }

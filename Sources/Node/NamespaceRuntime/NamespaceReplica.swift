@@ -1,3 +1,4 @@
+import Admission
 import Consensus
 import DiskIO
 package import HTTP
@@ -116,6 +117,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         (self.mirror, self.root, self.locator, self.placement) = (mirror, root, locator, placement)
         mailbox = queues.mailbox
         self.lock = lock
+        services.admission.scheduler.onResume = { [weak self] in if self?.isClosed == false { self?.wake() } }
         isOpen = true
     }
 
@@ -301,6 +303,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         assert(!isClosed, "the replica is already closed")
         isClosed = true
         onWake = {}
+        components.services.admission.scheduler.isClosed = true
         mirror.cancel()
         account.close()
         locator.stop()

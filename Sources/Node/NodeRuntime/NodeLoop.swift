@@ -1,3 +1,4 @@
+import Admission
 import NodeServices
 import NodeSettings
 import Platform
@@ -10,6 +11,8 @@ import RootRuntime
 /// Each iteration (a "turn") reads all pending input, processes it, and then writes, syncs and sends once per
 /// destination.
 final class NodeLoop: EnvironmentAccess {
+    static let eventsPerTurn: Int = 256
+
     let environment: NodeEnvironment
     let components: RootComponents
     private let root: RootDriver
@@ -17,6 +20,7 @@ final class NodeLoop: EnvironmentAccess {
     private var sources: [any EventSource] = []
     private let http: HTTPTransport
     private let scheduler = TurnScheduler()
+    private let calls: NodeScheduler
     private var poller: Poller
     private let signals: SignalSource
     private var runsSince = Instant.zero
@@ -28,6 +32,7 @@ final class NodeLoop: EnvironmentAccess {
     ) {
         environment = core.environment
         http = process.http
+        calls = process.shared.scheduler
         self.poller = poller
         self.signals = signals
         components = RootComponents(core: core, resources: resources, process: process, scheduler: scheduler)
@@ -37,7 +42,11 @@ final class NodeLoop: EnvironmentAccess {
 
     /// Runs until the node has stopped, or failed.
     func run() throws(StartError) {
-        defer { while let source = sources.popLast() { source.close() } }
+        defer {
+            while let source = sources.popLast() { source.close() }
+            root.finishJobs()
+            calls.close()
+        }
         try prepare()
         while true {
             turn()
@@ -71,6 +80,7 @@ final class NodeLoop: EnvironmentAccess {
         http.expire(on: poller)
         scheduler.run(.admission)
         for source in sources { source.dispatch(on: poller) }
+        calls.runQueued()
         scheduler.run(.timers)
         scheduler.run(.replicate)
         scheduler.run(.beforeEffects)
@@ -81,12 +91,13 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.flush)
         http.flush(on: poller)
         scheduler.run(.idle)
+        http.clock.endTurn()
     }
 
     private func waitForEvents() {
         var due = min(http.deadline, root.deadline)
         if due > .zero {
-            due = min(due, scheduler.nextDeadline)
+            due = min(min(due, calls.deadline), scheduler.nextDeadline)
             for source in sources { due = min(due, source.deadline) }
         }
         poller.wait(until: due, into: &ready)
@@ -95,6 +106,7 @@ final class NodeLoop: EnvironmentAccess {
         let since = max(due, runsSince, now)
         http.clock.beginTurn()
         root.beginTurn(at: http.clock.now, delay: due > .zero ? http.clock.now - since : .zero)
+        calls.beginTurn(at: http.clock.now)
     }
 
     private func readEvents() {
@@ -106,8 +118,14 @@ final class NodeLoop: EnvironmentAccess {
                 for source in sources where source.handle(event, on: poller) { break }
             }
         }
+        // The peers may be behind thousands of clients in the poller's queue.
+        let isSaturated: Bool = ready.count == Self.eventsPerTurn
+        if isSaturated {
+            root.readUrgentInput()
+            for source in sources { source.readUrgentInput() }
+        }
         root.handleTimeouts()
-        http.decrypt()
+        http.finishReading(readsAllPeers: isSaturated, on: poller)
     }
 
     private func handleSignals() {

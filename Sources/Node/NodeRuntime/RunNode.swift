@@ -82,7 +82,7 @@ private func start(
         try APISocket.open(.consul, configuration, maxConnections: maxConnections, secrets, report)
     }
     let socket = try withStartError { try UDPSocket(on: configuration.listen) }
-    var poller = try withStartError { try Poller() }
+    var poller = try withStartError { try Poller(batch: NodeLoop.eventsPerTurn) }
     try withStartError { try server.register(with: poller) }
     var inbound: [Inbound] = []
     if try owner(of: configuration, on: PosixDisk()) != nil {
@@ -224,7 +224,6 @@ private func run(
 ) throws -> NodeExit? {
     let queues: ReplicaQueues = try ReplicaQueues()
     let mailbox: Mailbox<NodeInput> = try Mailbox(capacity: ReplicaQueues.capacity)
-    let passwords = try Mailbox<PasswordJob?>(capacity: 64)
     let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
     let exchange = try SecretExchange(admission.keyring, configuration, files, report)
     let headers = peerHeaders(configuration, memberList, admission.keyring)
@@ -264,8 +263,7 @@ private func run(
         environment: environment, inline: inline, threaded: peers,
         usesSystemAuthorities: files.authorities == nil)
     var process: ProcessResources = ProcessResources(
-        shared: shared, http: http, mailbox: mailbox, inlineTransport: inline, resolver: addresses,
-        passwordQueue: passwords)
+        shared: shared, http: http, mailbox: mailbox, inlineTransport: inline, resolver: addresses)
     process.secretFiles = secretFiles
     process.etcdSockets = resources.etcd
     process.consulSockets = resources.consul
@@ -280,12 +278,6 @@ private func run(
     let discoveryThread = try watchForCluster(discovery, search, mailbox)
     let workers: ReplicaWorkers = ReplicaWorkers(
         log: restored.log, on: shared.workers.rootLog, store: store, services: services)
-    let passwordThread = try startThread(
-        named: "passwords",
-        owning: PasswordLoop(
-            inbox: passwords, reports: mailbox,
-            maxMemory: services.responder.api.settings.limits.passwordHashBytes)
-    ) { $0.run() }
     report(.listening(url: memberList.localMember.clientURL))
     for warning in admission.securityWarnings { report(.warning(warning)) }
     var failure: StartError?
@@ -294,9 +286,7 @@ private func run(
     secretFiles.stop()
     peers.stop()
     addresses.stop()
-    passwords.deliver(nil)
     workers.stop()
-    passwordThread.join()
     discoveryThread?.join()
     exchange.stop()
     auditFile?.stop()

@@ -9,22 +9,28 @@ package final class NodeWorkers {
     private enum Threads {
         static let total: Int = 40
         /// The threads with one job each, such as the event loop and the root replica's log.
-        static let dedicated: Int = 14
+        static let dedicated: Int = 12
         static let checkpoints: Int = 3
         static let reads: Int = 2
+        static let downloads: Int = 2
         static let maintenance: Int = 1
         static let peers: Int = 2
         static let uploads: Int = 4
     }
 
     package static let finalBackupThreads: Int = 4
+    /// No budget counts a response before it has been rendered.
+    private static let memoryPerReadThread: Int = 512 << 20
 
     /// Every namespace depends on the root group, so its log never waits for theirs.
     package let rootLog: WorkerPool
     package let namespaceLogs: WorkerPool
     package let checkpoints: WorkerPool
-    /// Renders large responses, and reads backups for clients.
-    package let reads: WorkerPool
+    /// Runs the slow reads of all APIs.
+    package let reads: ThreadExecutor
+    package let passwords: ThreadExecutor
+    /// Reads backups for clients.
+    package let downloads: WorkerPool
     /// Computes digests, and deletes directories.
     package let maintenance: WorkerPool
     /// Writes scheduled backups, whose destination may hang.
@@ -36,13 +42,18 @@ package final class NodeWorkers {
         let hasBackups: Bool = configuration.scheduledBackups != nil
         let uploadThreads: Int = hasBackups ? Threads.uploads : 1
         let backupThreads: Int = uploadThreads + (hasBackups ? Self.finalBackupThreads : 0)
-        let otherThreads: Int = Threads.checkpoints + Threads.reads + Threads.maintenance + Threads.peers
+        let otherThreads: Int =
+            Threads.checkpoints + Threads.reads + Threads.downloads + Threads.maintenance + Threads.peers
         // Clients wait for the logs' syncs, so those get all remaining threads.
         let logThreads: Int = Threads.total - Threads.dedicated - backupThreads - otherThreads
         rootLog = try WorkerPool(named: "disk", maxThreads: 1)
         namespaceLogs = try WorkerPool(named: "ns disk", maxThreads: logThreads)
         checkpoints = try WorkerPool(named: "checkpoint", maxThreads: Threads.checkpoints, priority: .low)
-        reads = try WorkerPool(named: "long reads", maxThreads: Threads.reads, priority: .low)
+        let readThreads: Int = min(
+            Threads.reads, max(1, configuration.memory.limit / Self.memoryPerReadThread))
+        reads = try ThreadExecutor(named: "long reads", threads: readThreads)
+        passwords = try ThreadExecutor(named: "passwords", threads: 1)
+        downloads = try WorkerPool(named: "backup reads", maxThreads: Threads.downloads, priority: .low)
         maintenance = try WorkerPool(named: "maintenance", maxThreads: Threads.maintenance)
         uploads = try WorkerPool(named: "backup copy", maxThreads: uploadThreads, priority: .low)
         probes = ProbeService(networks: configuration.checkNetworks)

@@ -19,6 +19,7 @@ package struct SharedServices {
     package let ledger: ResourceLedger
     package let memory: SharedMemoryGauge = SharedMemoryGauge()
     package let limiter: RateLimiter = RateLimiter()
+    package let scheduler: NodeScheduler
     package let passwords: PasswordCache = PasswordCache()
     package let inboxes: Inboxes
     /// The delivery records of the messages that this node sent.
@@ -54,6 +55,10 @@ package struct SharedServices {
             localName: configuration.name, capacity: configuration.memory.share(of: Inboxes.byteLimit))
         auditTrail = AuditTrail(process: processID, hasFile: auditFile != nil)
         faultControl = configuration.enablesFaults ? FaultControl() : nil
+        scheduler = NodeScheduler(
+            meter: CostMeter(now: Clock.now, cpuTime: Clock.threadTime),
+            memoryLimit: configuration.memory.limit, reads: workers.reads, passwords: workers.passwords)
+        scheduler.responses.addMeter { [ledger] in transport.bufferedOutput + ledger.responseBytes }
         limiter.add(transport)
     }
 

@@ -7,6 +7,8 @@ package protocol EventSource: AnyObject {
     var deadline: Instant { get }
     /// Reads from a ready descriptor. Returns false if the event belongs to another source.
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool
+    /// Reads the input that must not wait, when more descriptors are ready than one turn handles.
+    func readUrgentInput()
     /// Passes the requests that have arrived to the replicas, after the root replica's `admission` phase.
     func dispatch(on poller: borrowing Poller)
     /// Runs after the root replica's `deliver` phase.
@@ -17,6 +19,7 @@ package protocol EventSource: AnyObject {
 
 extension EventSource {
     package func finishTurn(on poller: borrowing Poller) {}
+    package func readUrgentInput() {}
     package func close() {}
 }
 
@@ -26,10 +29,9 @@ package enum PollerToken {
     package static let signals: UInt64 = 2
     package static let datagrams: UInt64 = 3
     package static let relay: UInt64 = 4
-    package static let etcdReads: UInt64 = 5
+    static let jobs: UInt64 = 5
     static let nodeMailbox: UInt64 = 6
     package static let peers: UInt64 = 9
-    package static let consulReads: UInt64 = 15
     /// The mailboxes of the namespaces' replicas, offset by group ID.
     package static let replicas: Range<UInt64> = (1 << 32)..<(1 << 56)
 }

@@ -11,8 +11,6 @@ package enum NodeInput: Sendable {
     case addresses(NodeID, authority: String, [SocketAddress])
     /// The host name in a peer's URL was looked up.
     case lookup(NodeID, index: String, duration: Instant.TimeAmount, isFound: Bool)
-    /// A password was hashed.
-    case password(PasswordResult)
     /// Files with certificates or keys have changed.
     case secrets(SecretReloader.Event)
     /// The audit log has failed, recovered or been reopened.

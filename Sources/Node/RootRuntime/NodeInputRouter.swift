@@ -13,17 +13,15 @@ package final class NodeInputRouter: EnvironmentAccess {
     private let gate: ConnectionAdmission
     private let datagrams: DatagramTransport
     private let serverSecrets: TLSCredentials?
-    private let issuer: CredentialIssuer
     private let discovery: DiscoveryHandler
     package var onAddresses: (ResolvedAddresses, NodeID) -> Void = { _, _ in }
 
-    init(services: RequestServices, issuer: CredentialIssuer, discovery: DiscoveryHandler) {
+    init(services: RequestServices, discovery: DiscoveryHandler) {
         environment = services.environment
         doctor = services.doctor
         gate = services.gate
         datagrams = services.datagrams
         serverSecrets = services.shared.serverSecrets
-        self.issuer = issuer
         self.discovery = discovery
     }
 
@@ -36,7 +34,6 @@ package final class NodeInputRouter: EnvironmentAccess {
         case .lookup(let peer, let host, let took, let isFound):
             let name = DNSStats(of: name(of: peer), authority: host, elapsed: took, isResolved: isFound)
             doctor.record(name, of: peer)
-        case .password(let result): issuer.finishHashing(result)
         case .secrets(let event): handleSecrets(event)
         case .audit(let event): report(event)
         }

@@ -1,4 +1,5 @@
 package import API
+import Admission
 package import NodeServices
 import Primitives
 import ReplicaRuntime
@@ -11,6 +12,8 @@ package final class NodeQueryHandler: EnvironmentAccess {
     private let datagrams: DatagramTransport
     private let clocks: ClockService
     private let responder: Responder
+    private let permissions: PermissionChecker
+    private let flows: FlowTable
     private let longPolls: LongPollManager
     private let statusReporter: StatusReporter
     private let queries: ReplicaQueryHandler
@@ -28,6 +31,8 @@ package final class NodeQueryHandler: EnvironmentAccess {
         datagrams = replica.services.datagrams
         clocks = replica.services.clocks
         responder = replica.services.responder
+        permissions = replica.services.permissions
+        flows = replica.services.shared.scheduler.monitor.flows
         longPolls = replica.hostedReplica.longPolls
         statusReporter = replica.operations.statusReporter
         queries = replica.queries
@@ -50,6 +55,7 @@ package final class NodeQueryHandler: EnvironmentAccess {
             longPolls.park(handle, .snapshot(plan, nil), until: now + plan.freshness.timeout, plan.traits)
             waiters.needsRecheck = true
         case .doctor: diagnostics.serve(plan.traits, on: handle)
+        case .top(let query): serve(query, plan.traits, on: handle)
         case .stopCheck(let name): checkStop(name, plan.traits, handle)
         case .inbox(let query) where query.wait != nil && !inboxReader.isReady(for: plan):
             longPolls.park(handle, .message(plan), until: now + (query.wait ?? .zero), plan.traits)
@@ -59,6 +65,17 @@ package final class NodeQueryHandler: EnvironmentAccess {
         default: return false
         }
         return true
+    }
+
+    private func serve(_ query: TopQuery, _ traits: RequestTraits, on handle: RequestHandle) {
+        let own: RateLimitKey? = permissions.unrestrictedUser(on: handle).map(RateLimitKey.user)
+        let visible: [Flow] =
+            permissions.seesAllClients(on: handle) ? flows.all : flows.all.filter { $0.source == own }
+        responder.send(
+            handle,
+            responder.api.render(
+                query, flows: visible, window: flows.window(at: now), traits: traits,
+                context: core.responseContext()))
     }
 
     /// Resumes a request that waits for a message.

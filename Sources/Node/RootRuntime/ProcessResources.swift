@@ -11,20 +11,18 @@ package struct ProcessResources {
     /// The part of the root replica's `peerChannel` that the event loop drives.
     package let inlineTransport: InlinePeerTransport
     let resolver: DNSResolver
-    package let passwordQueue: Mailbox<PasswordJob?>
     package var secretFiles: SecretReloader?
     package var etcdSockets: [APISocket] = []
     package var consulSockets: [APISocket] = []
 
     package init(
         shared: SharedServices, http: HTTPTransport, mailbox: Mailbox<NodeInput>,
-        inlineTransport: InlinePeerTransport, resolver: DNSResolver, passwordQueue: Mailbox<PasswordJob?>
+        inlineTransport: InlinePeerTransport, resolver: DNSResolver
     ) {
         self.shared = shared
         self.http = http
         self.mailbox = mailbox
         self.inlineTransport = inlineTransport
         self.resolver = resolver
-        self.passwordQueue = passwordQueue
     }
 }

@@ -1,7 +1,9 @@
+import API
 import Admission
 import Consensus
 package import HTTP
 package import NodeServices
+import NodeSettings
 package import ReplicaRuntime
 
 /// Builds the root replica, and on top of it the components that exist once in a node.
@@ -61,7 +63,7 @@ package final class RootComponents: EnvironmentAccess {
         peerRouter = RootPeerRouter(
             services: services, diagnostics: diagnostics.endpoint, faultEndpoint: faultEndpoint,
             discovery: discovery)
-        inputRouter = NodeInputRouter(services: services, issuer: auth.issuer, discovery: discovery)
+        inputRouter = NodeInputRouter(services: services, discovery: discovery)
 
         // In each phase, these hooks run after those of the replica. Diagnostics take their samples after the
         // gossip timers have run, and before gossip publishes its changes.
@@ -83,6 +85,11 @@ package final class RootComponents: EnvironmentAccess {
         services.delegates.state = stateObserver
         services.delegates.peers = peerRouter
         services.admissionHost.authority = passwords
+        let monitor: LoadMonitor = process.shared.scheduler.monitor
+        monitor.log = { [report = environment.report] in report(.notice($0)) }
+        monitor.onRejections = { [doctor = services.doctor, clock = process.shared.clock] in
+            doctor.recordRejection(.overloaded, count: $0, at: clock.now)
+        }
         replica.cluster.peerReceiver.onCaller = discovery.recordCaller
         operations.resources.onLowMemory = environment.report
         operations.diskSpace.onSpareSpace = { [ledger = account.ledger] in ledger.reserve.allocate() }

@@ -26,6 +26,7 @@ package final class RootDriver: EnvironmentAccess {
     /// Initializes the components from the restored state, before the first turn.
     package func prepare(on poller: borrowing Poller) throws(StartError) {
         do throws(SystemError) {
+            for executor in executors { try executor.register(with: poller, token: PollerToken.jobs) }
             try poller.add(root.process.mailbox.wakeup.descriptor, token: PollerToken.nodeMailbox, for: .read)
             try poller.add(
                 root.replica.services.queues.mailbox.wakeup.descriptor, token: PollerToken.mailbox, for: .read
@@ -53,6 +54,7 @@ package final class RootDriver: EnvironmentAccess {
     package func handle(_ event: Poller.Ready) -> Bool {
         switch event.token {
         case PollerToken.peers: pollPeers()
+        case PollerToken.jobs: for executor in executors { executor.deliverResults() }
         case PollerToken.mailbox: replicaInputs.drainMailbox()
         case PollerToken.datagrams: root.gossip.receive()
         case PollerToken.nodeMailbox:
@@ -64,12 +66,25 @@ package final class RootDriver: EnvironmentAccess {
         return true
     }
 
+    /// Reads the input that must not wait, when more descriptors are ready than one turn handles.
+    package func readUrgentInput() {
+        pollPeers()
+        replicaInputs.drainMailbox()
+        root.gossip.receive()
+    }
+
+    package func finishJobs() { for executor in executors { executor.finish() } }
+
     package func handleTimeouts() { if deadline <= now { pollPeers() } }
     package func requestStop() { root.shutdown.requestStop() }
 
     package func reloadFiles() {
         root.process.secretFiles?.reload()
         root.process.shared.auditFile?.reopen()
+    }
+
+    private var executors: [ThreadExecutor] {
+        [root.process.shared.workers.reads, root.process.shared.workers.passwords]
     }
 
     private func pollPeers() {

@@ -2,7 +2,7 @@ package import Primitives
 package import Store
 
 /// Decides whether one replica serves a call, for every frontend and in this order: TLS, shutdown, service
-/// state, readiness, identity, permissions and limits.
+/// state, readiness, identity, permissions, limits and load.
 package final class AdmissionControl {
     /// What a call has already waited for.
     private struct Progress {
@@ -19,6 +19,7 @@ package final class AdmissionControl {
 
     package let authenticator: Authenticator
     package let limiter: RateLimiter
+    package let scheduler: CallScheduler
     package var readiness: AuthReadiness = AuthReadiness()
     private let host: any AdmissionHost
     private let policy: TransportPolicy
@@ -26,7 +27,10 @@ package final class AdmissionControl {
     /// The calls that wait for an ``Obstacle`` to clear, oldest first.
     private var delayed: [(deadline: Instant, retry: () -> Void)] = []
 
-    package init(host: any AdmissionHost, policy: TransportPolicy, limiter: RateLimiter) {
+    package init(
+        host: any AdmissionHost, policy: TransportPolicy, limiter: RateLimiter, scheduler: CallScheduler
+    ) {
+        self.scheduler = scheduler
         self.host = host
         self.policy = policy
         self.limiter = limiter
@@ -45,7 +49,9 @@ package final class AdmissionControl {
     package var servesData: Bool { knowsAuthState || readiness.servesData(host.startupState) }
 
     /// Whether every call on an acceptable connection is admitted, so that it need not be described.
-    package var admitsEveryCall: Bool { !host.access.hasUsers && host.outage == nil && knowsAuthState }
+    package var admitsEveryCall: Bool {
+        !host.access.hasUsers && host.outage == nil && knowsAuthState && scheduler.isUncontended
+    }
 
     package func violation(by client: ClientInfo) -> TransportPolicy.Violation? {
         policy.violation(
@@ -70,7 +76,8 @@ package final class AdmissionControl {
         case nil: break
         case .outOfService? where call.isDiagnostic: break
         // The call arrived before the shutdown, which waits for it.
-        case .shuttingDown? where progress.isFresh && progress.failure == nil: break
+        case .shuttingDown? where progress.isFresh && progress.failure == nil || call.ticket.flow != nil:
+            break
         case let outage?: return frontend.refuse(call, outage)
         }
         switch frontend.obstacle(to: call) {
@@ -80,7 +87,7 @@ package final class AdmissionControl {
         }
         guard knowsAuthState || passesBeforeCatchUp(call, frontend, progress) else { return }
         let access: AccessSummary = host.access
-        guard access.hasUsers else { return frontend.serve(call) }
+        guard access.hasUsers else { return schedule(call, frontend, progress) }
 
         let ticket: Ticket = call.ticket
         var refusal: Refusal?
@@ -103,7 +110,39 @@ package final class AdmissionControl {
             if exceeded.limit == .connections { frontend.assignConnection(of: call, to: 0) }
             refusal = .limited(exceeded)
         }
-        if let refusal { frontend.refuse(call, refusal) } else { frontend.serve(call) }
+        if let refusal { frontend.refuse(call, refusal) } else { schedule(call, frontend, progress) }
+    }
+
+    private func schedule<F: Frontend>(_ call: F.Call, _ frontend: F, _ progress: Progress) {
+        let ticket: Ticket = call.ticket
+        guard ticket.flow == nil, ticket.metering != .denialsOnly else { return frontend.serve(call) }
+        let flow: Flow = scheduler.flow(of: ticket, in: call.relayedNamespace)
+        let relay: Requirement? = call.relayRequirement
+        ticket.requestBytes = call.size
+        if scheduler.isUncontended, relay?.isMet() != false {
+            return scheduler.begin(ticket) { frontend.serve(call) }
+        }
+        let priority: Priority = CallScheduler.priority(of: call, host: host)
+        let isLocalWrite: Bool = call.mayWrite && relay == nil
+        // Rejecting must cost much less than serving, so it comes before anything is allocated.
+        if relay == nil, scheduler.sheds(flow, priority, isWrite: isLocalWrite) {
+            return frontend.refuse(call, .overloaded(.sustained))
+        }
+        let waiting: AnyQueueableCall = AnyQueueableCall(
+            ticket, isOpen: { frontend.isOpen(call) }, refuse: { frontend.refuse(call, $0) })
+        // The permissions may change while the call waits.
+        let job: Job = Job(waiting, priority, owner: scheduler) { [self] in
+            ticket.isSuspended = false
+            decide(call, frontend, progress)
+        }
+        job.deadline = min(job.deadline, job.queuedAt + max(CallScheduler.minTimeout, call.queueTimeout))
+        if isLocalWrite {
+            job.requirement = scheduler.writeRequirement(of: flow, priority)
+        } else if !priority.isVital {
+            job.requirement = relay
+        }
+        ticket.isSuspended = true
+        scheduler.node.enqueue(job, in: scheduler.node.queue)
     }
 
     // MARK: Waiting
@@ -200,7 +239,10 @@ package final class AdmissionControl {
             case .password(let user, let password) = call.credentials
         else { return false }
         guard let resume = suspend(call, frontend) else { return true }
-        host.verify(password, of: user, from: call.ticket.client.address) { verdict in
+        let client: WaitingClient = WaitingClient(address: call.ticket.client.address) { [weak frontend] in
+            frontend?.isOpen(call) == true
+        }
+        host.verify(password, of: user, for: client) { verdict in
             switch verdict {
             case .correct: resume(progress, nil)
             case .wrong: resume(Progress(isFresh: true, hasWrongPassword: true), nil)

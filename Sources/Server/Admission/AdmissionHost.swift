@@ -35,8 +35,19 @@ package protocol AdmissionHost: AnyObject {
     /// Whether the password was recently found correct.
     func isVerified(_ password: Redacted, of user: String) -> Bool
     func verify(
-        _ password: Redacted, of user: String, from address: String,
+        _ password: Redacted, of user: String, for client: WaitingClient,
         then completion: @escaping (PasswordVerdict) -> Void)
+}
+
+/// The client of a password check.
+package struct WaitingClient {
+    package let address: String
+    package let isWaiting: () -> Bool
+
+    package init(address: String, isWaiting: @escaping () -> Bool) {
+        self.address = address
+        self.isWaiting = isWaiting
+    }
 }
 
 /// The facts about access control that every call needs. Copying them retains nothing.

@@ -63,6 +63,14 @@ package protocol CallDescription {
     var isDiagnostic: Bool { get }
     /// How long the call may wait for a replica that has just started or woken.
     var readinessTimeout: Instant.TimeAmount { get }
+    /// Whether the call may write, judging by its method.
+    var mayWrite: Bool { get }
+    /// How long the call may wait for its turn, besides the deadline of its ticket.
+    var queueTimeout: Instant.TimeAmount { get }
+    /// The namespace to which the call is relayed.
+    var relayedNamespace: String? { get }
+    /// What the call waits for before it is relayed.
+    var relayRequirement: Requirement? { get }
 }
 
 extension CallDescription {
@@ -70,6 +78,10 @@ extension CallDescription {
     package var offersIdentity: Bool { false }
     package var cacheableToken: (slot: Int, text: ArraySlice<UInt8>)? { nil }
     package var isDiagnostic: Bool { false }
+    package var mayWrite: Bool { false }
+    package var queueTimeout: Instant.TimeAmount { FairQueue.defaultMaxWait }
+    package var relayedNamespace: String? { nil }
+    package var relayRequirement: Requirement? { nil }
     package var readinessTimeout: Instant.TimeAmount { .seconds(2) }
 
     /// Returns the call's class. `state` is nil on a node that only relays the call.

@@ -23,6 +23,7 @@ package enum Refusal {
     /// No leader has confirmed the replica's state. The error is the host's.
     case notCaughtUp((any Error)?)
     case tooManyWaiting
+    case overloaded(Overload)
     case unauthenticated(IdentityFailure)
     case passwordUnchecked(any Error)
     case denied(AccessRejection)

@@ -1,3 +1,4 @@
+package import Primitives
 package import Store
 
 /// Which node applies the client's limits to a call.
@@ -44,7 +45,24 @@ open class Ticket {
     /// Whether the outcome has been counted and audited.
     package private(set) final var isConcluded: Bool = false
 
+    /// When the client stops waiting. No work starts for the call afterwards.
+    package final var deadline: Instant = .never
+    package final var startedAt: Instant = .zero
+    /// The key, or the start of the range, that the call reads or imports.
+    package final var readKey: [UInt8]?
+    /// Nil until the call has been scheduled.
+    final var flow: Flow?
+    final var requestBytes: Int = 0
+    /// Whether ``ResponseMemory`` counts the unsent output.
+    final var isTracked: Bool = false
+
     package init(client: ClientInfo) { self.client = client }
+
+    /// The route or method, for the slow-request log.
+    open var operationName: String { "a request" }
+
+    /// The key to which the call's cost is attributed.
+    open var firstKey: [UInt8]? { readKey ?? auditDetails.names.first }
 
     // MARK: Accounting
 

@@ -98,6 +98,9 @@ static const unsigned char past_js[] = {
 static const unsigned char picture_js[] = {
 #embed "page/picture.js"
 };
+static const unsigned char load_js[] = {
+#embed "page/load.js"
+};
 static const unsigned char placement_js[] = {
 #embed "page/placement.js"
 };
@@ -191,6 +194,7 @@ static const struct parley_page_file files[] = {
     FILE("overview.js", overview_js),
     FILE("past.js", past_js),
     FILE("picture.js", picture_js),
+    FILE("load.js", load_js),
     FILE("placement.js", placement_js),
     FILE("queues.js", queues_js),
     FILE("roles.js", roles_js),

@@ -28,7 +28,9 @@ public final class GRPCConnection {
     private static let maxQueuedFrames = 20_000
     private static let stallTimeout = Instant.TimeAmount.seconds(30)
     /// A message is preceded by a compression flag and its length.
-    private static let prefixBytes = 5
+    static let prefixBytes = 5
+    /// Small messages take this many times their size while they wait on a paused stream.
+    private static let queuedMessageFactor: Int = 6
 
     /// Called when there may be new output or events.
     public var onActivity: () -> Void = {}
@@ -107,14 +109,29 @@ public final class GRPCConnection {
     /// seconds.
     public func resetStalledStreams(at now: Instant) {
         for stream in streams.values {
-            guard stream.expectsMessage || !stream.partial.isEmpty || stream.status != nil else { continue }
-            let since = stream.stalledSince ?? now
-            stream.stalledSince = since
-            guard now - since >= Self.stallTimeout else { continue }
-            nghttp2_submit_rst_stream(session, 0, stream.id, NGHTTP2_CANCEL.rawValue)
-            closeStream(stream.id)
-            onActivity()
+            let isIncomplete: Bool = !stream.partial.isEmpty && stream.withheldBytes == nil
+            guard stream.expectsMessage || isIncomplete || stream.status != nil else { continue }
+            reset(stream, with: NGHTTP2_CANCEL, ifStalledFor: Self.stallTimeout, at: now)
         }
+    }
+
+    /// Resets the streams whose clients do not read, with an error after which etcd's clients resume.
+    public func resetReaders(stalledFor timeout: Instant.TimeAmount, at now: Instant) {
+        for stream in streams.values where stream.unsentBytes > 0 {
+            reset(stream, with: NGHTTP2_INTERNAL_ERROR, ifStalledFor: timeout, at: now)
+        }
+    }
+
+    private func reset(
+        _ stream: GRPCStream, with error: nghttp2_error_code, ifStalledFor timeout: Instant.TimeAmount,
+        at now: Instant
+    ) {
+        let since: Instant = stream.stalledSince ?? now
+        stream.stalledSince = since
+        guard now - since >= timeout else { return }
+        nghttp2_submit_rst_stream(session, 0, stream.id, error.rawValue)
+        closeStream(stream.id)
+        onActivity()
     }
 
     /// Cancels all calls, because the socket has closed.
@@ -162,7 +179,15 @@ public final class GRPCConnection {
     }
 
     func receiveData(_ data: UnsafeBufferPointer<UInt8>, on id: Int32) {
+        nghttp2_session_consume_connection(session, data.count)
         guard let stream = streams[id], stream.status == nil else { return }
+        let bufferedBefore: Int = partialBytes
+        if let withheld = stream.withheldBytes {
+            stream.withheldBytes = withheld + data.count
+            countPartial(data.count * Self.queuedMessageFactor)
+        } else {
+            nghttp2_session_consume_stream(session, id, data.count)
+        }
         stream.stalledSince = nil
         let before = stream.partial.count
         let failure: GRPCStatus?
@@ -177,11 +202,19 @@ public final class GRPCConnection {
         }
         countPartial(stream.partial.count - before)
         if let failure { return reject(stream, failure) }
-        if stream.partial.count > before, partialBytes > Self.smallPartialBytes,
+        if partialBytes > bufferedBefore, partialBytes > Self.smallPartialBytes,
             budget.partialBytes > budget.maxPartialBytes
         {
             reject(stream, GRPCStatus(code: 8, message: "too many large requests at a time"))
         }
+    }
+
+    func setReceiving(_ isReceiving: Bool, on stream: GRPCStream) {
+        guard isReceiving, let withheld = stream.withheldBytes.take() else { return stream.withheldBytes = 0 }
+        countPartial(-withheld * Self.queuedMessageFactor)
+        nghttp2_session_consume_stream(session, stream.id, withheld)
+        stream.stalledSince = nil
+        onActivity()
     }
 
     /// Reports the complete messages in `data`, and returns their total size.
@@ -236,7 +269,10 @@ public final class GRPCConnection {
         countPartial(-stream.partial.count)
         budget.streams -= 1
         budget.unsentBytes -= stream.unsentBytes
-        (stream.partial, stream.output, stream.outputOffset, stream.connection) = ([], [], 0, nil)
+        countPartial(-(stream.withheldBytes ?? 0) * Self.queuedMessageFactor)
+        stream.partial = []
+        stream.output = OutputQueue()
+        stream.connection = nil
     }
 
     // MARK: Responses
@@ -246,10 +282,7 @@ public final class GRPCConnection {
     }
 
     func send(_ message: [UInt8], on stream: GRPCStream) {
-        if stream.output.isEmpty { stream.output.reserveCapacity(Self.prefixBytes + message.count) }
-        stream.output.append(0)
-        withUnsafeBytes(of: UInt32(message.count).bigEndian) { stream.output.append(contentsOf: $0) }
-        stream.output.append(contentsOf: message)
+        stream.output.append(message: message)
         budget.unsentBytes += Self.prefixBytes + message.count
         if !stream.hasSentHeaders {
             stream.hasSentHeaders = true
@@ -280,17 +313,13 @@ public final class GRPCConnection {
     /// Copies queued output into a DATA frame. Returns nil if there is none yet.
     func readOutput(of id: Int32, into buffer: UnsafeMutableRawBufferPointer) -> (count: Int, isLast: Bool)? {
         guard let stream = streams[id] else { return nil }
-        let (start, count) = (stream.outputOffset, min(buffer.count, stream.unsentBytes))
+        let count: Int = stream.output.read(into: buffer)
         guard count > 0 || stream.status != nil else {
             stream.isDeferred = true
             return nil
         }
-        stream.output.withUnsafeBytes { buffer.copyMemory(from: .init(rebasing: $0[start..<start + count])) }
-        (stream.outputOffset, stream.stalledSince) = (start + count, nil)
+        stream.stalledSince = nil
         budget.unsentBytes -= count
-        if stream.outputOffset >= stream.unsentBytes {
-            (stream.output, stream.outputOffset) = (Array(stream.output[stream.outputOffset...]), 0)
-        }
         guard stream.unsentBytes == 0, let status = stream.status else { return (count, false) }
         withTrailers(status) { nghttp2_submit_trailer(session, id, $0, $0.count) }
         return (count, true)

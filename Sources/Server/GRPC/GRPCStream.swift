@@ -12,9 +12,11 @@ public struct GRPCStatus: Sendable, Equatable {
 
     /// The value of the `grpc-message` header.
     var percentEncodedMessage: [UInt8] {
-        message.utf8.prefix(1_024).flatMap { byte in
-            (32...126).contains(byte) && byte != UInt8(ascii: "%")
-                ? [byte] : Array("%\(hexadecimal(UInt64(byte), digits: 2))".utf8)
+        let bytes: ArraySlice<UInt8> = Array(message.utf8).prefix(1_024)
+        func isPlain(_ byte: UInt8) -> Bool { (32...126).contains(byte) && byte != UInt8(ascii: "%") }
+        if bytes.allSatisfy(isPlain) { return Array(bytes) }
+        return bytes.flatMap { byte in
+            isPlain(byte) ? [byte] : Array("%\(hexadecimal(UInt64(byte), digits: 2))".utf8)
         }
     }
 }
@@ -55,8 +57,9 @@ public final class GRPCStream {
     var isPost = false, isGRPC = false
     /// The start of a message that is still arriving.
     var partial: [UInt8] = []
-    var output: [UInt8] = []
-    var outputOffset = 0
+    var output: OutputQueue = OutputQueue()
+    /// The received bytes for which the client has no new credit; nil unless the stream is paused.
+    var withheldBytes: Int?
     var hasSentHeaders = false, isDeferred = false
     /// The status to send after the output; nil while the call is open.
     var status: GRPCStatus?
@@ -69,10 +72,15 @@ public final class GRPCStream {
     public var isOpen: Bool { connection != nil && status == nil }
 
     /// The bytes of messages that have not been handed to the socket.
-    public var unsentBytes: Int { output.count - outputOffset }
+    public var unsentBytes: Int { output.count }
 
     /// Queues a response message. The caller must limit ``unsentBytes``.
     public func send(_ message: [UInt8]) { if status == nil { connection?.send(message, on: self) } }
+
+    /// Stops or resumes the client's messages. Those within the flow-control window still arrive.
+    public func setReceiving(_ isReceiving: Bool) {
+        if isReceiving != (withheldBytes == nil) { connection?.setReceiving(isReceiving, on: self) }
+    }
 
     /// Ends the call after the queued messages.
     public func finish(_ status: GRPCStatus) { if self.status == nil { connection?.finish(self, status) } }

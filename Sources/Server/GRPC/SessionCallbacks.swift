@@ -18,6 +18,7 @@ enum SessionCallbacks {
         }
         register(callbacks)
         nghttp2_option_set_no_closed_streams(options, 1)
+        nghttp2_option_set_no_auto_window_update(options, 1)
         // etcd's 3.4 client sends a whole URL as `:authority`, which nghttp2's HTTP checks would reject.
         nghttp2_option_set_no_http_messaging(options, 1)
         // Every cancelled call is a reset, so the default of 33 a second is too low.

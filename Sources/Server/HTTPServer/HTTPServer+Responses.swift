@@ -55,6 +55,9 @@ extension HTTPServer {
     /// Returns whether the connection is open and waiting for a response, or for the rest of one.
     public func isWaiting(_ id: ConnectionID) -> Bool { indexAwaitingResponse(id) != nil }
 
+    /// Whether the connection has not been closed.
+    public func isOpen(_ id: ConnectionID) -> Bool { table.index(of: id) != nil }
+
     /// Whether a stream is in progress on the connection.
     public func isStreaming(_ id: ConnectionID) -> Bool {
         indexAwaitingResponse(id).map { table[$0].isStreaming } ?? false

@@ -16,21 +16,29 @@ extension HTTPServer {
     /// Checks whether a client's first byte starts a TLS handshake. If so, hands the connection to the
     /// handshake thread and returns true.
     mutating func beginsHandshake(_ index: Int, on poller: borrowing Poller) -> Bool {
-        guard table[index].tlsState == .unknown, let handshakes else { return false }
+        guard table[index].tlsState == .unknown else { return false }
         guard table[index].socket.nextByte == Self.handshakeByte else {
             table[index].tlsState = .none
             return false
         }
         poller.remove(table[index].socket)
-        let id = table.id(at: index)
-        let number = UInt64(id.slot) << 32 | UInt64(id.generation)
-        guard handshakes.begin(on: table[index].socket, connection: number) else {
+        table[index].tlsState = .handshake
+        waitingHandshakes.append(
+            table.id(at: index), from: table[index].connectionInfo.address, at: tickContext.now)
+        startHandshakes()
+        return true
+    }
+
+    private mutating func startHandshakes() {
+        while let handshakes, handshakes.hasRoom,
+            let id = waitingHandshakes.next(at: tickContext.now, isOpen: { table.index(of: $0) != nil })
+        {
+            let index: Int = Int(id.slot)
+            let number: UInt64 = UInt64(id.slot) << 32 | UInt64(id.generation)
+            if handshakes.begin(on: table[index].socket, connection: number) { continue }
             counters.rejected += 1
             remove(index)
-            return true
         }
-        table[index].tlsState = .handshake
-        return true
     }
 
     /// Decrypts all TLS records read in this event loop iteration, and appends the resulting requests to
@@ -80,5 +88,6 @@ extension HTTPServer {
             schedule(index, table[index].deadline)
         }
         finishedHandshakes.removeAll(keepingCapacity: true)
+        startHandshakes()
     }
 }

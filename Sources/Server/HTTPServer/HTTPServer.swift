@@ -65,6 +65,7 @@ public struct HTTPServer: ~Copyable {
     let tag: UInt8
     let admission: Admission?
     let handshakes: HandshakeWorker?
+    var waitingHandshakes: HandshakeQueue = HandshakeQueue()
     var finishedHandshakes: [HandshakeWorker.Completion] = []
     /// The connections whose TLS records were read in this event loop iteration and are not decrypted yet.
     var pendingDecryption: [ConnectionID] = []
@@ -202,6 +203,31 @@ public struct HTTPServer: ~Copyable {
         } else if ready.hasFailed {
             drop(index, into: &inbox)
         }
+    }
+
+    /// Reads from a connection without waiting for its readiness event, and goes on while a body is arriving.
+    public mutating func read(
+        _ id: ConnectionID, at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]
+    ) {
+        for _ in 0..<Self.maxConsecutiveReads {
+            guard let index = table.index(of: id) else { return }
+            let received: UInt64 = counters.bytesReceived
+            handle(
+                Poller.Ready(token: token(at: index), isReadable: true, isWritable: true), at: now,
+                on: poller, into: &inbox)
+            decrypt(into: &inbox)
+            guard counters.bytesReceived > received, isReceivingBody(id) else { return }
+        }
+    }
+
+    private static let maxConsecutiveReads: Int = 16
+
+    /// Whether any connection has received a part of a request body.
+    public var isReceivingBodies: Bool { bodyBytes > 0 }
+
+    /// Whether a connection has received a part of a request body.
+    public func isReceivingBody(_ id: ConnectionID) -> Bool {
+        table.index(of: id).map { table[$0].bodyBytes > 0 } ?? false
     }
 
     /// Handles the connections whose deadline has passed. Call ``flush(at:on:into:)`` afterwards.

@@ -18,21 +18,20 @@ public final class HandshakeWorker: Sendable {
         public func takeSession() -> TLSSession? { sessionBox?.take() }
     }
 
-    /// The maximum number of handshakes queued for the thread. Further connections are rejected.
-    static let maxQueued = 512
+    /// The maximum number of handshakes queued for the thread. The caller orders the others.
+    static let maxQueued = 32
     /// The maximum number of unfinished handshakes. When it is exceeded, the oldest handshake is aborted, so
     /// that stalled clients can't lock out others.
     static let maxInProgress = 1_024
     /// The maximum number of descriptors that handshakes use in addition to those of their connections.
-    public static let descriptors = 2 * maxQueued + maxInProgress
+    public static let descriptors = maxQueued + maxInProgress
 
     /// The mailbox that receives the finished handshakes.
     public let finished: Mailbox<Completion>
 
     private let inbox: Mailbox<HandshakeRequest>
     private let offersHTTP2: Bool
-    private let isStopping: Flag
-    private let hasWithdrawals = Flag()
+    private let state: SharedState = SharedState()
     private let thread: Mutex<OwnedThread?>
 
     /// Starts the thread, which calls `log` with the reasons of failures, at a limited rate.
@@ -44,11 +43,13 @@ public final class HandshakeWorker: Sendable {
         inbox = try Mailbox(capacity: Self.maxQueued)
         // Size the mailbox to hold the results of all queued and unfinished handshakes, even if the server's
         // thread is slow to drain it.
-        finished = try Mailbox(capacity: 8 * Self.maxQueued)
-        isStopping = Flag()
-        let loop = try HandshakeLoop(secrets, inbox, finished, isStopping, hasWithdrawals, FailureLog(log))
+        finished = try Mailbox(capacity: 4 * Self.maxInProgress)
+        let loop = try HandshakeLoop(secrets, inbox, finished, state, FailureLog(log))
         thread = Mutex(try startThread(named: "handshakes", owning: loop) { $0.run() })
     }
+
+    /// Whether another handshake may begin. The ``finished`` mailbox is signalled when there is room again.
+    public var hasRoom: Bool { state.queuedCount.load(ordering: .sequentiallyConsistent) < Self.maxQueued }
 
     /// Starts a handshake. The caller keeps the socket, but must not use it until the result arrives in
     /// ``finished``. Shutting the socket down aborts the handshake. Returns false if the queue is full.
@@ -64,18 +65,19 @@ public final class HandshakeWorker: Sendable {
             close(copy)
             return false
         }
+        state.queuedCount.add(1, ordering: .sequentiallyConsistent)
         return true
     }
 
     /// Returns whether the certificate of any open connection has become invalid since the last call. The
     /// ``finished`` mailbox is signalled when a certificate becomes invalid.
     public func takeWithdrawals() -> Bool {
-        hasWithdrawals.value.exchange(false, ordering: .acquiringAndReleasing)
+        state.hasWithdrawals.exchange(false, ordering: .acquiringAndReleasing)
     }
 
     /// Stops the thread and waits for it to exit.
     public func stop() {
-        isStopping.value.store(true, ordering: .releasing)
+        state.isStopping.store(true, ordering: .releasing)
         inbox.wakeup.signal()
         thread.withLock { $0.take() }?.join()
     }
@@ -99,8 +101,10 @@ private final class SessionBox: Sendable {
     func take() -> TLSSession? { content.withLock { $0.take() } }
 }
 
-private final class Flag: Sendable {
-    let value = Atomic<Bool>(false)
+private final class SharedState: Sendable {
+    let isStopping: Atomic<Bool> = Atomic(false)
+    let hasWithdrawals: Atomic<Bool> = Atomic(false)
+    let queuedCount: Atomic<Int> = Atomic(0)
 }
 
 private final class ActiveHandshake {
@@ -132,7 +136,7 @@ private struct HandshakeLoop: ~Copyable {
     let secrets: TLSCredentials
     let inbox: Mailbox<HandshakeRequest>
     let finished: Mailbox<HandshakeWorker.Completion>
-    let isStopping, hasWithdrawals: Flag
+    let state: SharedState
     private var failures: FailureLog
     private var open = OpenCertificates()
     private var poller: Poller
@@ -144,12 +148,13 @@ private struct HandshakeLoop: ~Copyable {
     init(
         _ secrets: TLSCredentials, _ inbox: Mailbox<HandshakeRequest>,
         _ finished: Mailbox<HandshakeWorker.Completion>,
-        _ isStopping: Flag, _ hasWithdrawals: Flag, _ failures: FailureLog
+        _ state: SharedState, _ failures: FailureLog
     ) throws(SystemError) {
         let poller = try Poller(batch: 64)
         try poller.add(inbox.wakeup.descriptor, token: Self.wakeupToken, for: .read)
         (self.secrets, self.inbox, self.finished) = (secrets, inbox, finished)
-        (self.isStopping, self.hasWithdrawals, self.failures) = (isStopping, hasWithdrawals, failures)
+        self.state = state
+        self.failures = failures
         self.poller = poller
     }
 
@@ -157,18 +162,12 @@ private struct HandshakeLoop: ~Copyable {
         try? CurrentThread.lowerPriority(to: 5)
         var ready: [Poller.Ready] = []
         var request: [HandshakeRequest] = []
-        while !isStopping.value.load(ordering: .acquiring) {
+        while !state.isStopping.load(ordering: .acquiring) {
             poller.wait(until: waiting.isEmpty ? open.deadline : .zero, into: &ready)
             for event in ready {
                 if event.token == Self.wakeupToken {
                     inbox.drain(into: &request)
-                    for new in request {
-                        if waiting.count < HandshakeWorker.maxQueued {
-                            waiting.append(new)
-                        } else {
-                            reject(new)
-                        }
-                    }
+                    waiting += request
                     request.removeAll(keepingCapacity: true)
                 } else {
                     advance(event.token)
@@ -186,7 +185,7 @@ private struct HandshakeLoop: ~Copyable {
         guard open.deadline <= now else { return }
         let reasons = open.check(against: secrets.context.policy, at: now)
         guard !reasons.isEmpty else { return }
-        hasWithdrawals.value.store(true, ordering: .releasing)
+        state.hasWithdrawals.store(true, ordering: .releasing)
         finished.wakeup.signal()
         for reason in reasons {
             failures.log("closing the TLS connections of \(reason)", at: now)
@@ -198,7 +197,20 @@ private struct HandshakeLoop: ~Copyable {
         guard count > 0 else { return }
         let next = Array(waiting.prefix(count))
         waiting.removeFirst(count)
-        for request in next { start(request) }
+        if state.queuedCount.subtract(count, ordering: .sequentiallyConsistent).oldValue
+            >= HandshakeWorker.maxQueued
+        {
+            finished.wakeup.signal()
+        }
+        for request in next { if Self.hasHungUp(request.copy) { reject(request) } else { start(request) } }
+    }
+
+    /// A client that has given up must not cost a signature.
+    private static func hasHungUp(_ socket: Int32) -> Bool {
+        // POLLRDHUP, which Swift does not import.
+        let peerClosed: Int16 = 0x2000
+        var entry: pollfd = pollfd(fd: socket, events: peerClosed, revents: 0)
+        return poll(&entry, 1, 0) > 0
     }
 
     private mutating func start(_ request: HandshakeRequest) {

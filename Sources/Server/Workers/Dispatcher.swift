@@ -74,6 +74,8 @@ final class Dispatcher: Sendable {
         }
     }
 
+    private static let reducedNiceness: Int32 = 4
+
     private let name: String
     private let priority: WorkerPool.Priority
     private let state: Mutex<State>
@@ -118,6 +120,7 @@ final class Dispatcher: Sendable {
     }
 
     private func run(_ thread: PoolThread) {
+        if priority == .reduced { try? CurrentThread.lowerPriority(to: Self.reducedNiceness) }
         if priority == .low { try? CurrentThread.lowerPriority() }
         var assignment: Assignment = assign(thread) { $0.arrive(thread) }
         while true {

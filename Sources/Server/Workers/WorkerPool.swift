@@ -7,7 +7,10 @@ public import Primitives
 public final class WorkerPool: Sendable {
     /// The CPU priority of a pool's threads.
     public enum Priority: Sendable {
-        case normal, low
+        case normal
+        /// Below the event loop, but high enough that a request on a busy machine ends before its timeout.
+        case reduced
+        case low
     }
 
     @usableFromInline final class Box<Value: ~Copyable> {

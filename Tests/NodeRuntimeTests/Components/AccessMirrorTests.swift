@@ -30,7 +30,7 @@ import Testing
         let pendingBefore = replica.core.pending.count
         var rejected: [String] = []
         for user in ["ann", "bob"] {
-            mirror.verify(Redacted([1]), of: user, from: "127.0.0.1") {
+            mirror.verify(Redacted([1]), of: user, for: WaitingClient(address: "127.0.0.1") { true }) {
                 if case .wrong = $0 { rejected.append(user) }
             }
         }

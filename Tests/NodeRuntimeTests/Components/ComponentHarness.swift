@@ -77,6 +77,7 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
     private(set) var hasDroppedReaders = false
     func dropReaders(stalledFor duration: Instant.TimeAmount) { hasDroppedReaders = true }
     func watch(_ handle: RequestHandle, _ isWatched: Bool) {}
+    func prioritize(_: ConnectionID) {}
     func beginLongPoll(on handle: RequestHandle) {}
     func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount) {}
     func silence(of handle: RequestHandle) -> Instant.TimeAmount { .zero }
@@ -115,7 +116,6 @@ final class ComponentHarness {
     let gate: ConnectionAdmission
     let datagrams: DatagramTransport
     let services: RequestServices
-    let passwordQueue: Mailbox<PasswordJob?>
     let passwords: PasswordVerifier
     /// The requests that ``route(_:fields:)`` has passed to their handlers.
     private(set) var dispatched: Set<RequestHandle> = []
@@ -156,12 +156,11 @@ final class ComponentHarness {
         core = ReplicaCore(
             environment: environment, replica: restored.takeReplica(), eligibility: eligibility, seed: 1)
         datagrams = shared.datagrams
-        passwordQueue = try Mailbox(capacity: 4)
-        passwords = PasswordVerifier(core: core, cache: shared.passwords, queue: passwordQueue)
         services = RequestServices(
             core: core, shared: shared,
             resources: ReplicaResources(
                 queues: try ReplicaQueues(), peerChannel: peers, directory: restored.directory))
+        passwords = PasswordVerifier(services: services)
         services.admissionHost.authority = passwords
         guard members == 1 else { return }
         advance(by: .seconds(2))
@@ -215,6 +214,7 @@ final class ComponentHarness {
 
     /// Takes a GET through the request router and admission.
     func route(_ target: String, fields: [(name: String, value: String)] = []) -> RequestHandle {
+        services.shared.scheduler.beginTurn(at: environment.now)
         let handle: RequestHandle = transport.open()
         router.route(Request(method: .get, target: target, fields: [("Host", "n1")] + fields), on: handle)
         return handle

@@ -60,6 +60,7 @@ import Testing
         let handle: RequestHandle = harness.route(
             "/kv/a", fields: [("Authorization", "Basic bm9ib2R5OnNlY3JldA==")])
         harness.confirmReads()
-        #expect(harness.passwordQueue.takeAll().count == 1 && harness.status(of: handle) == nil)
+        #expect(harness.services.admission.scheduler.pendingCount == 1 && harness.status(of: handle) == nil)
+        harness.services.shared.workers.passwords.finish()
     }
 }

@@ -60,6 +60,7 @@ package enum DrillKind: String, CaseIterable, ExpressibleByArgument, Sendable {
     case lossyLinks = "lossy-links"
     case slowDisk = "slow-disk"
     case handOver = "hand-over"
+    case overload
 
     /// A description for help texts and reports.
     package var summary: String {
@@ -71,6 +72,7 @@ package enum DrillKind: String, CaseIterable, ExpressibleByArgument, Sendable {
         case .slowLinks: "every message between nodes is delayed by 50 ms"
         case .lossyLinks: "30% of the messages between nodes are dropped"
         case .slowDisk: "each disk write of the leader is delayed by 300 ms"
+        case .overload: "hundreds of connections flood the leader with expensive lists"
         case .handOver: "leadership is transferred to another node, as before an upgrade"
         }
     }

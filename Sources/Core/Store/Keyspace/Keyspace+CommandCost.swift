@@ -1,30 +1,49 @@
 import Primitives
 
-// Estimates whether a command changes so many keys that applying it would delay other requests.
+// Estimates whether a command visits so many keys that applying it would delay other requests.
 
 extension Keyspace {
-    /// Returns whether a command may change more than `limit` keys. Returns true when an exact answer would
+    /// Counting current keys visits only the leaves of the tree, so it is this much cheaper than a scan.
+    package static let keysPerCountStep: Int = 64
+
+    /// Returns whether a command may visit more than `limit` keys. Returns true when an exact answer would
     /// be expensive.
     func changesMore(than limit: Int, _ operation: borrowing OperationView) -> Bool {
         guard count > limit else { return false }
         return switch unsafe operation {
         case .deleteRange(let start, let end):
             unsafe countKeys(KeyRange(start: [UInt8](start), end: end.map { unsafe [UInt8]($0) })) > limit
-        case .transaction(let transaction): countKeys(transaction) > limit
-        case .coordinate(.act(let action)) where type(of: action.value) == PutQuota.self:
-            // Setting a quota scans all keys under the prefix.
-            countKeys(.prefix(Array((action.value as? PutQuota)?.quota.prefix.utf8 ?? "".utf8))) > limit
-        case .coordinate(.act(let action)) where type(of: action.value) == ApplyRangeTransaction.self:
-            (action.value as? ApplyRangeTransaction).map { countKeys($0.transaction, upTo: limit) } ?? 0
-                > limit
-        case .coordinate(.act(let action)) where type(of: action.value) == ApplyKeyOperations.self:
-            (action.value as? ApplyKeyOperations)?.operations.contains {
-                $0.verb.isTree && countKeys(in: .prefix($0.key), upTo: limit) > limit
-            } ?? false
+        case .transaction(let transaction): countKeys(transaction, upTo: limit) > limit
+        case .coordinate(.act(let action)) where countKeys(action.value, upTo: limit) > limit: true
         case .coordinate(let command): mayEndLeases(command) && coordination.count(RowKey(.leasedKey)) > limit
         // The cost of these operations is bounded by the size of the command.
         default: false
         }
+    }
+
+    /// Estimates how many keys an operation visits in ranges. The result is inexact beyond `limit`.
+    package func scannedKeys(of operation: Operation, upTo limit: Int) -> Int {
+        switch operation {
+        case .deleteRange(let range): countKeys(in: range, upTo: limit)
+        case .transaction(let transaction): countKeys(transaction, upTo: limit)
+        case .coordinate(.act(let action)): countKeys(action.value, upTo: limit)
+        case .typed(_, let inner), .fenced(_, let inner): scannedKeys(of: inner, upTo: limit)
+        default: 0
+        }
+    }
+
+    private func countKeys(_ action: any Action, upTo limit: Int) -> Int {
+        // Comparing the type is much cheaper than a failed cast.
+        func cast<A>(to _: A.Type) -> A? { type(of: action) == A.self ? action as? A : nil }
+        if let apply = cast(to: ApplyRangeTransaction.self) {
+            return countKeys(apply.transaction, upTo: limit)
+        }
+        if let put = cast(to: PutQuota.self) {
+            return countKeys(in: .prefix(Array(put.quota.prefix.utf8)), upTo: limit)
+        }
+        return cast(to: ApplyKeyOperations.self)?.operations.reduce(0) {
+            $1.verb.isTree && $0 <= limit ? $0 + countKeys(in: .prefix($1.key), upTo: limit) : $0
+        } ?? 0
     }
 
     private func mayEndLeases(_ command: CoordinationCommand) -> Bool {
@@ -35,13 +54,20 @@ extension Keyspace {
         }
     }
 
-    private func countKeys(_ transaction: Transaction) -> Int {
+    /// Estimates how many keys a transaction visits. The result is inexact beyond `limit`.
+    package func countKeys(_ transaction: Transaction, upTo limit: Int) -> Int {
         var count = 0
+        for case .count(let range, _, _) in transaction.conditions where count <= limit {
+            count +=
+                countKeys(in: range, upTo: min(limit, self.count) * Self.keysPerCountStep)
+                / Self.keysPerCountStep
+        }
         for step in transaction.then + (transaction.otherwise ?? []) {
             switch step {
             case .deleteRange(let range): count += countKeys(range)
-            case .transaction(let nested): count += countKeys(nested)
-            case .put, .delete, .increment, .get, .list, .enqueue, .acknowledge, .leasedPut: break
+            case .transaction(let nested): count += countKeys(nested, upTo: limit)
+            case .list(let range, let limit): count += min(limit, countKeys(in: range, upTo: limit))
+            case .put, .delete, .increment, .get, .enqueue, .acknowledge, .leasedPut: break
             }
         }
         return count
@@ -49,8 +75,17 @@ extension Keyspace {
 
     private func countKeys(_ transaction: RangeTransaction, upTo limit: Int) -> Int {
         var count = 0
+        func add(_ range: KeyRange) {
+            if count <= limit, range.onlyKey == nil { count += countKeys(in: range, upTo: limit) }
+        }
+        for comparison in transaction.comparisons { add(comparison.range) }
         transaction.forEachStep { step in
-            if case .delete(let range, _) = step { count += countKeys(in: range, upTo: limit) }
+            switch step {
+            case .delete(let range, _): add(range)
+            case .read(let read): add(read.range)
+            case .transaction(let nested): for comparison in nested.comparisons { add(comparison.range) }
+            case .put: break
+            }
         }
         return count
     }

@@ -37,27 +37,26 @@ package struct RangeRead: Sendable, Equatable {
 
     /// Sorts rows that are in key order, and applies the limit. Ties keep that order, so all replicas get
     /// the same result.
-    fileprivate func sorted(_ rows: [Row]) -> [Row] {
+    package func sorted(_ rows: [Row]) -> [Row] {
         func number(_ row: Row) -> UInt64 {
             switch sortTarget {
             case .version: row.version
             case .createRevision: row.createRevision.rawValue
+            case .value: unsafe SearchKey.prefix(of: row.record.value, skipping: 0)
             default: row.modRevision.rawValue
             }
         }
-        func compare(_ a: Row, _ b: Row) -> Int {
-            guard sortTarget != .value else {
-                return unsafe Int(SearchKey.compare(a.record.value, b.record.value))
-            }
-            return number(a) == number(b) ? 0 : number(a) < number(b) ? -1 : 1
+        // Most comparisons then need not load the rows.
+        var entries: [(number: UInt64, index: Int)] = rows.indices.map { (number(rows[$0]), $0) }
+        func precedes(_ a: (number: UInt64, index: Int), _ b: (number: UInt64, index: Int)) -> Bool {
+            if a.number != b.number { return (a.number < b.number) != isDescending }
+            guard sortTarget == .value else { return a.index < b.index }
+            let order: Int = unsafe Int(
+                SearchKey.compare(rows[a.index].record.value, rows[b.index].record.value))
+            return order == 0 ? a.index < b.index : (order < 0) != isDescending
         }
-        func precedes(_ a: Int, _ b: Int) -> Bool {
-            let order = compare(rows[a], rows[b])
-            return order == 0 ? a < b : (order < 0) != isDescending
-        }
-        // etcd's locks and elections ask for a single row.
-        if limit == 1, let first = rows.indices.min(by: precedes) { return [rows[first]] }
-        return rows.indices.sorted(by: precedes).prefix(limit ?? .max).map { rows[$0] }
+        entries.keepSmallest(limit ?? .max, by: precedes)
+        return entries.map { rows[$0.index] }
     }
 }
 

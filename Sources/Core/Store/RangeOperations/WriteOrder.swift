@@ -18,6 +18,21 @@ extension Keyspace {
             let ranges: [KeyRange] = coordination.value(
                 RowKey(.writeOrder, changeRevision(at: changes.lowerBound).rawValue))
         else { return nil }
+        var order: [Int] = []
+        // Deletions may overlap, and a key belongs to the first of them.
+        var isTaken = [Bool](repeating: false, count: changes.count)
+        for range in ranges {
+            for index in changeIndices(in: range, among: changes)
+            where !isTaken[index - changes.lowerBound] {
+                isTaken[index - changes.lowerBound] = true
+                order.append(index)
+            }
+        }
+        return order
+    }
+
+    /// Returns the part of one revision's changes whose keys are in a range.
+    package func changeIndices(in range: KeyRange, among changes: Range<Int>) -> Range<Int> {
         func firstIndex(from key: [UInt8]) -> Int {
             var (low, high) = (changes.lowerBound, changes.upperBound)
             while low < high {
@@ -30,16 +45,7 @@ extension Keyspace {
             }
             return low
         }
-        var order: [Int] = []
-        // Deletions may overlap, and a key belongs to the first of them.
-        var isTaken = [Bool](repeating: false, count: changes.count)
-        for range in ranges {
-            for index in firstIndex(from: range.start)..<(range.end.map(firstIndex) ?? changes.upperBound)
-            where !isTaken[index - changes.lowerBound] {
-                isTaken[index - changes.lowerBound] = true
-                order.append(index)
-            }
-        }
-        return order
+        let start: Int = firstIndex(from: range.start)
+        return start..<max(start, range.end.map(firstIndex) ?? changes.upperBound)
     }
 }

@@ -91,6 +91,7 @@ struct KeyOverlay {
         guard visitedKeys <= RangeTransaction.maxVisitedKeys else { throw .transaction(.readLimitExceeded) }
         let untouched = ReadableRanges([range], without: deletions + puts.map { .only($0.key) })
         let rows = untouched.parts.flatMap { (try? state.range($0).get().rows) ?? [] }
+        guard puts.contains(where: { range.contains($0.key) }) else { return rows }
         return (rows + puts.filter { range.contains($0.key) }.map(\.row)).sorted {
             unsafe SearchKey.compare($0.record.key, $1.record.key) < 0
         }

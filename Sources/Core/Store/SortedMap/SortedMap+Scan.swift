@@ -206,16 +206,32 @@ extension SortedMap {
     /// and the elements next to the bounds.
     func count(from start: SearchKey, to end: SearchKey?, upTo limit: Int = .max) -> Int {
         unsafe withExtendedLifetime(root) {
-            var cursor = unsafe Cursor(self)
-            unsafe cursor.seek(atOrAfter: start)
-            var total = 0
-            while unsafe cursor.slot >= 0, unsafe cursor.slot < cursor.leaf.count {
-                let leaf = unsafe cursor.leaf
-                let last = unsafe Self.limit(of: leaf, end)
-                unsafe total += max(0, last - cursor.slot)
-                if unsafe last < leaf.count || total > limit || !cursor.nextLeaf() { break }
-            }
-            return total
+            unsafe Self.count(in: NodeView(root), from: start, to: end, upTo: limit)
         }
+    }
+
+    private static func count(
+        in node: NodeView, from start: SearchKey?, to end: SearchKey?, upTo maximum: Int
+    ) -> Int {
+        if unsafe node.isLeaf {
+            let first: Int = unsafe start.map { unsafe lowerBound(node, $0).slot } ?? 0
+            return unsafe max(0, limit(of: node, end) - first)
+        }
+        let first: Int = unsafe start.map { unsafe childIndex(node, $0) } ?? 0
+        let last: Int = unsafe end.map { unsafe childIndex(node, $0) } ?? node.count - 1
+        var total: Int = 0
+        var slot: Int = first
+        while slot <= last, total <= maximum {
+            let child: NodeView = unsafe node.child(slot)
+            if unsafe child.isLeaf, slot != first, slot != last {
+                total += unsafe child.count
+            } else {
+                total += unsafe count(
+                    in: child, from: slot == first ? start : nil, to: slot == last ? end : nil,
+                    upTo: maximum - total)
+            }
+            slot += 1
+        }
+        return total
     }
 }

@@ -10,7 +10,6 @@ import RootRuntime
 /// Wires the node's Consul ports, and runs their part of each turn.
 package final class ConsulComponents: EventSource {
     private let listeners: [ConsulListener]
-    private let worker: ReadWorker
     private let metrics: NodeMetrics
 
     /// Returns nil if the node has no such port.
@@ -20,13 +19,10 @@ package final class ConsulComponents: EventSource {
     ) throws(SystemError) {
         guard !sockets.isEmpty else { return nil }
         for socket in sockets { try socket.server.register(with: poller) }
-        let worker = try ReadWorker(named: "consul reads")
-        try poller.add(worker.results.wakeup.descriptor, token: PollerToken.consulReads, for: .read)
         let environment: NodeEnvironment = namespaces.root.environment
-        self.worker = worker
         metrics = namespaces.root.services.metrics
         listeners = sockets.map {
-            ConsulListener($0, namespaces: namespaces, worker: worker)
+            ConsulListener($0, namespaces: namespaces)
         }
         metrics.enableConsul()
         for socket in sockets {
@@ -42,9 +38,7 @@ package final class ConsulComponents: EventSource {
     /// Returns false if the event belongs to no Consul port.
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
         for listener in listeners where listener.handle(event, on: poller) { return true }
-        guard event.token == PollerToken.consulReads else { return false }
-        worker.deliverResults()
-        return true
+        return false
     }
 
     func dispatch(on poller: borrowing Poller) { for listener in listeners { listener.dispatch(on: poller) } }
@@ -56,6 +50,5 @@ package final class ConsulComponents: EventSource {
 
     func close() {
         for listener in listeners { listener.close() }
-        worker.stop()
     }
 }

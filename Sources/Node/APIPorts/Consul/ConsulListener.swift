@@ -10,6 +10,7 @@ import NodeSettings
 import Platform
 import Primitives
 import ReplicaRuntime
+import RootRuntime
 import Store
 
 /// The connection of one call.
@@ -41,7 +42,6 @@ final class ConsulListener: EnvironmentAccess {
     private let host: NamespaceHost
     private let port: PortBinding
     private let datacenter: String
-    private let worker: ReadWorker
     private let api: HTTPAPI
     /// Nil while this node has no replica of the port's namespace.
     private var binding: (replica: ConsulReplicaAdapter, server: ConsulServer)?
@@ -51,11 +51,17 @@ final class ConsulListener: EnvironmentAccess {
     private var nextCheck = Instant.zero
     private var deliveredIndex = LogIndex.zero
 
-    init(_ socket: APISocket, namespaces: NamespaceComponents, worker: ReadWorker) {
+    init(_ socket: APISocket, namespaces: NamespaceComponents) {
         (root, host, environment) = (namespaces.root, namespaces.host, namespaces.root.environment)
         port = PortBinding(socket, apiName: "Consul", minLevel: .consulAPI, namespaces: namespaces)
         datacenter = environment.configuration.consulDatacenter
-        (self.socket, self.worker, api) = (socket, worker, root.responder.api)
+        self.socket = socket
+        api = root.responder.api
+        root.process.shared.scheduler.responses.addMeter { socket.unsentBytes }
+        root.process.shared.scheduler.responses.onShortage { [weak self] in
+            guard let self else { return }
+            socket.server.dropReaders(stalledFor: ResponseMemory.stallTimeout, at: now, into: &inbound)
+        }
         if socket.settings.namespace == nil { bind(root.handle, namespace: nil) }
     }
 
@@ -63,7 +69,7 @@ final class ConsulListener: EnvironmentAccess {
 
     private func bind(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
         let replica = ConsulReplicaAdapter(
-            handle, namespace: namespace, root: root, socket: socket, worker: worker)
+            handle, namespace: namespace, root: root)
         port.bind(to: replica)
         binding = (replica, ConsulServer(backend: replica, admission: port.admission, datacenter: datacenter))
     }
@@ -107,8 +113,13 @@ final class ConsulListener: EnvironmentAccess {
         // A response may append the next pipelined request.
         while position < inbound.count {
             let event = inbound[position]
-            if case .request(let id, let request) = event { begin(request, on: id) }
-            if case .closed(let id) = event, let call = calls[id] { call.cancel() }
+            switch event {
+            case .request(let id, let request): begin(request, on: id)
+            case .closed(let id):
+                calls[id]?.cancel()
+                socket.continueResponse(on: id, at: now, into: &inbound)
+            case .drained(let id): socket.continueResponse(on: id, at: now, into: &inbound)
+            }
             position += 1
         }
         inbound.removeAll(keepingCapacity: true)
@@ -161,7 +172,12 @@ final class ConsulListener: EnvironmentAccess {
             if response.status == 403, call.caller != nil, let name = socket.settings.namespace {
                 response.body += " (in the namespace '\(name)')".utf8
             }
-            socket.server.respond(to: connection.id, response, at: now, into: &inbound)
+            socket.respond(to: connection.id, response, at: now, into: &inbound)
+            if response.body.count > ResponseMemory.smallBytes {
+                port.admission.scheduler.trackResponse(of: call) { [socket, id = connection.id] in
+                    socket.unsentBytes(on: id)
+                }
+            }
         }
         let denial: ProblemCode? =
             switch response?.status {
@@ -171,7 +187,8 @@ final class ConsulListener: EnvironmentAccess {
             }
         call.conclude(isDenied: denial != nil) {
             if let response {
-                root.services.metrics.recordConsulRequest(to: call.route, status: response.status)
+                root.services.metrics.recordConsulRequest(
+                    to: call.route, status: response.status, duration: now - call.startedAt)
             }
         } audit: {
             let path: [UInt8] = PercentEncoding.decode(call.request.path[...]) ?? call.request.path

@@ -16,18 +16,15 @@ import Store
 /// Gives the Consul API access to a replica.
 final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
     private let root: RootReplica
-    private let socket: APISocket
 
     init(
-        _ handle: ReplicaHandle, namespace: NamespaceReplica?, root: RootReplica, socket: APISocket,
-        worker: ReadWorker
+        _ handle: ReplicaHandle, namespace: NamespaceReplica?, root: RootReplica
     ) {
-        (self.root, self.socket) = (root, socket)
-        super.init(handle, namespace: namespace, worker: worker)
+        self.root = root
+        super.init(handle, namespace: namespace)
     }
 
     var now: Instant { root.now }
-    var responseBudget: Int { handle.buffers.limit - socket.server.bufferedOutput }
 
     var members: [ConsulMember] {
         let (raft, list) = (core.raft, core.keyspace.memberList)

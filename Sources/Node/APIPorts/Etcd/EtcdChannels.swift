@@ -23,6 +23,7 @@ final class GRPCChannel: CallChannel {
     var unsentBytes: Int { stream.unsentBytes }
 
     func send(_ message: [UInt8]) { stream.send(message) }
+    func setReceiving(_ isReceiving: Bool) { stream.setReceiving(isReceiving) }
 
     func finish(_ error: EtcdError?) {
         stream.finish(GRPCStatus(code: error?.code.rawValue ?? 0, message: error?.message ?? ""))
@@ -38,7 +39,7 @@ final class GatewayChannel: CallChannel {
     private var response: Response
     private var hasBegun = false
     /// The lines that did not fit in the connection's buffer yet.
-    private var backlog: [[UInt8]] = []
+    private var backlog: [ArraySlice<UInt8>] = []
     private(set) var backlogBytes = 0
     /// The stream's last bytes, once the call has finished.
     private var ending: [UInt8]?
@@ -49,13 +50,15 @@ final class GatewayChannel: CallChannel {
         if let allowedOrigin { response.addField("Access-Control-Allow-Origin", allowedOrigin) }
     }
 
-    var unsentBytes: Int { backlogBytes + transport.socket.server.outputCount(of: connection) }
+    var unsentBytes: Int { backlogBytes + transport.socket.unsentBytes(on: connection) }
 
     func send(_ message: [UInt8]) {
         guard isStream else { return response.body = message }
         if !hasBegun { hasBegun = transport.beginStream(response, on: connection) }
-        backlog.append(GatewayFormat.line(message))
-        backlogBytes += backlog.last?.count ?? 0
+        for chunk in GatewayFormat.chunks(ofLine: message) {
+            backlog.append(chunk)
+            backlogBytes += chunk.count
+        }
         writeBacklog()
     }
 
@@ -63,8 +66,11 @@ final class GatewayChannel: CallChannel {
         guard hasBegun else {
             if let error {
                 (response.status, response.body) = (error.code.http.status, GatewayFormat.body(of: error))
-                if error == .tooManyRequests { response.addField("Retry-After", String(error.retryAfter)) }
+                if error == .tooManyRequests || error.code == .unavailable {
+                    response.addField("Retry-After", String(error.retryAfter))
+                }
             }
+            defer { response.body = [] }
             return transport.respond(response, on: connection)
         }
         ending = error.map(GatewayFormat.lastLine) ?? []
@@ -72,7 +78,7 @@ final class GatewayChannel: CallChannel {
     }
 
     func writeBacklog() {
-        let written = backlog.prefix { transport.write($0, on: connection) }
+        let written = backlog.prefix { transport.write(Array($0), on: connection) }
         backlogBytes -= written.reduce(0) { $0 + $1.count }
         backlog.removeFirst(written.count)
         if backlog.isEmpty, let last = ending.take() { transport.endStream(last, on: connection) }

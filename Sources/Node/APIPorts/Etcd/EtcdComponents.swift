@@ -10,7 +10,6 @@ import RootRuntime
 /// Wires the node's etcd ports, and runs their part of each turn.
 package final class EtcdComponents: EventSource {
     private var listeners: [EtcdListener] = []
-    private var worker: ReadWorker?
     private var urlCleaner: EtcdURLCleaner?
 
     package init() {}
@@ -21,14 +20,10 @@ package final class EtcdComponents: EventSource {
     ) throws(SystemError) {
         urlCleaner = EtcdURLCleaner(
             root: namespaces.root.handle, host: namespaces.host, ports: sockets.map(\.settings))
-        guard !sockets.isEmpty else { return }
-        let worker = try ReadWorker(named: "etcd reads")
-        self.worker = worker
-        try poller.add(worker.results.wakeup.descriptor, token: PollerToken.etcdReads, for: .read)
         for socket in sockets {
             try socket.server.register(with: poller)
             let listener = EtcdListener(
-                socket, namespaces: namespaces, worker: worker)
+                socket, namespaces: namespaces)
             listeners.append(listener)
             let scope = socket.settings.namespace.map { " for the namespace '\($0)'" } ?? ""
             listener.report(.notice("serving the etcd API\(scope) at \(listener.url)"))
@@ -39,10 +34,6 @@ package final class EtcdComponents: EventSource {
 
     /// Returns false if the event belongs to no etcd port.
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
-        if event.token == PollerToken.etcdReads {
-            worker?.deliverResults()
-            return true
-        }
         for listener in listeners where listener.transport.handle(event, on: poller) { return true }
         return false
     }
@@ -58,6 +49,5 @@ package final class EtcdComponents: EventSource {
 
     func close() {
         for listener in listeners { listener.close() }
-        worker?.stop()
     }
 }

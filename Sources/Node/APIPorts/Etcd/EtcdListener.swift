@@ -10,6 +10,7 @@ import NodeSettings
 import Platform
 import Primitives
 import ReplicaRuntime
+import RootRuntime
 import Store
 
 /// Connects one etcd port to the replica that it serves: passes calls through admission, and keeps streams
@@ -26,7 +27,6 @@ final class EtcdListener: EnvironmentAccess {
     private let root: RootReplica
     private let host: NamespaceHost
     private let port: PortBinding
-    private let worker: ReadWorker
     private let settings: APIPort
     /// Nil while this node has no replica of the port's namespace.
     private var binding: Binding?
@@ -34,13 +34,18 @@ final class EtcdListener: EnvironmentAccess {
     private var nextTick = Instant.zero
     private var hasBegunShutdown = false
 
-    init(_ socket: APISocket, namespaces: NamespaceComponents, worker: ReadWorker) {
+    init(_ socket: APISocket, namespaces: NamespaceComponents) {
         root = namespaces.root
         host = namespaces.host
         port = PortBinding(socket, apiName: "etcd", minLevel: .etcdAPI, namespaces: namespaces)
-        (environment, self.worker, settings) = (root.environment, worker, socket.settings)
+        environment = root.environment
+        settings = socket.settings
         transport = EtcdTransport(
             environment: environment, socket: socket, api: root.responder.api)
+        root.process.shared.scheduler.responses.addMeter { [weak transport] in transport?.unsentBytes ?? 0 }
+        root.process.shared.scheduler.responses.onShortage { [weak transport] in
+            transport?.dropStalledReaders()
+        }
         if settings.namespace == nil { bind(root.handle, namespace: nil) }
     }
 
@@ -50,10 +55,7 @@ final class EtcdListener: EnvironmentAccess {
     }
 
     private func bind(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
-        let replica = EtcdReplicaAdapter(handle, namespace: namespace, worker: worker) {
-            [weak transport] in
-            transport?.unsentBytes ?? 0
-        }
+        let replica = EtcdReplicaAdapter(handle, namespace: namespace)
         port.bind(to: replica)
         binding = Binding(
             replica: replica,
@@ -157,7 +159,8 @@ final class EtcdListener: EnvironmentAccess {
 
     private func record(_ call: EtcdCall, _ error: EtcdError?) {
         call.conclude(
-            isDenied: error?.denial != nil, count: { metrics.record(call.method, error?.code) },
+            isDenied: error?.denial != nil,
+            count: { metrics.record(call.method, error?.code, duration: now - call.startedAt) },
             audit: { audit(call, error) })
     }
 

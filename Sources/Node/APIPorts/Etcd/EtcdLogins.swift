@@ -11,6 +11,11 @@ import Store
 
 /// Exchanges the passwords of etcd clients for tokens, and hashes new ones.
 final class EtcdLogins: EtcdAuthority, EnvironmentAccess {
+    private struct Login: Hashable {
+        let user: String
+        let passwordVersion: UInt64?
+    }
+
     private static let tokenMilliseconds: Int64 = 12 * 3_600_000
 
     let environment: NodeEnvironment
@@ -18,6 +23,7 @@ final class EtcdLogins: EtcdAuthority, EnvironmentAccess {
     /// The last token issued to each user. Clients log in for every stream, and each new token is a log entry
     /// and counts against the user's limit, so a token is reused for half of its lifetime.
     private var issued: [String: (id: String, text: String)] = [:]
+    private var waiting: [Login: [(Result<String, EtcdError>) -> Void]] = [:]
 
     init(root: RootReplica) {
         environment = root.environment
@@ -34,7 +40,8 @@ final class EtcdLogins: EtcdAuthority, EnvironmentAccess {
             guard access.isEnabled else { return then(.failure(.authNotEnabled)) }
             let version = access.users[user]?.passwordVersion
             if version != nil { call.principal = Principal(user: user) }
-            root.passwords.verify(password, of: user, from: call.client.address) { [self] verdict in
+            let client: WaitingClient = WaitingClient(address: call.client.address) { call.isOpen }
+            root.passwords.verify(password, of: user, for: client) { [self] verdict in
                 switch verdict {
                 case .correct: break
                 case .wrong: return then(.failure(.wrongPassword))
@@ -61,6 +68,13 @@ final class EtcdLogins: EtcdAuthority, EnvironmentAccess {
         {
             return then(.success(last.text))
         }
+        // Concurrent logins of one user share a token.
+        let login: Login = Login(user: user, passwordVersion: caller.passwordVersion)
+        waiting[login, default: []].append(then)
+        guard waiting[login]?.count == 1 else { return }
+        func finish(_ result: Result<String, EtcdError>) {
+            for completion in waiting.removeValue(forKey: login) ?? [] { completion(result) }
+        }
         call.audit()
         issued = issued.filter { tokens[$0.value.id] != nil }
         let (id, secret) = (hexadecimal(Crypto.random(8)), hexadecimal(Crypto.random(24)))
@@ -73,22 +87,18 @@ final class EtcdLogins: EtcdAuthority, EnvironmentAccess {
         root.services.submitter.submit(.act(action), by: caller, deadline: now + .seconds(5)) {
             [self] result in
             switch result {
-            case .failure(let problem): then(.failure(EtcdError(problem.code)))
-            case .success(.rejected(let rejection)): then(.failure(EtcdError(rejection)))
+            case .failure(let problem): finish(.failure(EtcdError(problem.code)))
+            case .success(.rejected(let rejection)): finish(.failure(EtcdError(rejection)))
             case .success:
                 let text = TokenFormat.text(id: id, secret: secret)
                 issued[user] = (id, text)
-                then(.success(text))
+                finish(.success(text))
             }
         }
     }
 
-    func hash(_ password: Redacted, then: @escaping (Result<Redacted, EtcdError>) -> Void) {
-        let ticket = root.core.pending.insert(.hashing { then($0.mapError { EtcdError($0.code) }) })
-        if root.process.passwordQueue.post(PasswordJob(ticket: ticket, password: password, storedHash: nil)) {
-            return
-        }
-        _ = root.core.pending.remove(ticket)
-        then(.failure(.tooManyRequests))
+    func hash(_ password: Redacted, for call: EtcdCall, then: @escaping (Result<Redacted, EtcdError>) -> Void)
+    {
+        root.passwords.hash(password, for: call) { then($0.mapError { EtcdError($0.code) }) }
     }
 }

@@ -1,4 +1,6 @@
 import EtcdAPI
+import NodeSettings
+import Primitives
 import Telemetry
 
 /// The metrics of an etcd port, under the names that etcd's dashboards and alerts use.
@@ -20,9 +22,12 @@ struct EtcdMetrics {
         let method: EtcdMethod, code: EtcdError.Code?
     }
 
+    private typealias Series = (count: Metrics.Counter, duration: Metrics.Histogram)
+
     private var metrics = Metrics()
     private let handled: Metrics.Family
-    private var series: [Key: Metrics.Counter] = [:]
+    private let durations: Metrics.Family
+    private var series: [Key: Series] = [:]
     private let watchers, compactRevision, size, sizeInUse, quota: Metrics.Gauge
 
     init() {
@@ -30,6 +35,10 @@ struct EtcdMetrics {
             "grpc_server_handled_total", .counter,
             help: "Finished calls of the etcd API, over both transports.",
             labels: ["grpc_service", "grpc_method", "grpc_type", "grpc_code"])
+        durations = metrics.family(
+            "grpc_server_handling_seconds", .histogram(bounds: Metrics.latencyBounds),
+            help: "Time from a call of the etcd API to its end.",
+            labels: ["grpc_service", "grpc_method", "grpc_type"])
         watchers = metrics.gauge("etcd_debugging_mvcc_watcher_total", help: "Watches on this port.")
         compactRevision = metrics.gauge(
             "etcd_debugging_mvcc_compact_revision", help: "The oldest readable revision.")
@@ -39,15 +48,24 @@ struct EtcdMetrics {
         quota = metrics.gauge("etcd_server_quota_backend_bytes", help: "The node's memory limit.")
     }
 
-    mutating func record(_ method: EtcdMethod, _ code: EtcdError.Code?) {
+    mutating func record(_ method: EtcdMethod, _ code: EtcdError.Code?, duration: Instant.TimeAmount) {
         let key = Key(method: method, code: code)
-        if let counter = series[key] { return metrics.increment(counter) }
+        let known: Series = series[key] ?? register(key)
+        metrics.increment(known.count)
+        metrics.observe(duration.seconds, in: known.duration)
+    }
+
+    private mutating func register(_ key: Key) -> Series {
+        let method: EtcdMethod = key.method
         let type =
             method.streamsRequests ? "bidi_stream" : method.streamsResponses ? "server_stream" : "unary"
-        let counter = metrics.counter(
-            in: handled, [method.route.service.rawValue, method.rawValue, type, code?.name ?? "OK"])
-        series[key] = counter
-        metrics.increment(counter)
+        let labels: [String] = [method.route.service.rawValue, method.rawValue, type]
+        let new: Series = (
+            metrics.counter(in: handled, labels + [key.code?.name ?? "OK"]),
+            metrics.histogram(in: durations, labels)
+        )
+        series[key] = new
+        return new
     }
 
     mutating func set(watchers count: Int, compactRevision revision: UInt64, bytes: Int, limit: Int) {

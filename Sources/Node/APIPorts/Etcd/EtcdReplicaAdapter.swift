@@ -10,19 +10,9 @@ import Store
 
 /// Gives the etcd services access to the root replica, or to a namespace's.
 final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
-    private let unsentBytes: () -> Int
     private var transfers: [(target: NodeID, deadline: Instant, completion: (EtcdError?) -> Void)] = []
 
-    init(
-        _ handle: ReplicaHandle, namespace: NamespaceReplica?, worker: ReadWorker,
-        unsentBytes: @escaping () -> Int
-    ) {
-        self.unsentBytes = unsentBytes
-        super.init(handle, namespace: namespace, worker: worker)
-    }
-
     var isNamespace: Bool { namespace != nil }
-    var responseBudget: Int { handle.buffers.limit - unsentBytes() }
 
     var header: ResponseHeader {
         var header = ResponseHeader(revision: core.keyspace.revision)
@@ -91,7 +81,8 @@ extension EtcdError {
     init(_ code: ProblemCode) {
         switch code {
         case .noLeader, .notLeader: self = .noLeader
-        case .overloaded, .rateLimited: self = .tooManyRequests
+        case .overloaded: self = .overloaded
+        case .rateLimited: self = .tooManyRequests
         case .storageFull, .memoryFull: self = .noSpace
         case .shuttingDown: self = .stopped
         default: self = .timedOut

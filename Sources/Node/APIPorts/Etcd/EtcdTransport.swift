@@ -32,7 +32,11 @@ final class EtcdTransport: EnvironmentAccess {
 
     /// A session's frames wait while the socket's buffer has this much.
     private static let maxBufferedFrames = 128 << 10
-    private static let keptHeaders: [StaticString] = ["token", "authorization", "hasleader"]
+    private static let keptHeaders: [StaticString] = ["token", "authorization", "hasleader", "grpc-timeout"]
+    private static let leaderHeader: Int = 2
+    private static let timeoutHeader: Int = 3
+    /// The HTTP/2 frames that one turn parses. Small calls take about 50 ns per byte.
+    private static let inputBytesPerTurn: Int = 128 << 10
 
     let environment: NodeEnvironment
     let socket: APISocket
@@ -45,6 +49,8 @@ final class EtcdTransport: EnvironmentAccess {
     private var gatewayCalls: [ConnectionID: (call: EtcdCall, channel: GatewayChannel)] = [:]
     /// The gateway streams that wait for their connection's buffer to drain.
     private var blocked: Set<ConnectionID> = []
+    /// The bytes that were read, but not parsed yet. No socket is read until they are.
+    private var unparsed: ArraySlice<(connection: ConnectionID, bytes: [UInt8])> = []
     private var frames: [UInt8] = []
 
     init(environment: NodeEnvironment, socket: APISocket, api: HTTPAPI) {
@@ -53,25 +59,31 @@ final class EtcdTransport: EnvironmentAccess {
     }
 
     var unsentBytes: Int {
-        blocked.reduce(budget.unsentBytes + socket.server.bufferedOutput) {
+        blocked.reduce(budget.unsentBytes + socket.unsentBytes) {
             $0 + (gatewayCalls[$1]?.channel.backlogBytes ?? 0)
         }
     }
 
     // MARK: Event loop
 
-    var deadline: Instant { inbound.isEmpty && active.isEmpty ? socket.server.deadline : .zero }
+    var deadline: Instant {
+        inbound.isEmpty && active.isEmpty && unparsed.isEmpty ? socket.server.deadline : .zero
+    }
 
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
         guard socket.server.owns(event.token) else { return false }
-        socket.server.handle(event, at: now, on: poller, into: &inbound)
+        if unparsed.isEmpty { socket.server.handle(event, at: now, on: poller, into: &inbound) }
         return true
     }
 
     func dispatch(to delegate: some EtcdTransportDelegate, on poller: borrowing Poller) {
         socket.server.decrypt(into: &inbound)
         if socket.server.deadline <= now { socket.server.expire(at: now, on: poller, into: &inbound) }
-        for (id, bytes) in socket.server.takeTunnelInput() {
+        if unparsed.isEmpty { unparsed = socket.server.takeTunnelInput()[...] }
+        var budget: Int = Self.inputBytesPerTurn
+        while budget > 0, let (id, bytes) = unparsed.popFirst() {
+            budget -= bytes.count
+            guard socket.server.isOpen(id) else { continue }
             guard let session = sessions[id] ?? openSession(id, if: delegate.acceptsConnections) else {
                 continue
             }
@@ -85,8 +97,11 @@ final class EtcdTransport: EnvironmentAccess {
             index += 1
             switch event {
             case .request(let id, let request): route(request, on: id, delegate)
-            case .closed(let id): forget(id)
+            case .closed(let id):
+                forget(id)
+                socket.continueResponse(on: id, at: now, into: &inbound)
             case .drained(let id):
+                socket.continueResponse(on: id, at: now, into: &inbound)
                 if let session = sessions[id] { activate(session) }
                 if blocked.remove(id) != nil { gatewayCalls[id]?.channel.writeBacklog() }
             }
@@ -106,6 +121,13 @@ final class EtcdTransport: EnvironmentAccess {
             if hasEnded { forget(session.id) } else { cancelCalls(of: session) }
         }
         socket.server.flush(at: now, on: poller, into: &inbound)
+    }
+
+    func dropStalledReaders() {
+        socket.server.dropReaders(stalledFor: ResponseMemory.stallTimeout, at: now, into: &inbound)
+        for session in sessions.values {
+            session.grpc.resetReaders(stalledFor: ResponseMemory.stallTimeout, at: now)
+        }
     }
 
     func resetStalledStreams() {
@@ -145,6 +167,10 @@ final class EtcdTransport: EnvironmentAccess {
         return session
     }
 
+    private func deadline(after timeout: [UInt8]) -> Instant {
+        Instant.TimeAmount(grpcTimeout: timeout).map { now + $0 } ?? .never
+    }
+
     private func activate(_ session: Session) {
         if !session.isActive { active.append(session) }
         session.isActive = true
@@ -168,10 +194,10 @@ final class EtcdTransport: EnvironmentAccess {
             let call = EtcdCall(
                 method, .protobuf, from: session.client, on: GRPCChannel(stream, on: session.id))
             for (index, value) in stream.metadata {
-                if index == 2 {
-                    call.requiresLeader = value.elementsEqual("true".utf8)
-                } else {
-                    call.token = value
+                switch index {
+                case Self.leaderHeader: call.requiresLeader = value.elementsEqual("true".utf8)
+                case Self.timeoutHeader: call.deadline = deadline(after: value)
+                default: call.token = value
                 }
             }
             (stream.context, stream.expectsMessage) = (call, !method.streamsRequests)
@@ -213,6 +239,7 @@ final class EtcdTransport: EnvironmentAccess {
             method, .json, from: ClientInfo(socket.server.connectionInfo(of: id)), on: channel)
         gatewayCalls[id] = (call, channel)
         call.token = request.field("authorization").map(Array.init)
+        if let timeout = request.field("grpc-timeout") { call.deadline = deadline(after: Array(timeout)) }
         call.requiresLeader = request.fieldText("grpc-metadata-hasleader") == "true"
         if [.lock, .campaign, .observe, .watch].contains(method) {
             socket.server.beginLongPoll(on: id)
@@ -248,7 +275,7 @@ final class EtcdTransport: EnvironmentAccess {
 
     func respond(_ response: Response, on id: ConnectionID) {
         gatewayCalls[id] = nil
-        socket.server.respond(to: id, response, at: now, into: &inbound)
+        socket.respond(to: id, response, at: now, into: &inbound)
     }
 
     func beginStream(_ head: Response, on id: ConnectionID) -> Bool {

@@ -28,7 +28,7 @@ final class ForwardedRequest: RelayedWork {
         // The response to the relaying POST must have the body that its head announces.
         if sent.method == .head { sent.method = .get }
         call = RelayCall(
-            sent, to: namespace, from: transport.connectionInfo(of: handle), through: service.client)
+            sent, to: namespace, for: handle, through: service.client)
         isLongLived = service.services.responder.api.isLongLived(request)
         writer = StreamWriter(transport: transport, handle: handle)
         nextSilenceCheck = service.now + LongPollManager.maxSilence

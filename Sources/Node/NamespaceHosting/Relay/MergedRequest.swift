@@ -11,7 +11,6 @@ final class MergedRequest: RelayedWork {
     private unowned let service: RelayService
     private let merger: any ShardMerger
     private let shards: [Namespace]
-    private let client: ConnectionInfo
     private let isHead: Bool
     private var writer: StreamWriter
     private var calls: [RelayCall?]
@@ -25,7 +24,6 @@ final class MergedRequest: RelayedWork {
         service: RelayService
     ) {
         (self.merger, self.shards, self.service, isHead) = (merger, shards, service, request.method == .head)
-        client = service.services.transport.connectionInfo(of: handle)
         writer = StreamWriter(transport: service.services.transport, handle: handle)
         (calls, unacknowledged) = (shards.map { _ in nil }, shards.map { _ in 0 })
     }
@@ -42,7 +40,7 @@ final class MergedRequest: RelayedWork {
     private func perform(_ step: MergeStep) -> Bool {
         switch step {
         case .request(let request, let shard):
-            let call = RelayCall(request, to: shards[shard], from: client, through: service.client)
+            let call = RelayCall(request, to: shards[shard], for: writer.handle, through: service.client)
             (calls[shard], unacknowledged[shard]) = (call, 0)
             call.start { [self] in receive($0, from: shard) }
             return true

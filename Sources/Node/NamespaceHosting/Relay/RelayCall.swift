@@ -30,6 +30,7 @@ final class RelayCall {
 
     private unowned let client: RelayClient
     private let name: String
+    let owner: RelayShares.Owner
     private var content: RelayMessage.Content
     private var handler: ((Event) -> Void)?
     /// Whether the response's head may wait for an event, and whether the call may last indefinitely.
@@ -47,11 +48,13 @@ final class RelayCall {
     private var isUncertain = false
 
     init(
-        _ request: Request, to namespace: Namespace, from info: ConnectionInfo, hold: HoldDescriptor? = nil,
+        _ request: Request, to namespace: Namespace, for handle: RequestHandle, hold: HoldDescriptor? = nil,
         through client: RelayClient
     ) {
         let api = client.root.responder.api
         (self.client, name, startedAt) = (client, namespace.name, client.now)
+        owner = client.owner(of: handle, in: namespace.name)
+        let info: ConnectionInfo = client.root.transport.connectionInfo(of: handle)
         content = .init(
             request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
             hold: hold)
@@ -64,7 +67,7 @@ final class RelayCall {
 
     /// Sends the request. The handler may be called before this returns.
     func start(_ handler: @escaping (Event) -> Void) {
-        let hasRoom: Bool = client.hasRoom(forLongLived: isLongLived) {
+        let hasRoom: Bool = client.hasRoom(for: owner, isLongLived: isLongLived) {
             CallClass.isRenewal(
                 client.root.responder.api.operation(of: content.request),
                 size: content.request.body.count, in: nil)

@@ -1,5 +1,7 @@
+import Admission
 import FaultInjection
 import Gossip
+import HTTPServer
 import NamespaceRuntime
 import NodeServices
 import NodeSettings
@@ -38,6 +40,7 @@ final class RelayClient: EnvironmentAccess {
     /// For each notice that a client has disconnected, the transfer to cancel once it has been delivered.
     /// A heartbeat has none.
     private var notices: [UInt64: (transfer: UInt64?, deadline: Instant)] = [:]
+    private var shares: RelayShares = RelayShares()
     private var avoided: [Route: Instant] = [:]
     private var nextHeartbeat: Instant = .zero
 
@@ -46,15 +49,24 @@ final class RelayClient: EnvironmentAccess {
         capacity = max(512, min(root.configuration.httpMaxConnections, environment.memoryBudget.limit >> 17))
     }
 
-    /// Whether another call may start. Streams and long polls leave a quarter of the calls to other requests,
-    /// and the last sixteenth is reserved for renewals, heartbeats and releases.
-    func hasRoom(forLongLived isLongLived: Bool, isLeaseTraffic: () -> Bool) -> Bool {
+    /// Whether another call may start.
+    func hasRoom(for owner: RelayShares.Owner, isLongLived: Bool, isLeaseTraffic: () -> Bool = { false })
+        -> Bool
+    {
         let free = DescriptorBudget.relayConnections(
             descriptors: descriptorLimit, inbound: root.transport.openConnections,
             replicas: host.replicas.count)
         let limit = min(capacity, free)
-        if isLongLived { return calls.count < limit * 3 / 4 }
-        return calls.count < limit - limit / 16 || calls.count < limit && isLeaseTraffic()
+        return shares.hasRoom(for: owner, isLongLived: isLongLived, limit: limit)
+            || !isLongLived && calls.count < limit && isLeaseTraffic()
+    }
+
+    func owner(of handle: RequestHandle, in group: String) -> RelayShares.Owner {
+        let user: String? = root.services.permissions.user(on: handle)
+        return RelayShares.Owner(
+            namespace: Namespace.split(group).namespace,
+            source: user.map(RateLimitKey.user) ?? .address(root.transport.connectionInfo(of: handle).address)
+        )
     }
 
     var callCount: Int { calls.count }
@@ -153,6 +165,7 @@ final class RelayClient: EnvironmentAccess {
     func register(_ call: RelayCall) -> UInt64 {
         lastNumber += 1
         calls[lastNumber] = call
+        shares.add(1, for: call.owner)
         return lastNumber
     }
 
@@ -196,7 +209,7 @@ final class RelayClient: EnvironmentAccess {
 
     /// Ends a transfer. If `node` is set, that node first learns that the client has disconnected.
     func end(_ number: UInt64, isRunning: Bool, notifying node: NodeID? = nil) {
-        calls[number] = nil
+        if let call = calls.removeValue(forKey: number) { shares.add(-1, for: call.owner) }
         guard isRunning else { return }
         lastNumber += 1
         guard let node, send(nil, to: node, as: lastNumber, about: number) == nil else {

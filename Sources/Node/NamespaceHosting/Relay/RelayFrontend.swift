@@ -12,6 +12,8 @@ struct UnroutedCall: CallDescription {
     let handle: RequestHandle
     let ticket: Ticket
     let api: HTTPAPI
+    let relayedNamespace: String?
+    let relayRequirement: Requirement?
     /// Gets the request as it must be passed on.
     let proceed: (Request) -> Void
 
@@ -19,6 +21,8 @@ struct UnroutedCall: CallDescription {
     var identityRule: IdentityRule { .whileAuthIsEnabled }
     /// `NamespaceRouter` has checked that the node's catalogue and permissions are recent enough.
     var exposure: Exposure { .nothing }
+    var mayWrite: Bool { !request.method.isSafe }
+    var queueTimeout: Instant.TimeAmount { api.timeout(of: request) }
     var size: Int { request.body.count }
     var declaredClass: CallClass { api.declaredClass(of: request) }
     var operation: Store.Operation? { api.operation(of: request) }

@@ -1,4 +1,5 @@
 import API
+import Admission
 import HTTP
 import NodeServices
 import Platform
@@ -26,6 +27,7 @@ final class RelayService: EnvironmentAccess {
     private var work: [RequestHandle: any RelayedWork] = [:]
     /// The requests to resume in the next turn.
     private var paused: Set<RequestHandle> = []
+    private var queued: Set<RequestHandle> = []
     @exclusivity(unchecked) private var nextCheck = Instant.never
 
     init(root: RootReplica, host: NamespaceHost) {
@@ -93,12 +95,24 @@ final class RelayService: EnvironmentAccess {
 
     func requestDrained(_ handle: RequestHandle) { if !work.isEmpty { work[handle]?.resume() } }
 
+    private func resumeInTurn(_ handle: RequestHandle) {
+        guard let item = work[handle] else { return }
+        guard let ticket = services.inFlight.last(on: handle) else { return item.resume() }
+        let scheduler: CallScheduler = services.admission.scheduler
+        if scheduler.runNow(ticket, .ordinary, item.resume) { return }
+        queued.insert(handle)
+        scheduler.proceed(ticket, .ordinary) { [self] in
+            queued.remove(handle)
+            work[handle]?.resume()
+        }
+    }
+
     func finishTurn(on poller: borrowing Poller) {
         guard deadline != .never else { return }
         if !paused.isEmpty {
             let handles = paused
             paused = []
-            for handle in handles { work[handle]?.resume() }
+            for handle in handles where !queued.contains(handle) { resumeInTurn(handle) }
         }
         if nextCheck <= now {
             for (handle, item) in work {

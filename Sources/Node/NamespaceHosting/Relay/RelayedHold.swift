@@ -54,8 +54,7 @@ final class RelayedHold: RelayedWork {
 
     /// Continues the hold at a replica.
     func attach() {
-        let info = writer.transport.connectionInfo(of: writer.handle)
-        let call = RelayCall(request, to: namespace, from: info, hold: hold, through: service.client)
+        let call = RelayCall(request, to: namespace, for: writer.handle, hold: hold, through: service.client)
         (self.call, input, skipsLine, lastHeard) = (call, [], true, service.now)
         call.start { [self] in handle($0) }
     }

@@ -4,6 +4,7 @@ import HTTP
 import NodeServices
 import Primitives
 import ReplicaRuntime
+import Store
 
 /// Responds to the requests for a namespace that reach no replica. With authentication, only known users are
 /// relayed, redirected or told that a namespace is missing.
@@ -12,9 +13,11 @@ struct NamespaceResponder {
     private static let maxNameLength: Int = 80
 
     private let root: RootReplica
+    private let relay: RelayClient
     private let frontend: RelayFrontend
 
-    init(root: RootReplica) {
+    init(root: RootReplica, relay: RelayClient) {
+        self.relay = relay
         self.root = root
         frontend = RelayFrontend(services: root.services)
     }
@@ -71,10 +74,16 @@ struct NamespaceResponder {
         guard admits(pending) else { return }
         let ticket: Ticket = begin(pending)
         if services.transport.origin(of: pending.handle) == nil { ticket.metering = metering }
+        // Streams may never end, so only room for a short request is worth waiting for.
+        let room: Requirement = Requirement(on: relay) { [relay] in
+            relay.hasRoom(for: relay.owner(of: pending.handle, in: pending.name), isLongLived: false)
+        }
+        let isRelayed: Bool = metering != .denialsOnly
         services.admission.admit(
             UnroutedCall(
                 request: pending.request, handle: pending.handle, ticket: ticket, api: services.responder.api,
-                proceed: proceed), from: frontend)
+                relayedNamespace: isRelayed ? Namespace.split(pending.name).namespace : nil,
+                relayRequirement: isRelayed ? room : nil, proceed: proceed), from: frontend)
     }
 
     func send(_ problem: Problem, to pending: NamespaceRequest) {

@@ -28,7 +28,7 @@ final class NamespaceRouter: EnvironmentAccess {
 
     init(root: RootReplica, rootRouter: RootComponents, host: NamespaceHost, relay: RelayService) {
         (environment, self.root, self.rootRouter, self.host) = (root.environment, root, rootRouter, host)
-        (self.relay, responder) = (relay, NamespaceResponder(root: root))
+        (self.relay, responder) = (relay, NamespaceResponder(root: root, relay: relay.client))
         parked = ParkedRequests(byteLimit: environment.memoryBudget.share(of: 64 << 20))
     }
 

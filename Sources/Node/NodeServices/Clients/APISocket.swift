@@ -1,9 +1,9 @@
 import Admission
-import HTTP
+package import HTTP
 package import HTTPServer
 package import NodeSettings
 import Platform
-import Primitives
+package import Primitives
 package import TLS
 
 /// The listening socket of an ``APIPort``, and its connections.
@@ -11,8 +11,13 @@ package final class APISocket {
     /// The raw value is the tag of the first port's poller tokens.
     package enum Kind: UInt8 { case consul = 0x01, etcd = 0x80 }
 
+    /// A larger body is copied to its connection in parts of this size.
+    private static let partBytes: Int = 1 << 20
+
     package let settings: APIPort
     package var server: HTTPServer
+    private var largeBodies: [ConnectionID: (bytes: [UInt8], sent: Int)] = [:]
+    private var largeBodyBytes: Int = 0
 
     /// Opens a node's ports for one API. They accept connections only once the event loop runs.
     package static func open(
@@ -39,6 +44,39 @@ package final class APISocket {
 
     package func url(on member: MemberList.Member, usesTLS: Bool) -> String {
         settings.url(onNodeAt: member.clientURL, usesTLS: usesTLS, port: server.boundAddress.port)
+    }
+
+    package var unsentBytes: Int { server.bufferedOutput + largeBodyBytes }
+
+    package func unsentBytes(on id: ConnectionID) -> Int {
+        server.outputCount(of: id) + (largeBodies[id]?.bytes.count ?? 0)
+    }
+
+    package func respond(
+        to id: ConnectionID, _ response: Response, at now: Instant, into inbox: inout [Inbound]
+    ) {
+        guard response.body.count > Self.partBytes else {
+            return server.respond(to: id, response, at: now, into: &inbox)
+        }
+        var head: Response = response
+        head.body = []
+        guard server.beginStream(id, head, length: response.body.count, at: now) else { return }
+        largeBodies[id] = (response.body, 0)
+        largeBodyBytes += response.body.count
+        server.reportDrain(of: id)
+    }
+
+    /// Sends the next part of a large body, if there is one. Call it when a connection has drained or closed.
+    package func continueResponse(on id: ConnectionID, at now: Instant, into inbox: inout [Inbound]) {
+        guard let (bytes, sent) = largeBodies[id] else { return }
+        guard sent < bytes.count, server.isWaiting(id) else {
+            largeBodies[id] = nil
+            largeBodyBytes -= bytes.count
+            return server.endStream(id, at: now, into: &inbox)
+        }
+        let end: Int = min(bytes.count, sent + Self.partBytes)
+        if server.write(id, Array(bytes[sent..<end]), at: now) { largeBodies[id]?.sent = end }
+        server.reportDrain(of: id)
     }
 
     private init(_ settings: APIPort, _ server: consuming HTTPServer) {

@@ -40,6 +40,8 @@ package protocol ClientTransport: AnyObject {
     func dropReaders(stalledFor duration: Instant.TimeAmount)
 
     func watch(_ handle: RequestHandle, _ isWatched: Bool)
+    /// Marks a peer's connection, which is read in every turn however many clients are ready.
+    func prioritize(_ connection: ConnectionID)
     func beginLongPoll(on handle: RequestHandle)
     func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount)
     func silence(of handle: RequestHandle) -> Instant.TimeAmount

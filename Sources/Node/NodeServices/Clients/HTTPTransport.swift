@@ -15,6 +15,7 @@ package final class HTTPTransport {
     package let clock: LoopClock
     private var server: HTTPServer
     private var inbound: [Inbound]
+    private var peerConnections: Set<ConnectionID> = []
     // No access to these tables calls back into the transport, so they need no exclusivity checks.
     @exclusivity(unchecked) private var handles = RequestHandleTable()
     @exclusivity(unchecked) private var origins = RelayOrigins()
@@ -47,7 +48,15 @@ package final class HTTPTransport {
         return true
     }
 
-    package func decrypt() { server.decrypt(into: &inbound) }
+    /// Ends the turn's input. Peers get further reads: all of them if events were left in the poller, and
+    /// otherwise those with a large batch, which would take many turns.
+    package func finishReading(readsAllPeers: Bool, on poller: borrowing Poller) {
+        server.decrypt(into: &inbound)
+        guard readsAllPeers || server.isReceivingBodies else { return }
+        for connection in peerConnections where readsAllPeers || server.isReceivingBody(connection) {
+            server.read(connection, at: now, on: poller, into: &inbound)
+        }
+    }
 
     package func expire(on poller: borrowing Poller) {
         if server.deadline <= now { server.expire(at: now, on: poller, into: &inbound) }
@@ -64,6 +73,7 @@ package final class HTTPTransport {
                 releaseHolder(on: connection)
                 body(.request(handles.open(on: connection), request))
             case .closed(let connection):
+                peerConnections.remove(connection)
                 if let handle = handles.latestHandle(on: connection) {
                     releaseHolder(on: connection)
                     body(.closed(handle))
@@ -228,6 +238,8 @@ extension HTTPTransport: ClientTransport {
         guard let connection = handles.connection(of: handle) else { return }
         server.watch(connection, isWatched)
     }
+
+    package func prioritize(_ connection: ConnectionID) { peerConnections.insert(connection) }
 
     package func beginLongPoll(on handle: RequestHandle) {
         guard let connection = handles.openConnection(of: handle) else { return }

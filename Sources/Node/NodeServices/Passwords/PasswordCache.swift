@@ -26,7 +26,10 @@ package final class PasswordCache {
 
     private struct Origin: Hashable { let user: String, address: String }
     private struct Failures { var count = 0, since: Instant }
-    private struct Check { let fingerprint: [UInt8], origin: Origin, tickets: [UInt64] }
+    private struct Check {
+        let fingerprint: [UInt8], origin: Origin
+        var tickets: [UInt64]
+    }
 
     private let key = Crypto.random(32)
     private var verifiedUntil: [[UInt8]: Instant] = [:]
@@ -51,9 +54,18 @@ package final class PasswordCache {
     package func isVerified(_ user: String, _ password: Redacted, _ storedHash: Redacted?, at now: Instant)
         -> Bool
     {
-        !verifiedUntil.isEmpty
-            && verifiedUntil[fingerprint(user, password, storedHash)].map { now < $0 } ?? false
+        !verifiedUntil.isEmpty && renew(fingerprint(user, password, storedHash), at: now)
     }
+
+    /// Use extends an entry, because hashing a fleet's passwords can take longer than the TTL.
+    private func renew(_ fingerprint: [UInt8], at now: Instant) -> Bool {
+        guard let expiry = verifiedUntil[fingerprint], now < expiry else { return false }
+        verifiedUntil[fingerprint] = now + Self.ttl
+        return true
+    }
+
+    /// Returns the tickets of the requests that have joined a check.
+    package func tickets(of check: UInt64) -> [UInt64] { checks[check]?.tickets ?? [] }
 
     /// Records a login attempt and returns how to handle it.
     package func beginAttempt(
@@ -61,12 +73,12 @@ package final class PasswordCache {
         at now: Instant
     ) -> AttemptStatus {
         let fingerprint = fingerprint(user, password, storedHash)
-        if verifiedUntil[fingerprint].map({ now < $0 }) ?? false { return .verified }
+        if renew(fingerprint, at: now) { return .verified }
         let origin = Origin(user: user, address: address)
         var failed = failures[origin] ?? Failures(since: now)
         if now - failed.since >= .seconds(60) { failed = Failures(since: now) }
-        if let first = firstTickets[fingerprint], let check = checks[first] {
-            checks[first] = Check(fingerprint: fingerprint, origin: origin, tickets: check.tickets + [ticket])
+        if let first = firstTickets[fingerprint] {
+            checks[first]?.tickets.append(ticket)
             return .inProgress
         }
         guard failed.count < Self.maxFailures else { return .rateLimited }
@@ -80,13 +92,13 @@ package final class PasswordCache {
         return .new
     }
 
-    /// Ends a password check that has finished or could not start. Returns the tickets that identify the
-    /// requests waiting for it.
-    package func finishCheck(_ ticket: UInt64, isCorrect: Bool, at now: Instant) -> [UInt64] {
+    /// Ends a password check that has finished, or was not run if `isCorrect` is nil. Returns the tickets
+    /// of the requests waiting for it.
+    package func finishCheck(_ ticket: UInt64, isCorrect: Bool?, at now: Instant) -> [UInt64] {
         guard let check = checks.removeValue(forKey: ticket) else { return [] }
         firstTickets[check.fingerprint] = nil
-        if isCorrect {
-            failures[check.origin]?.count -= 1
+        if isCorrect != false { failures[check.origin]?.count -= 1 }
+        if isCorrect == true {
             if verifiedUntil.count >= Self.maxEntries {
                 verifiedUntil = verifiedUntil.filter { now < $0.value }
             }

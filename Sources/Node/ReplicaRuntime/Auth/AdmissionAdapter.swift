@@ -14,7 +14,7 @@ package protocol AccessAuthority: AnyObject {
     func catchUp(then completion: @escaping () -> Void)
     func isVerified(_ password: Redacted, of user: String) -> Bool
     func verify(
-        _ password: Redacted, of user: String, from address: String,
+        _ password: Redacted, of user: String, for client: WaitingClient,
         then completion: @escaping (PasswordVerdict) -> Void)
 }
 
@@ -86,9 +86,9 @@ package final class AdmissionAdapter: AdmissionHost {
     }
 
     package func verify(
-        _ password: Redacted, of user: String, from address: String,
+        _ password: Redacted, of user: String, for client: WaitingClient,
         then completion: @escaping (PasswordVerdict) -> Void
     ) {
-        authority.verify(password, of: user, from: address, then: completion)
+        authority.verify(password, of: user, for: client, then: completion)
     }
 }

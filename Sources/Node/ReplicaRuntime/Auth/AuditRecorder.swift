@@ -33,7 +33,7 @@ package final class AuditRecorder: LoopComponent {
         // does not show the error.
         record.status = problem?.status ?? response.status
         record.problem = problem
-        if record.requestID == nil, request.audited.isMutating {
+        if record.requestID == nil, request.audited.isMutating, problem != .overloaded {
             record.requestID = response.fieldText("Parley-Request-Id").flatMap { RequestID($0) }
         }
         auditTrail.record(record)

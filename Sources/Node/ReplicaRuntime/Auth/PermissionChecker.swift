@@ -127,6 +127,18 @@ package final class PermissionChecker: LoopComponent {
         reader(on: handle)?.allows(permission) ?? true
     }
 
+    /// The caller's user, unless its token has fewer permissions.
+    package func unrestrictedUser(on handle: RequestHandle) -> String? {
+        guard let principal = inFlight.caller(on: handle)?.principal else { return nil }
+        guard let token = principal.token else { return principal.user }
+        return core.keyspace.access.tokens[token]?.isUnrestricted == true ? principal.user : nil
+    }
+
+    /// Whether the caller may learn which other clients cause load.
+    package func seesAllClients(on handle: RequestHandle) -> Bool {
+        servesData && allows(RequiredPermission(.admin, .cluster), on: handle)
+    }
+
     /// Returns the caller if its request is for a lease route, or else nil. The route only requires
     /// permission for some lease, so the specific lease still has to be checked.
     private func leaseCaller(on handle: RequestHandle) -> ResolvedPrincipal? {

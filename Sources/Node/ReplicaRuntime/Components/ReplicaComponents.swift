@@ -63,7 +63,7 @@ package struct ReplicaComponents {
         let replica: HostedReplica = hostedReplica
         return [
             services.responder, replica, effectRouter, operations.resources, operations.sampler,
-            services.auditor, replica.imports, replica.holds, network.injector, replica.voteCheck,
+            services.auditor, replica.holds, network.injector, replica.voteCheck,
             operations.consistency,
             network.formatLevels, network.linkProber, cluster.membership, operations.backups,
             // The reauthorizer runs after membership, and before any component that delivers data to a

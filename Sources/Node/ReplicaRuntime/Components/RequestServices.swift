@@ -64,7 +64,9 @@ package struct RequestServices {
             environment: environment, core: core, datagrams: shared.datagrams, lagTracker: lagTracker)
         tracer = RequestTracer(environment: environment)
         clocks = ClockService(environment: environment, core: core, datagrams: shared.datagrams)
-        buffers = ResponseBuffers(environment: environment, transport: shared.transport)
+        let scheduler: CallScheduler = CallScheduler(
+            namespace: environment.account.namespace, node: shared.scheduler)
+        buffers = ResponseBuffers(environment: environment, transport: shared.transport, scheduler: scheduler)
         auditor = AuditRecorder(
             environment: environment, inFlight: inFlight, auditTrail: shared.auditTrail, gate: shared.gate)
         responder = Responder(
@@ -73,11 +75,13 @@ package struct RequestServices {
             observers: Responder.Observers(metrics: metrics, doctor: doctor, tracer: tracer, auditor: auditor)
         )
         admissionHost = AdmissionAdapter(core: core, recoveryToken: shared.recoveryToken)
-        admission = AdmissionControl(host: admissionHost, policy: shared.gate.policy, limiter: shared.limiter)
+        admission = AdmissionControl(
+            host: admissionHost, policy: shared.gate.policy, limiter: shared.limiter, scheduler: scheduler)
         permissions = PermissionChecker(
             environment: environment, core: core, inFlight: inFlight, admission: admission)
         submitter = CommandSubmitter(
-            environment: environment, core: core, tracer: tracer, permissions: permissions)
+            environment: environment, core: core, tracer: tracer, permissions: permissions,
+            scheduler: scheduler)
         explainer = WriteExplainer(environment: environment, core: core)
         refusals = RefusalResponder(
             core: core, responder: responder, permissions: permissions, quorum: quorum, doctor: doctor)

@@ -44,6 +44,7 @@ package struct Waiter {
 package final class Waiters {
     /// The maximum number of waiting requests. Further ones are rejected.
     static let limit = 20_000
+    private static let maxScannedChanges: Int = 32_768
 
     /// The event that wakes a waiter.
     package enum Trigger: Hashable {
@@ -245,6 +246,9 @@ package final class Waiters {
     /// Wakes the long polls of the keys that have changed since the last event loop iteration, and of the
     /// ranges that contain those keys.
     private func wakeForChanges(in keyspace: Keyspace) {
+        // Each waiter can check its own keys in a later turn, but this scan can't be interrupted.
+        let count: Int = (try? keyspace.changeIndices(from: checkedRevision.next).get().count) ?? 0
+        guard count <= Self.maxScannedChanges else { return wakeAll() }
         let complete = keyspace.changes(since: checkedRevision) { change in
             let key = change.key
             wake(.key(key))

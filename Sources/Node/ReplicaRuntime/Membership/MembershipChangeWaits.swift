@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 import NodeCore
 import NodeServices

@@ -1,4 +1,5 @@
 import API
+import Admission
 import NodeCore
 import NodeServices
 import Store
@@ -9,6 +10,7 @@ package final class MetricsExporter: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let metrics: NodeMetrics
+    private let admission: AdmissionControl
     private let streams: Streams
     private let waiters: Waiters
     private let outbox: Outbox
@@ -33,6 +35,7 @@ package final class MetricsExporter: EnvironmentAccess {
         environment = services.environment
         core = services.core
         metrics = services.metrics
+        admission = services.admission
         streams = services.streams
         waiters = services.waiters
         outbox = services.outbox
@@ -67,6 +70,9 @@ package final class MetricsExporter: EnvironmentAccess {
         let sample = StatusMetrics.Sample(
             status: status, server: transport.counters, connections: transport.openConnections,
             connectionLimit: transport.maxConnections, requests: core.pending.count, waiters: waiters.count)
-        return metrics.exposition(openMetrics: openMetrics, sample)
+        let load: LoadMetrics = LoadMetrics(
+            scheduler: admission.scheduler.node,
+            namesSource: admission.knowsAuthState && !admission.access.isEnabled)
+        return metrics.exposition(openMetrics: openMetrics, sample, load: load)
     }
 }

@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 package import ConsulAPI
 package import DNS
@@ -281,8 +282,8 @@ package final class NodeMetrics {
 
     package func enableConsul() { consul = ConsulMetrics(&metrics) }
 
-    package func recordConsulRequest(to route: ConsulRoute?, status: Int) {
-        consul?.recordRequest(to: route, status: status, in: &metrics)
+    package func recordConsulRequest(to route: ConsulRoute?, status: Int, duration: Instant.TimeAmount) {
+        consul?.recordRequest(to: route, status: status, duration: duration, in: &metrics)
     }
 
     package func recordConsulQueries(blocked count: Int) { consul?.set(blockingQueries: count, in: &metrics) }
@@ -308,8 +309,10 @@ package final class NodeMetrics {
         return activity
     }
 
-    func exposition(openMetrics: Bool, _ sample: StatusMetrics.Sample) -> [UInt8] {
+    func exposition(openMetrics: Bool, _ sample: StatusMetrics.Sample, load: LoadMetrics) -> [UInt8] {
         status.set(sample, in: &metrics)
-        return metrics.exposition(openMetrics ? .openMetrics : .prometheus)
+        var scrape: Metrics = metrics
+        load.add(to: &scrape)
+        return scrape.exposition(openMetrics ? .openMetrics : .prometheus)
     }
 }

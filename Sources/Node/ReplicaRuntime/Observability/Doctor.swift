@@ -58,9 +58,9 @@ package final class Doctor {
     }
 
     /// Records that a client request was rejected.
-    package func recordRejection(_ code: ProblemCode, at now: Instant) {
+    package func recordRejection(_ code: ProblemCode, count: Int = 1, at now: Instant) {
         guard Self.reportedCodes.contains(code) else { return }
-        rejections.add(at: now) { $0[code.name, default: 0] += 1 }
+        rejections.add(at: now) { $0[code.name, default: 0] += count }
     }
 
     /// The error codes that indicate a problem with the cluster or with authentication. All other codes mean

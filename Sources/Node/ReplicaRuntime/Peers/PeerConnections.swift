@@ -37,6 +37,7 @@ package final class PeerConnections: LoopComponent {
             return false
         }
         transport.watch(handle)
+        transport.prioritize(connection)
         return true
     }
 

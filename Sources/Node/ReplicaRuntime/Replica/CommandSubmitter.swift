@@ -1,4 +1,5 @@
 package import API
+import Admission
 import NodeCore
 package import NodeServices
 package import Primitives
@@ -7,18 +8,24 @@ package import Store
 
 /// Proposes commands to the replica, with the principal and the trace of the request that caused them.
 package final class CommandSubmitter: EnvironmentAccess {
+    private static let maxCountedKeys: Int = 100_000
+    private static let electionTime: Instant.TimeAmount = .seconds(2)
+
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let tracer: RequestTracer
     private let permissions: PermissionChecker
+    private let scheduler: CallScheduler
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, tracer: RequestTracer, permissions: PermissionChecker
+        environment: NodeEnvironment, core: ReplicaCore, tracer: RequestTracer,
+        permissions: PermissionChecker, scheduler: CallScheduler
     ) {
         self.environment = environment
         self.core = core
         self.tracer = tracer
         self.permissions = permissions
+        self.scheduler = scheduler
     }
 
     package func submit(
@@ -30,7 +37,7 @@ package final class CommandSubmitter: EnvironmentAccess {
             token: token, requestID: id, operation: operation, deadline: deadline, trace: trace,
             idempotencyKey: idempotencyKey)
         permissions.sign(&write, on: handle)
-        core.step(.write(write))
+        propose(write)
     }
 
     /// Proposes a client's command that did not come through the native API.
@@ -43,7 +50,32 @@ package final class CommandSubmitter: EnvironmentAccess {
             requestID: core.nextRequestID().sent(by: caller),
             operation: operation, deadline: deadline, trace: nil, idempotencyKey: nil)
         if let caller { write.principal = caller.text }
+        propose(write)
+    }
+
+    private func propose(_ write: Write) {
+        func scannedKeys(in node: inout Node) -> Int {
+            node.replica.keyspace.scannedKeys(of: write.operation, upTo: Self.maxCountedKeys)
+        }
+        let keys: Int = scannedKeys(in: &core.node)
         core.step(.write(write))
+        scheduler.recordWrite(write.token, Self.load(of: &core.node), scannedKeys: keys, at: now)
+    }
+
+    /// Updates the write window after the turn's outcomes.
+    func finishTurn() {
+        guard scheduler.writes.isInUse else { return }
+        // During an election the writes keep waiting, or the new leader would get them all at once.
+        let hasLeader: Bool =
+            core.leaderHint != nil || core.currentAsOf.map { now - $0 < Self.electionTime } == true
+        scheduler.writes.update(
+            Self.load(of: &core.node), maxBytes: core.node.replica.limits.pendingBytes,
+            isEnforced: hasLeader && !environment.isDraining)
+    }
+
+    /// Passed `inout`, because reading the property would copy the node.
+    private static func load(of node: inout Node) -> WriteWindow.Load {
+        WriteWindow.Load(count: node.replica.pendingClientWrites, bytes: node.replica.pendingWriteBytes)
     }
 
     /// Proposes a command on the node's own behalf. No client waits for its outcome.

@@ -1,4 +1,5 @@
 import API
+import Admission
 import NodeCore
 import NodeServices
 import Primitives
@@ -26,6 +27,9 @@ package final class HostedReplica: LoopComponent {
     private let metrics: NodeMetrics
     private let explainer: WriteExplainer
     private let delegates: ReplicaDelegates
+    private let submitter: CommandSubmitter
+    private let calls: CallScheduler
+    private let clock: LoopClock
     private var effects: [NodeEffect] = []
     private var readableTokens: [UInt64] = []
 
@@ -51,6 +55,9 @@ package final class HostedReplica: LoopComponent {
         (waiters, streams) = (services.waiters, services.streams)
         (metrics, explainer) = (services.metrics, services.explainer)
         delegates = services.delegates
+        submitter = services.submitter
+        calls = services.admission.scheduler
+        clock = services.shared.clock
         voteCheck = VoteEligibilityCheck(
             services: services, validator: network.validator, peerSender: network.peerSender,
             formatLevels: network.formatLevels)
@@ -86,6 +93,7 @@ package final class HostedReplica: LoopComponent {
         scheduler.addDeadline { [self] in core.deadline }
         scheduler.repeatsReplication = { [self] in core.node.replica.hasDeferredApply }
         scheduler.on(.replicate) { [self] in
+            if now < clock.busyUntil { core.node.postponeLinkCheck(until: clock.busyUntil) }
             if core.deadline <= now { core.step(.timeout) }
             explainer.recordTurnEnd()
             core.node.endTurn(at: now, wall: logTime, into: &effects)
@@ -99,6 +107,7 @@ package final class HostedReplica: LoopComponent {
     func performEffects(delegate: some HostedReplicaDelegate) {
         for index in effects.indices { perform(effects[index], delegate) }
         effects.removeAll(keepingCapacity: true)
+        submitter.finishTurn()
         guard !readableTokens.isEmpty else { return }
         for token in readableTokens { finishRead(token, delegate) }
         readableTokens.removeAll(keepingCapacity: true)
@@ -128,6 +137,7 @@ package final class HostedReplica: LoopComponent {
     }
 
     private func finishWrite(_ token: UInt64, _ id: RequestID, _ outcome: Outcome) {
+        calls.writes.recordOutcome(token, isCommitted: true, at: now)
         switch core.pending.remove(token) {
         case .write(let handle, let plan): writes.finish(plan, id, outcome, on: handle)
         case .importing(let importing): imports.advance(importing, after: .outcome(outcome))
@@ -139,7 +149,7 @@ package final class HostedReplica: LoopComponent {
             }
             delegates.state?.finishRemoval(removal, count: count, failure: nil)
         case .proposal(let completion): completion(.success(outcome))
-        case .read, .local, .message, .messages, .log, .largeBody, .secret, .continuation,
+        case .read, .local, .message, .messages, .log, .largeBody, .continuation,
             .hashing,
             .background, nil:
             break
@@ -149,6 +159,7 @@ package final class HostedReplica: LoopComponent {
     private func failWrite(
         _ token: UInt64, _ id: RequestID, _ rejection: WriteRejection, _ delegate: some HostedReplicaDelegate
     ) {
+        calls.writes.recordOutcome(token, isCommitted: false, at: now)
         let (code, detail): (ProblemCode, String?) =
             switch rejection {
             case .noLeader: (.noLeader, nil)
@@ -163,8 +174,7 @@ package final class HostedReplica: LoopComponent {
         case .removingMessages(let removal): delegates.state?.finishRemoval(removal, count: 0, failure: code)
         case .proposal(let completion): completion(.failure(Problem(code, detail)))
         case .renewal(let handle, _): holds.retryRenewal(of: handle)
-        case .read, .local, .message, .messages, .log, .largeBody, .secret,
-            .continuation, .hashing, .background, nil:
+        case .read, .local, .message, .messages, .log, .largeBody, .continuation, .hashing, .background, nil:
             break
         }
     }
@@ -225,7 +235,7 @@ package final class HostedReplica: LoopComponent {
 
     /// Whether no request waits for this replica.
     package var isIdle: Bool {
-        core.pending.isEmpty && waiters.isEmpty && !reads.hasBackgroundReads && membershipWaits.isEmpty
+        core.pending.isEmpty && waiters.isEmpty && calls.pendingCount == 0 && membershipWaits.isEmpty
             && heartbeats.isIdle
     }
 

@@ -6,12 +6,13 @@ import Primitives
 import Store
 
 /// Runs bulk key imports in small steps. Each step either parses part of the body or proposes one command.
-final class ImportHandler: LoopComponent {
+final class ImportHandler: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let inFlight: InFlightRequests
     private let responder: Responder
     private let submitter: CommandSubmitter
+    private let scheduler: CallScheduler
 
     init(services: RequestServices) {
         environment = services.environment
@@ -19,18 +20,16 @@ final class ImportHandler: LoopComponent {
         inFlight = services.inFlight
         responder = services.responder
         submitter = services.submitter
-    }
-
-    func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in core.pending.hasPausedImports ? .zero : .never }
-        scheduler.on(.admission) { [self] in if core.pending.hasPausedImports { resumePaused() } }
+        scheduler = services.admission.scheduler
     }
 
     func begin(_ plan: ImportPlan, on handle: RequestHandle) {
-        guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
-        advance(
+        guard let ticket = inFlight[handle],
+            responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle)
+        else { return }
+        perform(
             PendingRequest.ImportState(
-                handle: handle, plan: plan, deadline: now + plan.timeout,
+                handle: handle, ticket: ticket, plan: plan, deadline: now + plan.timeout,
                 requestID: nextID(on: handle)))
     }
 
@@ -38,22 +37,27 @@ final class ImportHandler: LoopComponent {
         core.nextRequestID().sent(by: inFlight.caller(on: handle))
     }
 
-    /// Advances each paused import by one step.
-    private func resumePaused() {
-        for importing in core.pending.takePausedImports() { advance(importing) }
+    /// Queues an import's next step, given the outcome of its last command if it had one.
+    func advance(_ importing: PendingRequest.ImportState, after outcome: BatchOutcome? = nil) {
+        let token: UInt64 = core.pending.insert(.importing(importing))
+        scheduler.proceed(importing.ticket, .bulk, isWrite: true) { [self, queuedAt = now] in
+            guard core.pending.remove(token) != nil else { return }
+            importing.deadline = importing.deadline + (now - queuedAt)
+            if let outcome { importing.plan.record(outcome) }
+            perform(importing)
+        }
     }
 
-    /// Advances an import by one step, given the outcome of its last command if it had one.
-    func advance(_ importing: PendingRequest.ImportState, after outcome: BatchOutcome? = nil) {
+    private func perform(_ importing: PendingRequest.ImportState) {
         let start = Clock.now()
-        if let outcome { importing.plan.record(outcome) }
         let step = importing.plan.next()
         // Extend the deadline by the time spent parsing, because the client's timeout covers only committing.
         importing.deadline = importing.deadline + (Clock.now() - start)
         let handle = importing.handle
         switch step {
-        case .pause: core.pending.pause(importing)
+        case .pause: advance(importing)
         case .commit(let batch, let idempotencyKey):
+            if case .batch(let puts, _) = batch.operation { importing.ticket.readKey = puts.first?.key }
             submitter.submit(
                 batch.operation, token: core.pending.insert(.importing(importing)), id: nextID(on: handle),
                 deadline: importing.deadline, idempotencyKey: idempotencyKey, on: handle)

@@ -20,7 +20,6 @@ extension ClientInfo {
 /// disconnects.
 package final class InFlightRequest: Ticket {
     var audited: AuditedRequest { didSet { isMutating = audited.isMutating } }
-    let startedAt: Instant
     /// The namespace of a request that this node relays or rejects, because it reaches no replica here.
     package var namespace: String?
     /// The request ID of a write.
@@ -36,10 +35,15 @@ package final class InFlightRequest: Ticket {
     package init(audited: AuditedRequest, connectionInfo: ConnectionInfo, startedAt: Instant) {
         let isMutating: Bool = audited.isMutating
         self.audited = audited
-        self.startedAt = startedAt
         super.init(client: ClientInfo(connectionInfo))
+        self.startedAt = startedAt
         self.isMutating = isMutating
     }
+
+    package override var operationName: String {
+        "\(audited.method)".uppercased() + " " + (audited.route?.entry.pattern ?? "to a namespace")
+    }
+    package override var firstKey: [UInt8]? { readKey ?? audited.firstKey }
 
     package func keepHead(of request: Request) {
         head = request
@@ -58,7 +62,7 @@ package final class InFlightRequests {
     }
 
     /// Returns the request with this handle even if its response has already begun, as with an open stream.
-    func last(on handle: RequestHandle) -> InFlightRequest? {
+    package func last(on handle: RequestHandle) -> InFlightRequest? {
         let slot = Int(handle.slot)
         guard slot < bySlot.count, let request = bySlot[slot], request.generation == handle.generation else {
             return nil

@@ -22,6 +22,8 @@ struct NativeCall: CallDescription {
     var size: Int { request.body.count }
     var declaredClass: CallClass { route == nil ? .ordinary : api.declaredClass(of: request) }
     var operation: Store.Operation? { api.operation(of: request) }
+    var mayWrite: Bool { !request.method.isSafe }
+    var queueTimeout: Instant.TimeAmount { api.timeout(of: request) }
     var isDiagnostic: Bool { plan.isDiagnostic }
     var credentials: Credentials { route.map { api.credentials(of: request, on: $0) } ?? .none }
     var readinessTimeout: Instant.TimeAmount { route.map { api.timeout(of: request, on: $0) } ?? .zero }

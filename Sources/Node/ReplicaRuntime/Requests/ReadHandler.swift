@@ -11,6 +11,14 @@ import WatchProtocol
 
 /// Serves reads and long polls. Large responses are rendered on another thread.
 final class ReadHandler: LoopComponent {
+    /// Equal for lists that have the same response in the same state.
+    private struct Identity: Hashable {
+        let plan: AnyHashable
+        let principal: Principal?
+        let accessVersion: UInt64
+        let isStale: Bool
+    }
+
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -24,7 +32,8 @@ final class ReadHandler: LoopComponent {
     private let streamer: StreamManager
     private let watches: WatchManager
     private let serviceStates: ServiceStateCache
-    private var longReads: LongReadScheduler
+    private let calls: CallScheduler
+    private let refusals: RefusalResponder
     /// Reads that wait until the revision history is complete, at most one per connection.
     private var historicalReads: [(handle: RequestHandle, plan: ReadPlan, deadline: Instant)] = []
 
@@ -37,7 +46,8 @@ final class ReadHandler: LoopComponent {
         transport = services.transport
         inFlight = services.inFlight
         waiters = services.waiters
-        longReads = LongReadScheduler(worker: services.queues.longReads)
+        calls = services.admission.scheduler
+        refusals = services.refusals
         buffers = services.buffers
         responder = services.responder
         permissions = services.permissions
@@ -52,17 +62,33 @@ final class ReadHandler: LoopComponent {
         scheduler.on(.deliver) { [self] in if !historicalReads.isEmpty { resumeHistoricalReads() } }
     }
 
-    var hasBackgroundReads: Bool { !longReads.isIdle }
+    private func queueable(_ ticket: Ticket, _ plan: ReadPlan, on handle: RequestHandle) -> AnyQueueableCall {
+        // The default timeout is meant for finding a leader, and a burst of lists may take longer.
+        let isExplicit: Bool = plan.freshness.timeout != responder.api.settings.limits.timeout
+        if isExplicit, plan.wait == nil, !ticket.holds(.waiter) {
+            ticket.deadline = ticket.startedAt + max(plan.freshness.timeout, CallScheduler.minTimeout)
+        }
+        return AnyQueueableCall(
+            ticket, isOpen: { [transport] in transport.isWaiting(handle) },
+            refuse: { [refusals] in refusals.send($0, of: ticket, plan.traits, on: handle) })
+    }
 
     /// Resumes a long poll.
     func resume(_ waiter: Waiter, plan: ReadPlan, isOver: Bool) {
+        guard let ticket = inFlight.last(on: waiter.handle) else { return }
+        calls.run(queueable(ticket, plan, on: waiter.handle), plan.priority) { [self] in
+            check(waiter, plan: plan, isOver: isOver)
+        }
+    }
+
+    private func check(_ waiter: Waiter, plan: ReadPlan, isOver: Bool) {
         let handle = waiter.handle
         var context = readContext(consistency(plan.freshness))
         if plan.traits.flags.contains(.explain) { context.explanation = explanation(ofReadOn: handle) }
         switch render(plan, on: handle, context) {
         case .wait where isOver: confirmUnchanged(plan, waiter)
         case .wait: waiters.insert(waiter)
-        case .offload: renderInBackground(plan, on: handle, context, until: waiter.deadline, isFinal: false)
+        case .offload: renderInBackground(plan, on: handle, context, until: waiter.deadline)
         case let result: deliver(result, to: plan, on: handle)
         }
     }
@@ -137,6 +163,22 @@ final class ReadHandler: LoopComponent {
         since start: Instant,
         readIndex: Instant.TimeAmount? = nil
     ) {
+        guard let ticket = inFlight.last(on: handle) else { return }
+        if case .range(let query) = plan.target { ticket.readKey = query.range.start }
+        if calls.runNow(
+            ticket, plan.priority, { perform(plan, on: handle, consistency, since: start, readIndex) })
+        {
+            return
+        }
+        calls.enqueue(queueable(ticket, plan, on: handle), plan.priority) { [self] in
+            perform(plan, on: handle, consistency, since: start, readIndex)
+        }
+    }
+
+    private func perform(
+        _ plan: ReadPlan, on handle: RequestHandle, _ consistency: ResponseContext.Consistency,
+        since start: Instant, _ readIndex: Instant.TimeAmount?
+    ) {
         if consistency == .stale, let wanted = plan.freshness.minRevision,
             core.keyspace.revision < wanted
         {
@@ -157,7 +199,7 @@ final class ReadHandler: LoopComponent {
     ) {
         switch render(plan, on: handle, context) {
         case .wait: longPolls.park(handle, .change(plan), until: deadline, plan.traits)
-        case .offload: renderInBackground(plan, on: handle, context, until: deadline, isFinal: false)
+        case .offload: renderInBackground(plan, on: handle, context, until: deadline)
         case let result: deliver(result, to: plan, on: handle)
         }
     }
@@ -165,9 +207,15 @@ final class ReadHandler: LoopComponent {
     /// Sends a read's result to the client. The result must be a response or a stream.
     private func deliver(_ result: ReadResult, to plan: ReadPlan, on handle: RequestHandle) {
         switch result {
-        case .response(let response) where !buffers.mayBuffer(response.body.count, on: handle):
-            let detail = "too many large responses are waiting for their clients (--memory-limit)"
-            responder.reject(handle, .overloaded, plan.traits, detail: detail)
+        case .response(let response) where response.body.count > ResponseMemory.smallBytes:
+            guard let ticket = inFlight.last(on: handle) else { return }
+            if calls.hasMemory(for: ticket, bytes: response.body.count) {
+                return sendLarge(response, of: ticket, on: handle)
+            }
+            // Keeping the response would take the very memory that is missing.
+            calls.awaitMemory(queueable(ticket, plan, on: handle), bytes: response.body.count) { [self] in
+                attempt(plan, on: handle, consistency: consistency(plan.freshness), since: now)
+            }
         case .response(let response): responder.send(handle, response)
         case .stream(let head, let lines):
             permissions.recordVisibleKeys(of: plan, on: handle)
@@ -192,6 +240,11 @@ final class ReadHandler: LoopComponent {
             preconditionFailure(
                 "a read that must wait or be rendered in the background cannot be sent to the client yet")
         }
+    }
+
+    private func sendLarge(_ response: Response, of ticket: Ticket, on handle: RequestHandle) {
+        responder.send(handle, response)
+        calls.trackResponse(of: ticket) { [weak buffers] in buffers?.unsentBytes(of: handle) ?? 0 }
     }
 
     private func bookmarks(_ format: WatchFormat) -> StateBookmarks {
@@ -226,12 +279,12 @@ final class ReadHandler: LoopComponent {
 
     /// Renders the response to a read, filtered by the caller's current permissions.
     private func render(
-        _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, isFinal: Bool = false
+        _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext
     ) -> ReadResult {
         // Passed `inout`, because reading the property would copy the state.
         func render(from node: inout Node) -> ReadResult {
             responder.api.render(
-                read: plan, keyspace: node.replica.keyspace, context: context, isFinal: isFinal)
+                read: plan, keyspace: node.replica.keyspace, context: context)
         }
         guard let known = inFlight.caller(on: handle) else { return render(from: &core.node) }
         // Check the caller's permissions again only if they may have changed since the request arrived, which
@@ -245,52 +298,62 @@ final class ReadHandler: LoopComponent {
         case .key, .history: return render(from: &core.node)
         default:
             return responder.api.render(
-                read: plan, keyspace: permissions.visibleKeyspace(on: handle), context: context,
-                isFinal: isFinal)
+                read: plan, keyspace: permissions.visibleKeyspace(on: handle), context: context)
         }
     }
 
     /// Responds to the reads that waited for the revision history to be complete.
     private func resumeHistoricalReads() {
         guard core.keyspace.isHistoryComplete else { return }
-        for (handle, plan, deadline) in historicalReads where transport.isWaiting(handle) {
-            respond(plan, on: handle, readContext(consistency(plan.freshness)), until: deadline)
-        }
+        let reads = historicalReads
         historicalReads = []
+        for (handle, plan, deadline) in reads where transport.isWaiting(handle) {
+            guard let ticket = inFlight.last(on: handle) else { continue }
+            calls.run(queueable(ticket, plan, on: handle), plan.priority) { [self] in
+                respond(plan, on: handle, readContext(consistency(plan.freshness)), until: deadline)
+            }
+        }
     }
 
     /// Renders a read from the current state on the read thread, so that a large response delays no other
     /// client.
     private func renderInBackground(
-        _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, until deadline: Instant,
-        isFinal: Bool
+        _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, until deadline: Instant
     ) {
         guard core.keyspace.isHistoryComplete || !plan.needsHistory else {
             return historicalReads.append((handle, plan, deadline))
         }
-        var read = LongRead(
-            handle: handle, plan: plan, keyspace: permissions.visibleKeyspace(on: handle), context: context,
-            deadline: deadline, isFinal: isFinal)
-        read.context.isOffloaded = true
-        guard longReads.submit(read) else {
-            return responder.reject(
-                handle, .overloaded, plan.traits, detail: "too many large listings are in progress")
+        guard let ticket = inFlight.last(on: handle) else { return }
+        typealias Work = PoolWork<(result: ReadResult, revision: Revision)>
+        let key: Identity? = plan.identity.map {
+            Identity(
+                plan: $0, principal: ticket.caller?.principal, accessVersion: core.keyspace.access.version,
+                isStale: context.consistency == .stale)
+        }
+        let work: Work = Work(key: key, responseBytes: Work.unknownResponseBytes) {
+            [self, level = context.consistency, explanation = context.explanation] in
+            let keyspace: Keyspace = permissions.visibleKeyspace(on: handle)
+            var context: ResponseContext = readContext(level ?? .stale)
+            context.explanation = explanation
+            context.isOffloaded = true
+            if plan.target.showsTimers { context.timeLeft = core.timeLeft() }
+            return { [api = responder.api, context] in
+                (api.render(read: plan, keyspace: keyspace, context: context), keyspace.revision)
+            }
         }
         permissions.recordVisibleKeys(of: plan, on: handle)
-    }
-
-    /// Handles a response that the read thread has rendered.
-    func finishBackgroundRead(_ result: LongReadResult) {
-        longReads.advance(isWaiting: transport.isWaiting)
-        guard transport.isWaiting(result.handle) else { return }
-        if case .wait = result.response {
-            let plan = result.plan
-            // Forget the recorded visible key ranges, so that the next attempt uses the caller's permissions
-            // at that time.
-            inFlight.last(on: result.handle)?.visibleRanges = nil
-            return longPolls.park(result.handle, .change(plan), until: result.deadline, plan.traits)
+        calls.offload(queueable(ticket, plan, on: handle), work) { [self] result, revision in
+            switch result {
+            case .response(let response): sendLarge(response, of: ticket, on: handle)
+            case .wait:
+                // The next attempt uses the permissions at that time, and sees the changes since the copy.
+                ticket.visibleRanges = nil
+                var next: ReadPlan = plan
+                next.markUnchanged(through: revision)
+                respond(next, on: handle, readContext(consistency(plan.freshness)), until: deadline)
+            default: deliver(result, to: plan, on: handle)
+            }
         }
-        deliver(result.response, to: result.plan, on: result.handle)
     }
 
     /// Handles a long poll that timed out without a change. The "not modified" response is itself a read, so

@@ -33,7 +33,7 @@ final class RequestResumer: EnvironmentAccess {
             queries.attempt(plan, on: handle)
         case .message, .messages, .largeBody: delegates.requests?.resume(request, failure: failure)
         case .continuation(let resume): resume(failure)
-        case .read, .write, .importing, .log, .renewal, .removingMessages, .secret, .proposal, .hashing,
+        case .read, .write, .importing, .log, .renewal, .removingMessages, .proposal, .hashing,
             .background:
             break
         }

@@ -6,6 +6,9 @@ package import NodeServices
 
 /// The native API's frontend: routes each request, describes it to admission, and passes it on.
 package final class RequestRouter: EnvironmentAccess {
+    /// A larger body is parsed after admission, which charges the time to its client.
+    private static let maxEagerBodyBytes: Int = 1 << 10
+
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -47,7 +50,7 @@ package final class RequestRouter: EnvironmentAccess {
             return responder.send(handle, rejection)
         }
         if request.hasPathPrefix("/peer/") { return peers(request, handle) }
-        let isAdmitted: Bool = admission.admitsEveryCall
+        let isAdmitted: Bool = request.body.count <= Self.maxEagerBodyBytes && admission.admitsEveryCall
         let (plan, route) = responder.api.planAndRoute(for: request, defersBody: !isAdmitted)
         let record: InFlightRequest = InFlightRequest(
             audited: .of(request, plan, on: route), connectionInfo: connection, startedAt: now)
@@ -63,7 +66,7 @@ package final class RequestRouter: EnvironmentAccess {
             // A hold that moves to another replica was admitted when it began.
             if origin.hold == nil { record.deferredLimit = request.deferredLimit }
         }
-        if isAdmitted { return dispatch(plan, request, handle) }
+        if isAdmitted { return admission.scheduler.begin(record) { dispatch(plan, request, handle) } }
         admission.admit(
             NativeCall(
                 request: request, plan: plan, route: route, handle: handle, record: record,

@@ -1,5 +1,6 @@
-// Requests that the node has accepted and not yet responded to.
 package import API
+// Requests that the node has accepted and not yet responded to.
+import Admission
 package import HTTPServer
 package import NodeServices
 package import Primitives
@@ -26,14 +27,12 @@ package enum PendingRequest {
     case renewal(RequestHandle, since: Instant)
     /// The removal of inbox messages from the replicated state.
     indirect case removingMessages(MessageRemoval)
-    /// A write for which a password is being hashed.
-    indirect case secret(RequestHandle, SecretPlan)
     /// A large body that is still arriving from a client that may have no valid credentials.
     case largeBody(ConnectionID)
     /// A read index or a password check for admission, another API or another replica. The closure gets
     /// the error, if there is one.
     case continuation((ProblemCode?) -> Void)
-    /// A command of another API, or a password that is hashed for it.
+    /// A command of another API, or a new password that is being hashed.
     case proposal((Result<Outcome, Problem>) -> Void)
     case hashing((Result<Redacted, Problem>) -> Void)
     /// A command that no client waits for.
@@ -57,11 +56,14 @@ package enum PendingRequest {
     /// The progress of an import. It is a class, so that the growing response is never copied.
     package final class ImportState {
         let handle: RequestHandle
+        let ticket: Ticket
         var plan: ImportPlan
         var deadline: Instant
         let requestID: RequestID
 
-        init(handle: RequestHandle, plan: ImportPlan, deadline: Instant, requestID: RequestID) {
+        init(handle: RequestHandle, ticket: Ticket, plan: ImportPlan, deadline: Instant, requestID: RequestID)
+        {
+            self.ticket = ticket
             (self.handle, self.plan) = (handle, plan)
             (self.deadline, self.requestID) = (deadline, requestID)
         }
@@ -71,7 +73,7 @@ package enum PendingRequest {
     /// write's permissions are checked when its command is applied.
     fileprivate var client: (handle: RequestHandle, isCheckedLater: Bool)? {
         switch self {
-        case .write(let handle, _), .secret(let handle, _):
+        case .write(let handle, _):
             (handle, true)
         case .importing(let importing): (importing.handle, true)
         case .removingMessages(let removingMessages): removingMessages.client.map { ($0.handle, true) }
@@ -87,7 +89,6 @@ package enum PendingRequest {
 package struct RequestTable {
     private var byToken: [UInt64: PendingRequest] = [:]
     private var lastToken: UInt64 = 0
-    private var pausedImports: [UInt64] = []
 
     var isEmpty: Bool { byToken.isEmpty }
     var count: Int { byToken.count }
@@ -99,20 +100,6 @@ package struct RequestTable {
     }
 
     package mutating func remove(_ token: UInt64) -> PendingRequest? { byToken.removeValue(forKey: token) }
-
-    var hasPausedImports: Bool { !pausedImports.isEmpty }
-
-    /// Pauses an import until the next event loop iteration.
-    mutating func pause(_ importing: PendingRequest.ImportState) {
-        let token = insert(.importing(importing))
-        pausedImports.append(token)
-    }
-
-    mutating func takePausedImports() -> [PendingRequest.ImportState] {
-        let tokens = pausedImports
-        pausedImports = []
-        return tokens.compactMap { if case .importing(let importing) = remove($0) { importing } else { nil } }
-    }
 
     /// Drops the requests of clients that have lost their permission. Returns the handles of the requests
     /// that were kept because their permissions will be checked again later.

@@ -22,6 +22,7 @@ package final class WriteHandler: LoopComponent {
     private let membershipWaits: MembershipChangeWaits
     private let coordination: CoordinationHandler
     private let heartbeats: HeartbeatHandler
+    private let calls: CallScheduler
     /// Large responses to committed writes, deferred until there is memory to render them. There is at most
     /// one per connection.
     private var deferredResponses:
@@ -41,6 +42,7 @@ package final class WriteHandler: LoopComponent {
         responder = services.responder
         submitter = services.submitter
         explainer = services.explainer
+        calls = services.admission.scheduler
         self.longPolls = longPolls
         self.membershipWaits = membershipWaits
         self.coordination = coordination
@@ -128,11 +130,34 @@ package final class WriteHandler: LoopComponent {
     private func respond(
         to plan: WritePlan, _ outcome: Outcome, _ context: ResponseContext, on handle: RequestHandle
     ) {
+        if case .transaction(let result, _) = outcome,
+            result.listedCount > responder.api.settings.limits.maxInlineKeys
+        {
+            return renderInBackground(plan, outcome, context, on: handle)
+        }
         let response = responder.api.render(write: plan, outcome: outcome, context: context)
         guard response.body.count <= ResponseBuffers.smallOutput || buffers.hasSpareMemory else {
             return deferredResponses.append((handle, plan, outcome, context))
         }
         responder.send(handle, response)
+    }
+
+    private func renderInBackground(
+        _ plan: WritePlan, _ outcome: Outcome, _ context: ResponseContext, on handle: RequestHandle
+    ) {
+        guard let ticket = inFlight[handle] else { return }
+        let detail: String = "the transaction was applied, but the node is too busy to render its response"
+        let call: AnyQueueableCall = AnyQueueableCall(
+            ticket, isOpen: { [transport] in transport.isWaiting(handle) },
+            refuse: { [responder] _ in
+                responder.reject(
+                    handle, .outcomeUnknown, plan.traits, detail: detail, requestID: context.requestID)
+            })
+        let work: PoolWork<Response> = PoolWork(responseBytes: PoolWork<Response>.unknownResponseBytes) {
+            [api = responder.api] in
+            { api.render(write: plan, outcome: outcome, context: context) }
+        }
+        calls.offload(call, work) { [responder] in responder.send(handle, $0) }
     }
 
     var hasDeferredResponses: Bool { !deferredResponses.isEmpty }

@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 package import Diagnostics
 import NodeCore
@@ -154,7 +155,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
         checkMemory()
         // Disconnect clients that have stopped reading. Until the write timeout they would block all large
         // responses, and an unread export would keep overwritten values in memory.
-        if !buffers.hasSpareMemory || usage.memoryPressure != nil {
+        if buffers.memory.takeShortage() || !buffers.hasSpareMemory || usage.memoryPressure != nil {
             transport.dropReaders(stalledFor: .seconds(2))
         }
         diskSpace.check()
@@ -259,13 +260,13 @@ package final class ResourceLimitEnforcer: LoopComponent {
         if isUrgent || now >= usage.nextTrim && (isFreed || isMemoryFull) { trim(state: state) }
         usage.memoryPressure = isMemoryFull ? memoryShortage : nil
         account.condition.isMemoryFull = usage.memoryPressure != nil
-        buffers.limit = usage.budget.responseLimit(using: usage.used - buffers.byteCount)
+        buffers.limit = usage.budget.responseLimit(using: usage.used - buffers.memory.unsentBytes)
     }
 
     private var isMemoryFull: Bool { usage.isFull(state: ledger.total.state) }
 
     /// The memory in use that neither the stores nor unsent responses account for.
-    private var overhead: Int { usage.used - ledger.total.state - buffers.byteCount }
+    private var overhead: Int { usage.used - ledger.total.state - buffers.memory.unsentBytes }
 
     private func trim(state: Int) {
         let start = Clock.now()
@@ -333,7 +334,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
     /// The memory usage at the last check, by category.
     package var memoryBreakdown: MemoryBreakdown {
         var counted = core.node.replica.memoryUsage
-        (counted[.inboxes], counted[.responses]) = (inboxes.byteCount, buffers.byteCount)
+        (counted[.inboxes], counted[.responses]) = (inboxes.byteCount, buffers.memory.unsentBytes)
         counted[.namespaces] = namespaceBytes()
         return MemoryBreakdown(
             counted: counted, used: usage.used, caches: core.keyspace.coordination.budget,

@@ -26,7 +26,7 @@ package struct RefusalResponder {
         switch refusal {
         // An event stream would report these with status 200, and its client would not fail over.
         case .shuttingDown, .outOfService: traits = RequestTraits()
-        case .limited: break
+        case .limited, .overloaded: break
         default: doctor.recordRejection(problem.code, at: environment.now)
         }
         responder.send(

@@ -149,7 +149,10 @@ package final class Responder: LoopComponent {
         addHeaders(to: &head, for: handle)
         transport.limitUnsent(handle, to: ResponseBuffers.largeOutputInKernel)
         if transport.beginStream(handle, head, length: length, isFinite: true) {
-            buffers.add(body, for: handle)
+            let ticket: Ticket =
+                inFlight.last(on: handle) ?? Ticket(client: ClientInfo(transport.connectionInfo(of: handle)))
+            ticket.deadline = .never
+            buffers.add(body, of: ticket, for: handle)
         }
     }
 

@@ -1,3 +1,4 @@
+import Admission
 import NodeServices
 import Primitives
 
@@ -5,12 +6,22 @@ import Primitives
 package final class ResponseBuffers: LoopComponent {
     package let environment: NodeEnvironment
     private let transport: any ClientTransport
+    private let scheduler: CallScheduler
+    let memory: ResponseMemory
+    private var tickets: [RequestHandle: Ticket] = [:]
+    /// The bodies whose next chunk waits for its turn.
+    private var queued: Set<RequestHandle> = []
     /// Large response bodies that are being sent.
     private var bodies: [RequestHandle: ChunkedBody] = [:]
     /// The maximum bytes that unsent responses may use. It is adjusted as the free memory changes.
-    package var limit = Int.max
+    package var limit: Int {
+        get { memory.limit }
+        set { memory.limit = newValue }
+    }
 
-    init(environment: NodeEnvironment, transport: any ClientTransport) {
+    init(environment: NodeEnvironment, transport: any ClientTransport, scheduler: CallScheduler) {
+        self.scheduler = scheduler
+        memory = scheduler.node.responses
         self.environment = environment
         self.transport = transport
     }
@@ -19,15 +30,29 @@ package final class ResponseBuffers: LoopComponent {
         scheduler.addDeadline { [self] in hasReadyBody ? .zero : .never }
         scheduler.on(.deliver) { [self] in sendNextParts() }
         scheduler.onRequestClosed { [self] in
-            if bodies.removeValue(forKey: $0) != nil { updateAccount() }
+            if bodies[$0] != nil {
+                remove($0)
+                updateAccount()
+            }
         }
     }
 
     package var isEmpty: Bool { bodies.isEmpty }
 
-    func add(_ body: ChunkedBody.Source, for handle: RequestHandle) {
+    func add(_ body: ChunkedBody.Source, of ticket: Ticket, for handle: RequestHandle) {
         bodies[handle] = ChunkedBody(body)
+        tickets[handle] = ticket
         updateAccount()
+    }
+
+    private func remove(_ handle: RequestHandle) {
+        bodies[handle] = nil
+        tickets[handle] = nil
+        queued.remove(handle)
+    }
+
+    func unsentBytes(of handle: RequestHandle) -> Int {
+        transport.outputCount(of: handle) + (bodies[handle]?.byteCount ?? 0)
     }
 
     private func updateAccount() { account.responseBytes = bodies.values.reduce(0) { $0 + $1.byteCount } }
@@ -39,9 +64,9 @@ package final class ResponseBuffers: LoopComponent {
     /// for responses that cannot be postponed and would otherwise be rejected.
     var hasSpareMemory: Bool { fits(limit / 4 * 3) }
 
-    private func fits(_ limit: Int) -> Bool { byteCount < limit }
+    private func fits(_ limit: Int) -> Bool { memory.unsentBytes < limit }
 
-    static var smallOutput: Int { 4 << 10 }
+    static var smallOutput: Int { ResponseMemory.smallBytes }
 
     /// Whether more output may be buffered for a connection. A small amount is always allowed, so that small
     /// reads keep working.
@@ -53,21 +78,42 @@ package final class ResponseBuffers: LoopComponent {
     private func sendNextParts() {
         guard !bodies.isEmpty else { return }
         for handle in bodies.keys.sorted(by: { $0.slot < $1.slot }) where isReady(handle) {
-            let before: Int = bodies[handle]?.byteCount ?? 0
-            defer { account.responseBytes += (bodies[handle]?.byteCount ?? 0) - before }
-            guard let part = bodies[handle]?.next() else {
-                bodies[handle] = nil
-                transport.endStream(handle)
+            guard let ticket = tickets[handle], let body = bodies[handle] else { continue }
+            if !body.isSlow, scheduler.runNow(ticket, .bulk, { sendNextPart(of: handle) }) { continue }
+            // A response that has begun is never shed. Its chunk is queued again instead.
+            let call: AnyQueueableCall = AnyQueueableCall(
+                ticket, isOpen: { [self] in queued.contains(handle) },
+                refuse: { [self] _ in queued.remove(handle) })
+            queued.insert(handle)
+            guard body.isSlow else {
+                scheduler.enqueue(call, .bulk) { [self] in
+                    queued.remove(handle)
+                    if isReady(handle) { sendNextPart(of: handle) }
+                }
                 continue
             }
-            if transport.write(handle, part) { continue }
-            // The chunk did not fit beside the data already queued, which can happen with a large value. Keep
-            // it for a later attempt.
-            if transport.isWaiting(handle) {
-                bodies[handle]?.putBack(part)
-            } else {
-                bodies[handle] = nil
+            scheduler.offload(call, PoolWork { { body.withNextChunkRendered() } }) { [self] rendered in
+                queued.remove(handle)
+                bodies[handle] = rendered
+                updateAccount()
             }
+        }
+    }
+
+    private func sendNextPart(of handle: RequestHandle) {
+        let before: Int = bodies[handle]?.byteCount ?? 0
+        defer { account.responseBytes += (bodies[handle]?.byteCount ?? 0) - before }
+        guard let part = bodies[handle]?.next() else {
+            remove(handle)
+            return transport.endStream(handle)
+        }
+        if transport.write(handle, part) { return }
+        // The chunk did not fit beside the data already queued, which can happen with a large value. Keep
+        // it for a later attempt.
+        if transport.isWaiting(handle) {
+            bodies[handle]?.putBack(part)
+        } else {
+            remove(handle)
         }
     }
 
@@ -75,7 +121,7 @@ package final class ResponseBuffers: LoopComponent {
     private var hasReadyBody: Bool { !bodies.isEmpty && bodies.keys.contains { isReady($0) } }
 
     private func isReady(_ handle: RequestHandle) -> Bool {
-        guard let body = bodies[handle] else { return false }
+        guard let body = bodies[handle], !queued.contains(handle) else { return false }
         let unsent = transport.outputCount(of: handle)
         guard body.pendingChunk == nil ? unsent < Self.streamBuffer : unsent == 0 else { return false }
         return !body.needsMemory || hasSpareMemory

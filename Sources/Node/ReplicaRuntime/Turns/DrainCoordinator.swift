@@ -80,7 +80,6 @@ package final class DrainCoordinator: LoopComponent {
                 responder.reject(handle, .shuttingDown, plan.traits)
             case .message(let handle, let plan): responder.reject(handle, .shuttingDown, plan.traits)
             case .messages(let handle, _, let traits): responder.reject(handle, .shuttingDown, traits)
-            case .secret(let handle, let plan): responder.reject(handle, .shuttingDown, plan.traits)
             case .continuation(let resume): resume(.shuttingDown)
             case .proposal(let completion): completion(.failure(Problem(.outcomeUnknown)))
             case .hashing(let completion): completion(.failure(Problem(.shuttingDown)))

@@ -1,3 +1,4 @@
+import Admission
 import Consensus
 import NodeCore
 import NodeSettings
@@ -11,9 +12,9 @@ package final class InputRouter: EnvironmentAccess {
     private let core: ReplicaCore
     private let metrics: NodeMetrics
     private let doctor: Doctor
+    private let writes: WriteWindow
     private let waiters: Waiters
     private let explainer: WriteExplainer
-    private let reads: ReadHandler
     private let resources: ResourceLimitEnforcer
     private let backups: BackupCoordinator
     private let downloads: BackupDownloads
@@ -32,9 +33,9 @@ package final class InputRouter: EnvironmentAccess {
         core = services.core
         metrics = services.metrics
         doctor = services.doctor
+        writes = services.admission.scheduler.writes
         waiters = services.waiters
         explainer = services.explainer
-        reads = replica.reads
         resources = operations.resources
         backups = operations.backups
         downloads = operations.downloads
@@ -57,7 +58,6 @@ package final class InputRouter: EnvironmentAccess {
         case .chunksProcessed(let count): snapshots.adjustQueuedParts(-count)
         case .fatal(let reason): environment.failure = reason
         case .peer(let report): peerRouter.route(report)
-        case .read(let result): reads.finishBackgroundRead(result)
         case .backup(let report): downloads.handleReport(report, onDamage: handleCheckpoint)
         case .scheduledBackup(let position, let failure): backups.recordFullBackup(position, failure)
         case .incrementalBackup(let last, let failure): backups.recordIncremental(upTo: last, failure)
@@ -70,6 +70,7 @@ package final class InputRouter: EnvironmentAccess {
         switch event {
         case .persisted(let sequence, _):
             metrics.recordSync(took)
+            writes.syncTime = took
             doctor.recordSync(took, at: now)
             explainer.recordDurable(sequence)
         case .inspected(IncrementalScheduler.token, let entries): backups.appendEntries(entries)

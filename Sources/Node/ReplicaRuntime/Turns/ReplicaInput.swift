@@ -20,8 +20,6 @@ package enum ReplicaInput: Sendable {
     case peer(PeerReport)
     /// HTTP and TCP health checks have ended.
     case probes([ProbeReport], epoch: UInt64)
-    /// A large response has been rendered.
-    case read(LongReadResult)
     /// A backup was read for a client.
     case backup(BackupReport)
     /// A scheduled backup has started, finished or failed.

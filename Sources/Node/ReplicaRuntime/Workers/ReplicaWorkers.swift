@@ -15,13 +15,12 @@ package struct ReplicaQueues {
     package let mailbox: Mailbox<ReplicaInput>
     let disk: WorkQueue<LogCommand> = WorkQueue(capacity: ReplicaQueues.capacity)
     let checkpoints: WorkQueue<CheckpointCommand> = WorkQueue(capacity: 4_096)
-    let longReads: WorkQueue<LongRead?> = WorkQueue(capacity: 2)  // One read, and the signal to stop.
     let backups: WorkQueue<BackupCommand> = WorkQueue(capacity: 256)
 
     package init() throws(SystemError) { mailbox = try Mailbox(capacity: ReplicaQueues.capacity) }
 }
 
-/// The workers that do one replica's disk I/O and render its large responses.
+/// The workers that do one replica's disk I/O.
 package final class ReplicaWorkers {
     private let queues: ReplicaQueues
     private let handles: [WorkerHandle]
@@ -33,7 +32,6 @@ package final class ReplicaWorkers {
         services: RequestServices
     ) {
         let environment: NodeEnvironment = services.environment
-        let api: HTTPAPI = services.responder.api
         let diskDelay: InjectedDiskDelay? = services.shared.faultControl?.diskDelay
         let queues: ReplicaQueues = services.queues
         let pools: NodeWorkers = services.shared.workers
@@ -48,10 +46,7 @@ package final class ReplicaWorkers {
                     store: store, cluster: environment.memberList.cluster, inbox: queues.checkpoints,
                     reports: reports, memory: environment.memoryBudget.forSecondState),
                 reading: queues.checkpoints),
-            pools.reads.start(
-                LongReadWorker(api: api, inbox: queues.longReads, reports: reports), reading: queues.longReads
-            ),
-            pools.reads.start(
+            pools.downloads.start(
                 BackupWorker(
                     store: store, inbox: queues.backups, reports: reports, uploads: services.uploads),
                 reading: queues.backups),
@@ -72,7 +67,6 @@ package final class ReplicaWorkers {
         isStopping = true
         queues.checkpoints.deliver(.stop)
         queues.disk.deliver(.stop)
-        queues.longReads.deliver(nil)
         queues.backups.deliver(.stop)
     }
 

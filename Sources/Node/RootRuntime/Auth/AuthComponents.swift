@@ -9,11 +9,9 @@ struct AuthComponents {
     let auditEndpoint: AuditEndpoint
 
     init(services: RequestServices, replica: HostedReplica, process: ProcessResources) {
-        passwords = PasswordVerifier(
-            core: services.core, cache: process.shared.passwords, queue: process.passwordQueue)
+        passwords = PasswordVerifier(services: services)
         issuer = CredentialIssuer(
-            services: services, passwords: passwords, passwordQueue: process.passwordQueue,
-            writes: replica.writes)
+            services: services, passwords: passwords, writes: replica.writes)
         largeBodies = LargeBodyScreen(services: services, http: process.http)
         auditEndpoint = AuditEndpoint(services: services, streamer: replica.streamer)
     }

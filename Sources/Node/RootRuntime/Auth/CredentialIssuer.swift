@@ -1,4 +1,5 @@
 import API
+import Admission
 import Cryptography
 import NodeServices
 import NodeSettings
@@ -14,13 +15,11 @@ final class CredentialIssuer: EnvironmentAccess {
     private let transport: any ClientTransport
     private let inFlight: InFlightRequests
     private let passwords: PasswordVerifier
-    private let passwordQueue: Mailbox<PasswordJob?>
     private let responder: Responder
     private let writes: WriteHandler
 
     init(
-        services: RequestServices, passwords: PasswordVerifier, passwordQueue: Mailbox<PasswordJob?>,
-        writes: WriteHandler
+        services: RequestServices, passwords: PasswordVerifier, writes: WriteHandler
     ) {
         environment = services.environment
         core = services.core
@@ -28,7 +27,6 @@ final class CredentialIssuer: EnvironmentAccess {
         inFlight = services.inFlight
         self.passwords = passwords
         responder = services.responder
-        self.passwordQueue = passwordQueue
         self.writes = writes
     }
 
@@ -48,25 +46,15 @@ final class CredentialIssuer: EnvironmentAccess {
             )
         }
         guard let password = plan.password else { return commit(plan, nil, on: handle) }
-        let ticket = core.pending.insert(.secret(handle, plan))
-        guard !passwordQueue.post(PasswordJob(ticket: ticket, password: password, storedHash: nil)) else {
-            return
-        }
-        _ = core.pending.remove(ticket)
-        responder.reject(handle, .rateLimited, plan.traits, detail: "too many passwords are being checked")
-    }
-
-    /// Continues the request that waits for a result of the password thread.
-    func finishHashing(_ result: PasswordResult) {
-        if let warning = result.warning { report(.warning(warning)) }
-        guard !passwords.finish(result) else { return }
-        switch core.pending.remove(result.ticket) {
-        case .hashing(let completion)?:
-            completion(result.hash.map { .success($0) } ?? .failure(Problem(.memoryFull)))
-        case .secret(let handle, let plan)? where transport.isWaiting(handle):
-            guard let hash = result.hash else { return responder.reject(handle, .memoryFull, plan.traits) }
-            commit(plan, hash, on: handle)
-        default: break
+        let ticket: Ticket = Ticket(client: ClientInfo(transport.connectionInfo(of: handle)))
+        ticket.caller = inFlight.caller(on: handle)
+        passwords.hash(password, for: ticket) { [weak self] result in
+            guard let self, transport.isWaiting(handle) else { return }
+            switch result {
+            case .success(let hash): commit(plan, hash, on: handle)
+            case .failure(let problem):
+                responder.reject(handle, problem.code, plan.traits, detail: problem.detail)
+            }
         }
     }
 

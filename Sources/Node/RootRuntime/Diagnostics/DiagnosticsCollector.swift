@@ -1,4 +1,5 @@
 import API
+import Admission
 import Consensus
 package import Diagnostics
 import FaultInjection
@@ -20,6 +21,7 @@ package final class DiagnosticsCollector: LoopComponent {
     private let faultControl: FaultControl?
     private let lagTracker: ReplicaLagTracker
     private let sources: Sources
+    private let load: LoadMonitor
     package var namespaceChecks: () -> [any DiagnosticCheck] = { [] }
     /// Measurements that other components own.
     struct Sources {
@@ -41,6 +43,7 @@ package final class DiagnosticsCollector: LoopComponent {
         datagrams = services.datagrams
         faultControl = services.shared.faultControl
         lagTracker = services.lagTracker
+        load = services.shared.scheduler.monitor
         self.sources = sources
     }
 
@@ -97,12 +100,35 @@ package final class DiagnosticsCollector: LoopComponent {
                 changes: doctor.leaderChanges.map { now - $0 },
                 causes: Dictionary(grouping: causes) { $0 }.mapValues(\.count)),
         ]
+        if let episode = load.overload { stats.append(overloadStats(episode)) }
         if let healthChecks = doctor.healthChecks { stats.append(healthChecks) }
         if let missingVote = core.missingVote { stats.append(ReplicaStats.withoutVote(missingVote)) }
         if let active = faultControl?.table.faults, !active.isEmpty {
             stats.append(FaultStats(active.map { memberList.describe($0.fault.kind) }))
         }
         return stats + lagStats()
+    }
+
+    private func overloadStats(_ episode: LoadMonitor.Episode) -> OverloadStats {
+        let namespace: String = episode.source.namespace
+        var stats: OverloadStats =
+            switch episode.source.source {
+            case .user(let name): OverloadStats(namespace: namespace, user: name, address: nil)
+            case .address(let address): OverloadStats(namespace: namespace, user: nil, address: address)
+            }
+        stats.prefix = episode.prefix.map { String(decoding: $0, as: UTF8.self) }
+        stats.rejected = episode.rejected
+        stats.longestWait = episode.longestWait
+        let all: [String: RateLimits] = core.keyspace.access.limits
+        var current: RateLimits? = all[RateLimits.defaultUser]
+        if case .user(let name) = episode.source.source { current = all[name] ?? current }
+        stats.limits = [
+            ("requests", min(episode.suggestedRate, current?.requests ?? .max)), ("bytes", current?.bytes),
+            ("connections", current?.connections), ("watches", current?.watches),
+            ("waiters", current?.waiters),
+        ]
+        stats.age = now - episode.start
+        return stats
     }
 
     /// Returns checks for the lagging replicas. Only the leader reports them, and not right after its
@@ -129,7 +155,8 @@ package final class DiagnosticsCollector: LoopComponent {
         let view = datagrams.membership.view(at: now)
         var stats: [any DiagnosticCheck] = doctor.lookups.filter { memberList.member($0.key) != nil }.map(
             \.value)
-        if let pause = doctor.pause {
+        // An overloaded node is late because it is busy, not because it was paused.
+        if let pause = doctor.pause, load.overload == nil {
             stats.append(PauseStats(length: pause.length, ended: now - pause.ended))
         }
         for member in view.members {

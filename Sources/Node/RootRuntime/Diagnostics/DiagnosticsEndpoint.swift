@@ -114,7 +114,10 @@ final class DiagnosticsEndpoint: LoopComponent {
         }
         var json = JSONWriter()
         json.beginObject()
-        var report = Report(of: configuration.name, collector.diagnose().local)
+        // Earlier releases would show the clients to every reader.
+        let findings: [Finding] = collector.diagnose().local
+        let isUpgraded: Bool = core.keyspace.agreedLevel >= .outageGrace
+        var report = Report(of: configuration.name, isUpgraded ? findings : findings.map(\.withoutClients))
         report.hasClusterKey = !configuration.clusterKeys.isEmpty
         report.write(to: &json)
         position.write(to: &json)
@@ -177,7 +180,8 @@ final class DiagnosticsEndpoint: LoopComponent {
                 permissions.servesData && permissions.allows($0.need, on: handle)
             }.flatMap(
                 \.findings)
-            var report = Report(of: configuration.name, own + shared, unknown: unknown)
+            let visible: [Finding] = permissions.seesAllClients(on: handle) ? own : own.map(\.withoutClients)
+            var report = Report(of: configuration.name, visible + shared, unknown: unknown)
             report.memory = self.memoryBreakdown().categories.map {
                 .init($0.name, .integer(Int64($0.bytes)))
             }

@@ -65,6 +65,13 @@ public struct AuditedRequest: Sendable {
 
     /// The number of bytes that this value retains.
     public var byteCount: Int { path.count + query.count + details.byteCount }
+
+    /// The key in the path, or the first one in the body of a transaction.
+    package var firstKey: [UInt8]? {
+        let prefix: String.UTF8View = "/kv/".utf8
+        if path.starts(with: prefix) { return PercentEncoding.decode(path.dropFirst(prefix.count)) }
+        return route?.entry.pattern == "/txn" ? details.names.first : nil
+    }
 }
 
 /// The audit record of a mutating or rejected request.

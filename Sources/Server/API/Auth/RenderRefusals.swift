@@ -20,6 +20,7 @@ extension HTTPAPI {
                 (error as? Problem)?.code ?? .noLeader,
                 "this node serves no data until it has caught up with a leader after its start")
         case .tooManyWaiting: Problem(.overloaded, "too many requests wait for this node to catch up")
+        case .overloaded(let overload): Problem(.overloaded, overload.explanation)
         case .unauthenticated(let failure): problem(failure)
         case .passwordUnchecked(let error): error as? Problem ?? Problem(.overloaded)
         case .denied(let rejection): problem(rejection)

@@ -34,6 +34,7 @@ extension HTTPAPI {
         case .verify:
             preconditionFailure(
                 "the response to GET /verify must be rendered after the members' digests have been collected")
+        case .top: preconditionFailure("the load is rendered from the scheduler's flows")
         case .doctor, .stopCheck:
             preconditionFailure("the report is rendered after the peers have been queried")
         case .snapshot:

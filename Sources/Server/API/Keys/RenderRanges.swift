@@ -10,7 +10,8 @@ extension HTTPAPI {
         _ query: RangeQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext,
         canWait: Bool
     ) -> ReadResult {
-        if let after = query.after, !hasChanged(query.range, after: after, keyspace: keyspace) {
+        guard let isChanged = hasChanged(query, keyspace, context) else { return .offload }
+        if !isChanged {
             if canWait { return .wait }
             var response = HTTP.Response(status: 304)
             addStandardHeaders(to: &response, revision: keyspace.revision, traits: traits, context: context)
@@ -47,15 +48,26 @@ extension HTTPAPI {
         }
     }
 
-    /// Whether any key of the range was written or deleted after the revision.
-    private func hasChanged(_ range: KeyRange, after: Revision, keyspace: borrowing Keyspace) -> Bool {
-        var found = false
-        let result = keyspace.changes(since: after) { change in
-            found = change.row.hasKeyIn(range)
+    /// Whether a key of the range was written or deleted after the client's revision; nil if finding out
+    /// takes too long for the event loop.
+    private func hasChanged(_ query: RangeQuery, _ keyspace: borrowing Keyspace, _ context: ResponseContext)
+        -> Bool?
+    {
+        guard let after = query.after else { return true }
+        guard after < keyspace.revision else { return false }
+        // If the revisions since `after` were compacted, assume a change rather than risk missing one.
+        guard keyspace.readError(at: after) == nil else { return true }
+        let changes: Int = (try? keyspace.changeIndices(from: after.next).get().count) ?? 0
+        let keys: Int =
+            keyspace.countKeys(in: query.range, upTo: changes)
+            + keyspace.countTombstones(in: query.range, upTo: changes)
+        guard context.isOffloaded || min(keys, changes) <= settings.limits.maxInlineKeys else { return nil }
+        if keys < changes, keyspace.isHistoryComplete { return keyspace.lastChange(in: query.range) > after }
+        var found: Bool = false
+        _ = keyspace.changes(since: after) { change in
+            found = change.row.hasKeyIn(query.range)
             return !found
         }
-        // If the revisions since `after` were compacted, assume a change rather than risk missing one.
-        if case .failure = result { return after < keyspace.revision }
         return found
     }
 
@@ -187,6 +199,9 @@ public struct RangeLines: Sendable {
         self.since = since
         self.withValues = withValues
     }
+
+    /// Whether the next chunk may take long, because a read of the past skips any number of keys.
+    package var isSlow: Bool { !isDone && revision.map { $0 < keyspace.revision } == true }
 
     /// Returns the next chunk of about `bytes` bytes, or nil at the end. A chunk is empty if none of the
     /// scanned keys matched.

@@ -53,6 +53,10 @@ extension HTTPAPI {
         case .history(let query):
             return render(query, keyspace: keyspace, traits: plan.traits, context: context)
         case .transaction(let transaction):
+            let limit: Int = settings.limits.maxInlineKeys
+            guard context.isOffloaded || keyspace.countKeys(transaction, upTo: limit) <= limit else {
+                return .offload
+            }
             return .response(
                 render(transaction, keyspace: keyspace, traits: plan.traits, context: context))
         case .request(let name, let shown):

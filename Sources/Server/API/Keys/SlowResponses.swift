@@ -1,5 +1,6 @@
 // Detects responses that are too slow to render on the event loop and must be rendered on another thread.
 
+package import Admission
 import Primitives
 import Store
 
@@ -42,8 +43,54 @@ extension HTTPAPI {
     ) -> Bool {
         let countsPast = query.content == .count && query.revision != nil
         let scansWholeRange = query.sort != .key || query.since != nil || countsPast
-        guard scansWholeRange, !context.isOffloaded else { return false }
-        guard case .success(let count) = keyspace.countKeys(in: query.range) else { return false }
-        return count > settings.limits.maxInlineKeys
+        guard !context.isOffloaded, scansWholeRange || query.revision != nil else { return false }
+        let limit: Int = settings.limits.maxInlineKeys
+        let keys: Int = keyspace.countKeys(in: query.range, upTo: limit)
+        guard let revision = query.revision, revision < keyspace.revision else {
+            return scansWholeRange && keys > limit
+        }
+        // A read of the past also skips deleted keys, and those that were created since.
+        let changes: Int = (try? keyspace.changeIndices(from: revision.next).get().count) ?? 0
+        return (scansWholeRange ? keys : min(keys, changes))
+            + keyspace.countTombstones(in: query.range, upTo: limit) > limit
+    }
+}
+
+extension ReadPlan {
+    private struct ListIdentity: Hashable {
+        let link: PageLink
+        let after: Revision?
+        let waits: Bool
+        let maxBytes: Int
+        let flags: UInt8
+        let origin: String?
+    }
+
+    /// Equal for lists that have the same response in the same state; nil for other reads.
+    package var identity: AnyHashable? {
+        guard case .range(let query) = target, at == nil, !traits.flags.contains(.explain) else { return nil }
+        return ListIdentity(
+            link: query.link, after: query.after, waits: wait != nil, maxBytes: query.maxBytes,
+            flags: traits.flags.rawValue, origin: traits.allowedOrigin)
+    }
+
+    package var priority: Priority {
+        switch target {
+        case .range, .history, .difference: .bulk
+        default: .ordinary
+        }
+    }
+}
+
+extension TransactionOutcome {
+    /// The number of keys that the transaction's lists have returned.
+    package var listedCount: Int {
+        results.reduce(0) { count, result in
+            switch result {
+            case .items(let items, _): count + items.count
+            case .transaction(let nested): count + nested.listedCount
+            case .wrote, .item: count
+            }
+        }
     }
 }

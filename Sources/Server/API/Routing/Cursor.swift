@@ -121,7 +121,7 @@ extension RangeQuery {
 }
 
 /// Builds the link to the next page from the request's path and query and a new cursor.
-struct PageLink: Sendable {
+struct PageLink: Sendable, Hashable {
     private let path: [UInt8]
     private let query: [UInt8]
 

@@ -80,7 +80,7 @@ public struct HTTPAPI: Sendable {
         /// Listings with more bytes than this are rendered off the event loop.
         public var maxInlineBytes = 512 << 10
         /// Listings that scan more keys than this are rendered off the event loop.
-        public var maxInlineKeys = 10_000
+        public var maxInlineKeys = 4_096
         /// The longest body of a message between nodes, in bytes.
         public var messageBytes = 64 << 10
         /// The maximum number of messages in one request.

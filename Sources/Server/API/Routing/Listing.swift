@@ -104,30 +104,23 @@ struct Listing {
                 """
             ).with("errors", .errors([.init(field: "sort", message: "the range has too many keys")]))
         }
-        let sorted = Self.sorted(found, by: query.sort, descending: query.descending)
         var start = 0
-        if case .offset(let offset)? = query.position?.anchor { start = min(offset, sorted.count) }
-        rows = Array(sorted[start...].prefix(limit))
-        if start + rows.count < sorted.count { next = .offset(start + rows.count) }
+        if case .offset(let offset)? = query.position?.anchor { start = min(offset, found.count) }
+        var order: RangeRead = RangeRead(query.range)
+        order.sortTarget = Self.target(of: query.sort)
+        order.isDescending = query.descending
+        order.limit = start + min(limit, found.count)
+        rows = Array(order.sorted(found).dropFirst(start))
+        if start + rows.count < found.count { next = .offset(start + rows.count) }
     }
 
-    /// Sorts rows that are in key order. The sort is stable.
-    private static func sorted(_ rows: [Row], by sort: RangeQuery.Sort, descending: Bool) -> [Row] {
-        func ordered<Value>(_ value: (Row) -> Value, _ less: (Value, Value) -> Bool) -> [Row] {
-            let keyed = rows.enumerated().map { (place: $0.offset, value: value($0.element)) }
-            let order = keyed.sorted { a, b in
-                if less(a.value, b.value) { return !descending }
-                if less(b.value, a.value) { return descending }
-                return a.place < b.place
-            }
-            return order.map { rows[$0.place] }
-        }
+    private static func target(of sort: RangeQuery.Sort) -> RangeRead.SortTarget {
         switch sort {
-        case .key: return descending ? rows.reversed() : rows
-        case .revision: return ordered(\.modRevision, <)
-        case .create: return ordered(\.createRevision, <)
-        case .version: return ordered(\.version, <)
-        case .value: return ordered(\.value) { $0.lexicographicallyPrecedes($1) }
+        case .key: .key
+        case .revision: .modRevision
+        case .create: .createRevision
+        case .version: .version
+        case .value: .value
         }
     }
 }

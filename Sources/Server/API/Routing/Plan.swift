@@ -359,6 +359,8 @@ public struct LocalPlan: Sendable {
         case doctor, verify
         /// Whether the member of this name may be stopped.
         case stopCheck(String)
+        /// The sources of the node's load.
+        case top(TopQuery)
         /// The cluster as a whole.
         case cluster
         /// All members.

@@ -37,7 +37,7 @@ extension LocalPlan.View {
         case .state, .gossip, .detector, .doctor, .cluster, .members, .member, .leader, .raft, .raftLog,
             .transitions, .probe, .health, .metrics, .metricsHistory, .participantState, .clock(.read),
             .clock(.now),
-            .clock(.skew), .stopCheck, .backup(.list), .backup(.fetch(.some, _)):
+            .clock(.skew), .stopCheck, .top, .backup(.list), .backup(.fetch(.some, _)):
             false
         // Reading an inbox has a side effect even if it acknowledges nothing: it increments the messages'
         // delivery counts.
@@ -54,7 +54,7 @@ extension LocalPlan.View {
             .clock(.skew):
             true
         case .raftLog, .participantState, .backup, .inbox, .acknowledge, .publishState, .step, .snapshot,
-            .clock(.tick), .clock(.observe), .stopCheck:
+            .clock(.tick), .clock(.observe), .stopCheck, .top:
             false
         }
     }

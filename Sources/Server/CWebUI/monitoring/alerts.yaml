@@ -297,6 +297,14 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value }} open file descriptors, over 80 % of its limit."
           impact: New connections will soon be rejected.
           action: Raise the limit (LimitNOFILE= in the service unit), or spread the clients over all nodes.
+      - alert: ParleyOverloaded
+        expr: parley_overloaded == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded{{ with $labels.source }} by {{ . }}{{ end }}."
+          impact: The requests of the heaviest client wait or are rejected. Other clients keep their share.
+          action: Run `parley doctor`, which names the client and the `parley limit set` command for it.
       - alert: ParleyStandsStill
         expr: 60 * rate(parley_late_seconds_total[5m]) > 2
         for: 5m

@@ -9,6 +9,7 @@ const sections = {
     Cluster: {
         overview: ["Overview", "cluster"],
         metrics: ["Metrics"],
+        load: ["Load"],
         members: ["Members", "cluster"],
         namespaces: ["Namespaces", "cluster"],
         placement: ["Placement", "cluster"],

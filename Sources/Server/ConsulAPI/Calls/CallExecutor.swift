@@ -8,18 +8,17 @@ final class CallExecutor {
     /// A larger response is rendered on another thread.
     static let maxInlineBytes = 256 << 10
     /// A response up to this size is sent even if memory is short.
-    static let smallResponseBytes = 4 << 10
+    static let smallResponseBytes: Int = ResponseMemory.smallBytes
 
     let backend: any ConsulBackend
     let admission: AdmissionControl
-    /// The slow jobs that have not started. They run one at a time, so that each knows the free memory.
-    private var slowJobs: [(call: ConsulCall, start: () -> Void)] = []
-    private var isSlowJobRunning = false
 
     init(_ backend: any ConsulBackend, _ admission: AdmissionControl) {
         self.backend = backend
         self.admission = admission
     }
+
+    var scheduler: CallScheduler { admission.scheduler }
 
     /// Runs `body` if the caller has the permissions, and otherwise fails the call.
     func authorize(_ call: ConsulCall, _ required: [RequiredPermission], then body: @escaping () -> Void) {
@@ -37,8 +36,12 @@ final class CallExecutor {
 
     /// Runs `body` once the local state is current.
     func catchUp(_ call: ConsulCall, then body: @escaping () -> Void) {
-        backend.readIndex { error in
-            if let error { call.fail(error) } else if !call.isFinished { body() }
+        backend.readIndex { [scheduler] error in
+            if let error {
+                call.fail(error)
+            } else if !call.isFinished {
+                scheduler.run(call, .ordinary, body)
+            }
         }
     }
 
@@ -66,37 +69,25 @@ final class CallExecutor {
     }
 
     /// The size of the largest response that fits in memory, where it exists twice while it is queued.
-    var maxResponseBytes: Int { max(Self.smallResponseBytes, backend.responseBudget / 2) }
+    var maxResponseBytes: Int { max(Self.smallResponseBytes, scheduler.node.responses.limit / 2) }
 
     /// Runs `work` on another thread, with the caller's view of the state and ``maxResponseBytes``.
-    /// `isNeeded` is asked when the job's turn has come. The call fails with `refusal` if the queue is full.
+    /// `isNeeded` is asked when the job's turn has come. Jobs with an equal `key` share their result. A call
+    /// that is shed fails with `refusal`, if there is one.
     func offload<Value: Sendable>(
-        _ call: ConsulCall, _ work: @escaping @Sendable (Keyspace, Int) -> Value,
-        refusal: ConsulError = .rateLimited,
-        isNeeded: @escaping () -> Bool = { true }, then body: @escaping (Value) -> Void
+        _ call: ConsulCall, _ work: @escaping @Sendable (Keyspace, Int) -> Value, key: AnyHashable? = nil,
+        refusal: ConsulError? = nil, isNeeded: @escaping () -> Bool = { true },
+        then body: @escaping (Value) -> Void
     ) {
-        let start = { [unowned self] in
-            guard isNeeded() else { return }
-            let (keyspace, maxBytes) = (keyspace(for: call), maxResponseBytes)
-            isSlowJobRunning = backend.offload({ work(keyspace, maxBytes) }) { [weak self] value in
-                guard let self else { return }
-                isSlowJobRunning = false
-                if !call.isFinished { body(value) }
-                startSlowJob()
-            }
-            if !isSlowJobRunning { call.fail(refusal) }
+        let waiting: AnyQueueableCall = AnyQueueableCall(
+            call, isOpen: { call.isOpen }, refuse: { refusal.map(call.fail) ?? call.refuse($0) })
+        let job: PoolWork<Value> = PoolWork(key: key, responseBytes: PoolWork<Value>.unknownResponseBytes) {
+            [self] in
+            guard isNeeded() else { return nil }
+            let keyspace: Keyspace = keyspace(for: call)
+            let maxBytes: Int = maxResponseBytes
+            return { work(keyspace, maxBytes) }
         }
-        // The request bodies of clients that have left must not accumulate.
-        if !call.request.body.isEmpty { slowJobs.removeAll { $0.call.isFinished } }
-        guard slowJobs.count < BlockingQueries.maxCount else { return call.fail(refusal) }
-        slowJobs.append((call, start))
-        startSlowJob()
-    }
-
-    private func startSlowJob() {
-        while !isSlowJobRunning, !slowJobs.isEmpty {
-            let job = slowJobs.removeFirst()
-            if !job.call.isFinished { job.start() }
-        }
+        scheduler.offload(waiting, job, then: body)
     }
 }

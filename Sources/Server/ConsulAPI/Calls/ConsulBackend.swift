@@ -20,8 +20,6 @@ package protocol ConsulBackend: AnyObject {
     var members: [ConsulMember] { get }
     /// Whether a leader is known, and the milliseconds since the replica was last known to be up to date.
     var leaderContact: (isKnown: Bool, age: Int64) { get }
-    /// How many bytes a further response may take.
-    var responseBudget: Int { get }
 
     /// Returns a key's current version. It is cheaper than a copy of ``keyspace``.
     func row(_ key: [UInt8]) -> Row?
@@ -30,7 +28,5 @@ package protocol ConsulBackend: AnyObject {
         then: @escaping (Result<Outcome, ConsulError>) -> Void)
     /// Waits until the replica has applied everything that was committed before the call.
     func readIndex(then: @escaping (ConsulError?) -> Void)
-    /// Runs slow work on another thread. Returns false if too much is queued.
-    func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
-        -> Bool
+
 }

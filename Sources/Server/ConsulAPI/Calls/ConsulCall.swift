@@ -63,6 +63,11 @@ package final class ConsulCall: Ticket {
         }
     }
 
+    package override var operationName: String { "Consul /v1/\(route?.rawValue ?? "")" }
+    package override var firstKey: [UInt8]? {
+        route == .key ? argument : route == .transaction ? super.firstKey : nil
+    }
+
     package var token: [UInt8]? {
         if let token = query["token"]?.value, !token.isEmpty { return token }
         if let token = request.field("x-consul-token"), !token.isEmpty { return Array(token) }
@@ -133,6 +138,7 @@ package final class ConsulCall: Ticket {
             response.addField("Retry-After", String(exceeded.retryAfter))
             response.closes = exceeded.limit == .connections
         }
+        if case .overloaded = refusal { response.addField("Retry-After", "1" as StaticString) }
         if case .denied(.unknownPrincipal) = refusal { caller = nil }
         end(response)
     }

@@ -4,7 +4,9 @@ package import Admission
 import HTTP
 package import Store
 
-extension ConsulCall: CallDescription {
+extension ConsulCall: CallDescription, QueueableCall {
+    package var isOpen: Bool { !isFinished }
+    package var mayWrite: Bool { request.method != .get }
     package var ticket: Ticket { self }
     package var credentials: Credentials { token.map(Credentials.init(bearerToken:)) ?? .none }
     /// Health probes ask for the leader without a token.
@@ -46,6 +48,7 @@ extension ConsulError {
         case .shuttingDown: self = .unavailable("shutting_down: The node is stopping.")
         case .outOfService(let reason), .unavailable(let reason): self = .unavailable(reason)
         case .notCaughtUp: self = .noLeader
+        case .overloaded(let overload): self = .unavailable(overload.explanation)
         case .tooManyWaiting, .passwordUnchecked: self = .rateLimited
         case .limited(let exceeded):
             self = ConsulError(

@@ -35,7 +35,10 @@ struct TransactionEndpoint {
             call.auditDetails.conditionFailed = !results.failures.isEmpty
             let lost = ConsulError.unavailable(
                 "the transaction was applied, but \(ConsulError.responseTooLarge.message)")
-            guard Self.bytes(of: results) > CallExecutor.maxInlineBytes else {
+            guard
+                results.entries.count > KeyOperation.maxCount
+                    || Self.bytes(of: results) > CallExecutor.maxInlineBytes
+            else {
                 return call.finish(Self.response(results, operations))
             }
             executor.offload(
@@ -56,9 +59,14 @@ struct TransactionEndpoint {
                 return response
             } catch { return ConsulError(error).response }
         }
+        let required: [RequiredPermission] = operations.flatMap(\.keyPermissions)
+        let isStillAllowed: () -> Bool = {
+            if let refusal = executor.admission.denial(of: call, required) { call.refuse(refusal) }
+            return call.isOpen
+        }
         executor.catchUp(call) {
-            executor.authorize(call, operations.flatMap(\.keyPermissions)) {
-                executor.offload(call, work, then: call.finish)
+            executor.authorize(call, required) {
+                executor.offload(call, work, isNeeded: isStillAllowed, then: call.finish)
             }
         }
     }

@@ -20,6 +20,26 @@ final class PendingQuery {
 
 /// Answers queries, at once or when their index has moved.
 final class QueryRunner {
+    /// Equal for queries that have the same result in the same state.
+    private struct Identity: Hashable {
+        let path: [UInt8]
+        let query: [UInt8]
+        let token: [UInt8]?
+        let certificate: String?
+        /// The agent's routes show the instances of the client's host.
+        let address: String?
+        let isDue: Bool
+
+        init(_ call: ConsulCall, isDue: Bool) {
+            path = call.request.path
+            query = call.request.query
+            token = call.token
+            certificate = call.client.certificateName
+            address = call.route == .key ? nil : call.client.address
+            self.isDue = isDue
+        }
+    }
+
     private static let maxCachedBytes = 4 << 20
 
     let blocked = BlockingQueries()
@@ -56,7 +76,7 @@ final class QueryRunner {
     /// Evaluates some of the queries that have been woken or have timed out.
     func deliver() {
         for pending in blocked.takeWoken(in: executor.backend.keyspace, at: executor.backend.now) {
-            evaluate(pending)
+            executor.scheduler.run(pending.call, .ordinary) { [self] in evaluate(pending) }
         }
     }
 
@@ -81,11 +101,11 @@ final class QueryRunner {
         pending.isEvaluating = true
         // Of many equal queries that wake together, only the first is rendered.
         executor.offload(
-            call, work,
-            isNeeded: { [unowned self] in
+            call, work, key: Identity(call, isDue: isDue),
+            isNeeded: { [self] in
                 isAllowed(pending) && !respondFromCache(pending, executor.backend.keyspace)
             },
-            then: { [weak self] in self?.complete(pending, $0) })
+            then: { [self] in if isAllowed(pending) { complete(pending, $0, hasMemory: true) } })
     }
 
     /// Ends the query if it is not allowed.
@@ -109,7 +129,9 @@ final class QueryRunner {
         query.permissions.isEmpty && executor.admission.access.isEnabled ? nil : query.cacheKey
     }
 
-    private func complete(_ pending: PendingQuery, _ result: (index: UInt64, response: Response?)?) {
+    private func complete(
+        _ pending: PendingQuery, _ result: (index: UInt64, response: Response?)?, hasMemory: Bool = false
+    ) {
         pending.isEvaluating = false
         guard let (index, response) = result else { return pending.isWoken ? evaluate(pending) : () }
         if let key = cacheKey(of: pending.query), let response, response.body.count <= Self.maxCachedBytes / 2
@@ -119,12 +141,21 @@ final class QueryRunner {
             if cachedBytes + cost > Self.maxCachedBytes { (cache, cachedBytes) = ([:], 0) }
             (cache[key], cachedBytes) = ((index, response), cachedBytes + cost)
         }
-        respond(pending, response, index)
+        respond(pending, response, index, hasMemory: hasMemory)
     }
 
-    private func respond(_ pending: PendingQuery, _ response: Response?, _ index: UInt64) {
+    private func respond(
+        _ pending: PendingQuery, _ response: Response?, _ index: UInt64, hasMemory: Bool = false
+    ) {
         guard var response, response.body.count <= executor.maxResponseBytes else {
             return pending.call.fail(.responseTooLarge)
+        }
+        guard hasMemory || executor.scheduler.hasMemory(for: pending.call, bytes: response.body.count) else {
+            pending.isEvaluating = true
+            return executor.scheduler.awaitMemory(pending.call, bytes: response.body.count) { [self] in
+                pending.isEvaluating = false
+                evaluate(pending)
+            }
         }
         let isStale = pending.options.maxLag != nil
         response.addQueryFields(index: index, contact: isStale ? executor.backend.leaderContact : (true, 0))

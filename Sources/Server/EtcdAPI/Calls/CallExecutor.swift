@@ -6,6 +6,8 @@ import Store
 final class CallExecutor {
     /// A larger response is encoded on another thread.
     static let maxInlineBytes = 512 << 10
+    /// Rows refer to the store's records, so they are much smaller than their response.
+    private static let responseBytesPerRetainedByte: Int = 32
 
     let replica: any EtcdReplica
     let authority: any EtcdAuthority
@@ -16,6 +18,8 @@ final class CallExecutor {
         self.authority = authority
         self.admission = admission
     }
+
+    var scheduler: CallScheduler { admission.scheduler }
 
     /// Runs `body` if the caller has the permissions, and otherwise fails the call.
     func authorize(
@@ -28,11 +32,18 @@ final class CallExecutor {
         }
     }
 
-    /// Runs `body` once the local state is current, or at once if the read may be stale.
-    func read(_ call: EtcdCall, isLinearizable: Bool = true, then body: @escaping () -> Void) {
-        guard isLinearizable else { return body() }
-        replica.readIndex { error in
-            if let error { call.finish(error) } else if !call.isFinished { body() }
+    /// Runs `body` in the call's turn, and if the read must not be stale, once the local state is current.
+    func read(
+        _ call: EtcdCall, isLinearizable: Bool = true, priority: Priority = .ordinary,
+        then body: @escaping () -> Void
+    ) {
+        guard isLinearizable else { return scheduler.run(call, priority, body) }
+        replica.readIndex { [scheduler] error in
+            if let error {
+                call.finish(error)
+            } else if !call.isFinished {
+                scheduler.run(call, priority, body)
+            }
         }
     }
 
@@ -81,25 +92,49 @@ final class CallExecutor {
                 fields(&writer)
             }
         }
-        let tooLarge = isCommitted ? EtcdError.responseLost : .responseTooLarge
-        guard fits(bytes, for: call) else { return call.finish(tooLarge) }
-        if bytes > Self.maxInlineBytes {
-            let isQueued = replica.offload(encode) { [self] message in
-                // Other responses may have taken the memory meanwhile.
-                guard fits(bytes, for: call) else { return call.finish(tooLarge) }
-                call.send(message)
-                call.finish()
-            }
-            if isQueued { return }
-            guard isCommitted else { return call.finish(.tooManyRequests) }
+        if bytes <= ResponseMemory.smallBytes {
+            call.send(encode())
+            return call.finish()
         }
-        call.send(encode())
-        call.finish()
+        guard canEverFit(bytes, for: call) else {
+            return call.finish(isCommitted ? .responseLost : .responseTooLarge)
+        }
+        let memory: Int = Self.memory(of: bytes, for: call)
+        let deliver: ([UInt8]) -> Void = { [self] message in
+            if let refusal = isCommitted ? nil : admission.denial(of: call, call.heldPermissions) {
+                return call.refuse(refusal)
+            }
+            call.send(message)
+            call.finish()
+            scheduler.trackResponse(of: call) { [channel = call.channel] in channel.unsentBytes }
+        }
+        if bytes <= Self.maxInlineBytes, scheduler.hasMemory(for: call, bytes: memory) {
+            return deliver(encode())
+        }
+        let waiting: AnyQueueableCall = AnyQueueableCall(
+            call, isOpen: { call.isOpen },
+            refuse: { isCommitted ? call.finish(.responseLost) : call.refuse($0) })
+        let key: ReadIdentity? = call.method == .range ? ReadIdentity(call, encodedAt: revision) : nil
+        var work: PoolWork<[UInt8]> = PoolWork(key: key, responseBytes: memory) { encode }
+        work.retainedBytes = min(bytes, Self.maxInlineBytes) / Self.responseBytesPerRetainedByte
+        scheduler.offload(waiting, work, then: deliver)
     }
 
-    /// Whether there is memory for a response, which exists twice while it is queued.
+    /// A response exists twice while it is queued, and takes up to twice the space as JSON.
+    static func memory(of bytes: Int, for call: EtcdCall) -> Int {
+        bytes * (call.encoding == .json ? 4 : 2)
+    }
+
+    /// Whether there is memory for a response now.
     func fits(_ bytes: Int, for call: EtcdCall) -> Bool {
-        bytes <= 4 << 10 || bytes * (call.encoding == .json ? 4 : 2) <= replica.responseBudget
+        let responses: ResponseMemory = scheduler.node.responses
+        return bytes <= ResponseMemory.smallBytes
+            || Self.memory(of: bytes, for: call) <= responses.limit - responses.unsentBytes
+    }
+
+    /// Whether there is memory for a response once the others have been sent.
+    func canEverFit(_ bytes: Int, for call: EtcdCall) -> Bool {
+        Self.memory(of: bytes, for: call) <= scheduler.node.responses.limit
     }
 
     /// Computes a result on another thread if it is slow, and fails the call if there is none.
@@ -107,13 +142,47 @@ final class CallExecutor {
         for call: EtcdCall, isSlow: Bool, _ work: @escaping @Sendable () -> Result<Value, EtcdError>,
         then body: @escaping (Value) -> Void
     ) {
-        func finish(_ result: Result<Value, EtcdError>) {
-            switch result {
-            case .success(let value): body(value)
-            case .failure(let error): call.finish(error)
-            }
+        guard isSlow else { return finish(call, work(), body) }
+        scheduler.offload(call, PoolWork { work }) { [self] in finish(call, $0, body) }
+    }
+
+    /// Reads keys on another thread, from the state at that time. Identical requests share the result.
+    func scan<Value: Sendable>(
+        for call: EtcdCall, _ work: @escaping @Sendable (Keyspace) -> Result<Value, EtcdError>,
+        then body: @escaping (Value) -> Void
+    ) {
+        typealias Work = PoolWork<Result<Value, EtcdError>>
+        let scan: Work = Work(key: ReadIdentity(call), responseBytes: Work.unknownResponseBytes) {
+            [replica] in
+            let keyspace: Keyspace = replica.keyspace
+            return { work(keyspace) }
         }
-        guard isSlow else { return finish(work()) }
-        if !replica.offload(work, then: finish) { call.finish(.tooManyRequests) }
+        scheduler.offload(call, scan) { [self] result in
+            if let refusal = admission.denial(of: call, call.heldPermissions) { return call.refuse(refusal) }
+            finish(call, result, body)
+        }
+    }
+
+    /// Passes on a result, or fails the call.
+    func finish<Value>(_ call: EtcdCall, _ result: Result<Value, EtcdError>, _ body: (Value) -> Void) {
+        switch result {
+        case .success(let value): body(value)
+        case .failure(let error): call.finish(error)
+        }
+    }
+}
+
+/// Identifies the scan of a read, or with a revision, the encoding of its result.
+private struct ReadIdentity: Hashable {
+    let method: EtcdMethod
+    let encoding: MessageEncoding
+    let request: [UInt8]
+    let revision: Revision?
+
+    init(_ call: EtcdCall, encodedAt revision: Revision? = nil) {
+        method = call.method
+        encoding = call.encoding
+        request = call.request
+        self.revision = revision
     }
 }

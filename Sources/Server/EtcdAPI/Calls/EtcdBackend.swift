@@ -29,17 +29,12 @@ package protocol EtcdReplica: AnyObject {
     var status: ReplicaStatus { get }
     /// Whether the replica belongs to a namespace, whose members and users are managed elsewhere.
     var isNamespace: Bool { get }
-    /// How many bytes a further response may take.
-    var responseBudget: Int { get }
 
     func propose(
         _ operation: Operation, by caller: ResolvedPrincipal?,
         then: @escaping (Result<Outcome, EtcdError>) -> Void)
     /// Waits until the replica has applied everything that was committed before the call.
     func readIndex(then: @escaping (EtcdError?) -> Void)
-    /// Runs slow work on another thread. Returns false if too much is queued.
-    func offload<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
-        -> Bool
     func millisecondsLeft(onTimer timer: UInt64) -> Int64?
     func transferLeadership(to member: NodeID, then: @escaping (EtcdError?) -> Void)
 }
@@ -50,5 +45,5 @@ package protocol EtcdAuthority: AnyObject {
     func logIn(
         _ user: String, _ password: Redacted, for call: EtcdCall,
         then: @escaping (Result<String, EtcdError>) -> Void)
-    func hash(_ password: Redacted, then: @escaping (Result<Redacted, EtcdError>) -> Void)
+    func hash(_ password: Redacted, for call: EtcdCall, then: @escaping (Result<Redacted, EtcdError>) -> Void)
 }

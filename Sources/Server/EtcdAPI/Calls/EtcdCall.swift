@@ -8,14 +8,26 @@ package protocol CallChannel: AnyObject {
     func send(_ message: [UInt8])
     /// Ends the call after the messages sent so far.
     func finish(_ error: EtcdError?)
+    /// Stops or resumes the client's requests by flow control.
+    func setReceiving(_ isReceiving: Bool)
+}
+
+extension CallChannel {
+    package func setReceiving(_: Bool) {}
 }
 
 /// One call of an etcd method, from its first request message to its status.
 package final class EtcdCall: Ticket {
+    private enum DeferredMessage {
+        case encoded([UInt8])
+        case events(EventMessage)
+    }
+
     /// A stream gets no further events while this much is unsent.
     private static let maxUnsentBytes = 64 << 10
-    /// The limits on a stream's requests that wait to be handled.
-    private static let maxQueuedRequests = 10_000, maxQueuedBytes = 4 << 20
+    /// A stream's client is paused while its unhandled requests take this much memory.
+    private static let maxQueuedBytes: Int = 64 << 10
+    private static let requestOverheadBytes: Int = 48
 
     package let method: EtcdMethod
     package let encoding: MessageEncoding
@@ -32,6 +44,14 @@ package final class EtcdCall: Ticket {
 
     private var requests = FIFO<[UInt8]>()
     private var queuedBytes = 0
+    /// The request of a unary call, once it has been read.
+    private(set) var request: [UInt8] = []
+    /// The messages that wait until the client has read the earlier ones.
+    private var deferred: FIFO<DeferredMessage> = FIFO()
+    /// Whether the message before those is being encoded.
+    private var isEncoding: Bool = false
+    /// The size of those that are encoded already.
+    private var deferredBytes: Int = 0
     private(set) var isHalfClosed = false
     /// Called when a request has arrived, or the client has sent its last.
     var onInput: (() -> Void)?
@@ -50,18 +70,20 @@ package final class EtcdCall: Ticket {
         if method.isPublic { metering = .unmetered }
     }
 
+    package override var operationName: String { "etcd \(method.rawValue)" }
+    package override var firstKey: [UInt8]? { method.route.service == .kv ? super.firstKey : nil }
+
     // MARK: Input from the transport
 
     package func receive(_ message: [UInt8]) {
         guard !isFinished else { return }
-        (queuedBytes, receivedBytes) = (queuedBytes + message.count, receivedBytes + message.count)
-        guard requests.count < Self.maxQueuedRequests, queuedBytes <= Self.maxQueuedBytes else {
-            return finish(.tooManyRequests)
-        }
+        queuedBytes += message.count + Self.requestOverheadBytes
+        receivedBytes += message.count
         charge(bytes: message.count)
         requests.append(message)
         messageCount += 1
         onInput?()
+        if method.streamsRequests, queuedBytes > Self.maxQueuedBytes { channel.setReceiving(false) }
     }
 
     package func halfClose() {
@@ -76,7 +98,12 @@ package final class EtcdCall: Ticket {
 
     func nextRequest() throws(EtcdError) -> MessageReader? {
         guard let message = requests.next() else { return nil }
-        queuedBytes -= message.count
+        queuedBytes -= message.count + Self.requestOverheadBytes
+        if !method.streamsRequests {
+            request = message
+        } else if queuedBytes <= Self.maxQueuedBytes / 2 {
+            channel.setReceiving(true)
+        }
         return try MessageReader(message, encoding)
     }
 
@@ -85,9 +112,41 @@ package final class EtcdCall: Ticket {
         return copy.next()
     }
 
-    var hasCapacity: Bool { channel.unsentBytes < Self.maxUnsentBytes }
+    var unsentBytes: Int { channel.unsentBytes + deferredBytes }
+    var hasCapacity: Bool { !hasDeferred && channel.unsentBytes < Self.maxUnsentBytes }
+    var hasDeferred: Bool { (isEncoding || !deferred.isEmpty) && !isFinished }
+    var canSendDeferred: Bool { hasDeferred && !isEncoding && channel.unsentBytes < Self.maxUnsentBytes }
+
+    /// Queues events for ``beginEncoding()``. Later messages wait behind them.
+    func sendLater(_ events: EventMessage) { deferred.append(.events(events)) }
+
+    /// Sends the waiting messages, up to one that the caller must encode.
+    func beginEncoding() -> EventMessage? {
+        while canSendDeferred, let next = deferred.next() {
+            switch next {
+            case .encoded(let message):
+                deferredBytes -= message.count
+                transmit(message)
+            case .events(let events):
+                isEncoding = true
+                return events
+            }
+        }
+        return nil
+    }
+
+    func finishEncoding(_ message: [UInt8]) {
+        isEncoding = false
+        transmit(message)
+    }
 
     func send(_ message: [UInt8]) {
+        guard hasDeferred else { return transmit(message) }
+        deferredBytes += message.count
+        deferred.append(.encoded(message))
+    }
+
+    private func transmit(_ message: [UInt8]) {
         guard !isFinished else { return }
         sentBytes += message.count
         charge(bytes: message.count)

@@ -3,13 +3,22 @@
 package import Admission
 package import Store
 
-extension EtcdCall: CallDescription {
+extension EtcdCall: CallDescription, QueueableCall {
+    package var isOpen: Bool { !isFinished }
     package var ticket: Ticket { self }
     package var credentials: Credentials { token.map(Credentials.init(bearerToken:)) ?? .none }
     package var identityRule: IdentityRule { method.isPublic ? .never : .whileAuthIsEnabled }
     package var offersIdentity: Bool { token != nil && !method.isPublic }
     package var exposure: Exposure { method.isPublic && method != .authenticate ? .nothing : .data }
     package var size: Int { receivedBytes }
+
+    package var mayWrite: Bool {
+        switch method {
+        case .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke, .importKeys: true
+        case .lock, .unlock, .campaign, .proclaim, .resign: true
+        default: false
+        }
+    }
 
     package var declaredClass: CallClass {
         switch method {
@@ -27,7 +36,8 @@ extension EtcdCall: CallDescription {
     }
 
     package var operation: Operation? {
-        try? unreadRequest.flatMap { try operation(in: MessageReader($0, encoding)) }
+        guard method != .put else { return nil }
+        return try? unreadRequest.flatMap { try operation(in: MessageReader($0, encoding)) }
     }
 
     private func operation(in fields: MessageReader) throws(EtcdError) -> Operation? {
@@ -51,6 +61,8 @@ extension EtcdError {
         case .shuttingDown: self = .stopped
         case .outOfService(let reason), .unavailable(let reason): self.init(.unavailable, reason)
         case .notCaughtUp: self = .noLeader
+        // Clients retry only this code.
+        case .overloaded(let overload): self.init(.unavailable, overload.explanation)
         case .tooManyWaiting, .passwordUnchecked: self = .tooManyRequests
         case .limited(let exceeded):
             self = .tooManyRequests

@@ -96,6 +96,7 @@ package struct EtcdError: Error, Sendable, Equatable {
     static let invalidAuthManagement = EtcdError(.invalidArgument, etcd: "invalid auth management")
 
     package static let noLeader = EtcdError(.unavailable, etcd: "no leader")
+    package static let overloaded: EtcdError = EtcdError(.unavailable, "the node is overloaded; retry later")
     package static let timedOut = EtcdError(.unavailable, etcd: "request timed out")
     package static let stopped = EtcdError(.unavailable, etcd: "server stopped")
     package static let unhealthy = EtcdError(.unavailable, etcd: "unhealthy cluster")

@@ -67,12 +67,13 @@ package final class EtcdServer {
 
     /// Whether ``deliver()`` has something to do.
     package func hasWork(at revision: Revision) -> Bool {
-        hub.hasWork(at: revision) || maintenance.hasWork
+        hub.hasWork(at: revision) || maintenance.hasWork || watches.sender.hasWork
     }
 
     /// Sends new events and snapshot chunks. The revision history must be complete.
     package func deliver() {
         hub.step(executor.replica.keyspace)
+        watches.sender.sendDeferred()
         watches.answerProgressRequests()
         maintenance.continueSnapshots()
     }

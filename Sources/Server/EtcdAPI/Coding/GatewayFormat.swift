@@ -19,7 +19,17 @@ package enum GatewayFormat {
     }
 
     /// One message of a stream. Clients need it in one HTTP chunk, with its newline.
-    package static func line(_ message: [UInt8]) -> [UInt8] { "{\"result\":".utf8 + message + "}\n".utf8 }
+    /// Some clients expect one HTTP chunk per line, so only a very large line is split.
+    package static func chunks(ofLine message: [UInt8]) -> [ArraySlice<UInt8>] {
+        let chunkBytes: Int = 8 << 20
+        let start: ArraySlice<UInt8> = ArraySlice("{\"result\":".utf8)
+        let end: ArraySlice<UInt8> = ArraySlice("}\n".utf8)
+        guard message.count > chunkBytes else { return [start + message + end] }
+        let parts: [ArraySlice<UInt8>] = stride(from: 0, to: message.count, by: chunkBytes).map {
+            message[$0...].prefix(chunkBytes)
+        }
+        return [start] + parts + [end]
+    }
 
     package static func body(of error: EtcdError) -> [UInt8] {
         var json = JSONWriter()

@@ -7,10 +7,7 @@ final class KVService {
     /// As in etcd, the limit includes the keys.
     static let maxRequestBytes: Int = SizeLimits.valueBytes
     /// A read that visits more keys runs on another thread.
-    private static let maxInlineKeys = 10_000
-    /// Counting current keys visits only the leaves of the tree, so it is this much cheaper than reading
-    /// them.
-    private static let keysPerCountStep = 16
+    private static let maxInlineKeys = 4_096
 
     private let executor: CallExecutor
     private var pageCounts = PageCounts()
@@ -39,33 +36,44 @@ final class KVService {
 
     private func range(_ call: EtcdCall, _ request: RangeRequest) {
         let read = request.read
-        executor.read(call, isLinearizable: !request.isSerializable) { [self] in
-            executor.authorize(call, [RequiredPermission(.read, .kv, .all(read.range))]) { [self] in
-                perform(read, for: call)
-            }
+        let priority: Priority = read.range.onlyKey == nil ? .bulk : .ordinary
+        call.readKey = read.range.start
+        call.heldPermissions = [RequiredPermission(.read, .kv, .all(read.range))]
+        executor.read(call, isLinearizable: !request.isSerializable, priority: priority) { [self] in
+            executor.authorize(call, call.heldPermissions) { [self] in perform(read, for: call) }
         }
     }
 
     private func perform(_ read: RangeRead, for call: EtcdCall) {
+        typealias Page = (result: RangeResult, bytes: Int, current: Revision)
         let keyspace = executor.replica.keyspace
-        let (current, revision) = (keyspace.revision, read.revision ?? keyspace.revision)
-        let earlier = read.limit == nil ? nil : pageCounts.page(before: read.range, at: revision)
+        let earlier =
+            read.limit == nil
+            ? nil : pageCounts.page(before: read.range, at: read.revision ?? keyspace.revision)
         let counted = earlier.map { KeyRange(start: $0.range.start, end: read.range.start) } ?? read.range
-        let isSlow = Self.cost(of: read, counting: counted, in: keyspace) > Self.maxInlineKeys
-        executor.compute(for: call, isSlow: isSlow) {
-            let skipped = earlier == nil ? nil : try? keyspace.countKeys(in: counted, at: revision).get()
-            let count = earlier.flatMap { earlier in skipped.map { earlier.count - $0 } }
-            return keyspace.read(read, knownCount: count).mapError(EtcdError.init).map {
-                ($0, $0.rows.responseBytes(withValues: !read.omitsValues))
+        @Sendable func page(in state: Keyspace) -> Result<Page, EtcdError> {
+            var count: Int?
+            if let earlier, earlier.revision == read.revision ?? state.revision {
+                count = try? earlier.count - state.countKeys(in: counted, at: earlier.revision).get()
             }
-        } then: { [self] (result: RangeResult, bytes: Int) in
-            if result.more {
-                pageCounts.record(.init(range: read.range, revision: revision, count: result.count))
-            }
-            executor.respond(call, at: current, bytes: bytes) {
-                $0.rangeResponse(result, withValues: !read.omitsValues)
+            return state.read(read, knownCount: count).mapError(EtcdError.init).map {
+                ($0, $0.rows.responseBytes(withValues: !read.omitsValues), state.revision)
             }
         }
+        func respond(_ page: Page) {
+            if page.result.more {
+                pageCounts.record(
+                    .init(
+                        range: read.range, revision: read.revision ?? page.current, count: page.result.count))
+            }
+            executor.respond(call, at: page.current, bytes: page.bytes) {
+                $0.rangeResponse(page.result, withValues: !read.omitsValues)
+            }
+        }
+        guard Self.cost(of: read, counting: counted, in: keyspace) <= Self.maxInlineKeys else {
+            return executor.scan(for: call, page, then: respond)
+        }
+        executor.finish(call, page(in: keyspace), respond)
     }
 
     /// Estimates how many keys a read visits, up to a little more than ``maxInlineKeys``.
@@ -77,8 +85,8 @@ final class KVService {
             read.scanLimit ?? .max,
             keyspace.countKeys(in: read.range, upTo: min(read.scanLimit ?? .max, maxInlineKeys)))
         guard isPast else {
-            return rows + keyspace.countKeys(in: counted, upTo: maxInlineKeys * keysPerCountStep)
-                / keysPerCountStep + 1
+            return rows + keyspace.countKeys(in: counted, upTo: maxInlineKeys * Keyspace.keysPerCountStep)
+                / Keyspace.keysPerCountStep + 1
         }
         return rows + keyspace.countKeys(in: counted, upTo: maxInlineKeys)
             + keyspace.countTombstones(in: read.range, upTo: maxInlineKeys)
@@ -86,21 +94,24 @@ final class KVService {
 
     private func read(_ transaction: RangeTransaction, for call: EtcdCall) {
         let keyspace = executor.replica.keyspace
-        let maxBytes = max(executor.replica.responseBudget, CallExecutor.maxInlineBytes)
+        let maxBytes = max(executor.scheduler.node.responses.limit, CallExecutor.maxInlineBytes)
         var cost = 0
         func add(_ read: RangeRead) {
             if cost <= Self.maxInlineKeys { cost += Self.cost(of: read, counting: read.range, in: keyspace) }
         }
         transaction.forEachRange { range, _ in add(RangeRead(range)) }
         transaction.forEachStep { if case .read(let read) = $0, read.revision != nil { add(read) } }
-        executor.compute(for: call, isSlow: cost > Self.maxInlineKeys) {
-            Result { () throws(Rejection) in try keyspace.read(transaction, maxBytes: maxBytes) }
+        @Sendable func evaluate(in state: Keyspace) -> Result<RangeTransactionResult, EtcdError> {
+            Result { () throws(Rejection) in try state.read(transaction, maxBytes: maxBytes) }
                 .mapError { $0 == .transaction(.readLimitExceeded) ? .responseTooLarge : EtcdError($0) }
-        } then: { [executor] (result: RangeTransactionResult) in
+        }
+        func respond(_ result: RangeTransactionResult) {
             executor.respond(call, at: result.revision, bytes: result.responseBytes) {
                 $0.txnResponse(result, to: transaction)
             }
         }
+        guard cost <= Self.maxInlineKeys else { return executor.scan(for: call, evaluate, then: respond) }
+        executor.finish(call, evaluate(in: keyspace), respond)
     }
 
     // MARK: Writes
@@ -146,8 +157,10 @@ final class KVService {
         guard transaction.isReadOnly else {
             return try write(transaction, for: call) { $0.txnResponse($1, to: transaction) }
         }
+        transaction.forEachRange { range, _ in call.readKey = call.readKey ?? range.start }
+        call.heldPermissions = transaction.keyPermissions
         executor.read(call, isLinearizable: !request.isSerializable) { [self] in
-            executor.authorize(call, transaction.keyPermissions) { [self] in read(transaction, for: call) }
+            executor.authorize(call, call.heldPermissions) { [self] in read(transaction, for: call) }
         }
     }
 

@@ -177,7 +177,7 @@ final class AuthService {
 
     private func apply(_ edit: EditAccess, password: Redacted?, for call: EtcdCall) {
         if let password {
-            return executor.authority.hash(password) { [self] result in
+            return executor.authority.hash(password, for: call) { [self] result in
                 var edit = edit
                 switch result {
                 case .success(let hash): edit.password = hash

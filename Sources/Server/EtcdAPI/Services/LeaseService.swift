@@ -8,6 +8,8 @@ final class LeaseService {
     private static let minTTL: Int64 = 2, maxTTL: Int64 = 9_000_000_000
     /// The maximum number of renewals in flight on one stream.
     private static let maxRenewals = 256
+    /// Some clients send all their renewals before they read a response.
+    private static let maxUnreadBytes: Int = 16 << 20
 
     private let executor: CallExecutor
 
@@ -91,13 +93,29 @@ final class LeaseService {
 
     func keepAlive(_ call: EtcdCall) {
         var renewals = 0
+        // Only one renewal waits for its turn. The others stay on the stream, under its flow control.
+        var isWaiting: Bool = false
+        var isReading: Bool = false
         func renewQueued() {
+            guard !isReading else { return }
+            isReading = true
+            defer { isReading = false }
             do throws(EtcdError) {
-                while renewals < Self.maxRenewals, !call.isFinished, let request = try call.nextRequest() {
-                    guard call.channel.unsentBytes < 1 << 20 else { throw .tooManyRequests }
+                while !isWaiting, renewals < Self.maxRenewals, !call.isFinished,
+                    let request = try call.nextRequest()
+                {
+                    guard call.unsentBytes < Self.maxUnreadBytes,
+                        executor.fits(call.unsentBytes / 16, for: call)
+                    else { throw .overloaded }
                     renewals += 1
-                    renew(try request.int64(1, "ID"), for: call) {
-                        renewals -= 1
+                    let number: Int64 = try request.int64(1, "ID")
+                    isWaiting = true
+                    executor.scheduler.renew(call) { [self] in
+                        renew(number, for: call) {
+                            renewals -= 1
+                            renewQueued()
+                        }
+                        isWaiting = false
                         renewQueued()
                     }
                 }

@@ -6,10 +6,15 @@ struct WatchEvent {
     let row: Row
     let previous: Row?
 
-    var isDelete: Bool { row.version == 0 }
-    var byteCount: Int {
-        row.keyCount + row.valueCount + (previous.map { $0.keyCount + $0.valueCount } ?? 0) + 64
+    let byteCount: Int
+
+    init(_ change: Change, at position: Int, in keyspace: Keyspace, wantsPrevious: Bool) {
+        row = change.row
+        previous = wantsPrevious ? keyspace.previousRow(at: position) : nil
+        byteCount = row.keyCount + row.valueCount + (previous.map { $0.keyCount + $0.valueCount } ?? 0) + 64
     }
+
+    var isDelete: Bool { row.version == 0 }
 }
 
 /// One watched range of a call.
@@ -27,7 +32,7 @@ final class Watcher {
     /// Whether the watcher is in the index. Unless removed, it has then been sent all events up to the hub's
     /// revision.
     fileprivate var isSynced = false
-    fileprivate var isRemoved = false
+    fileprivate(set) var isRemoved = false
     /// The matching changes that have been found in this step.
     fileprivate var matches: [Int] = []
 
@@ -35,7 +40,7 @@ final class Watcher {
         (self.range, next, self.call) = (range, revision, call)
     }
 
-    fileprivate func accepts(_ change: Change) -> Bool {
+    func accepts(_ change: Change) -> Bool {
         !isRemoved && change.revision >= next && !(change.isDelete ? omitsDeletes : omitsPuts)
     }
 }
@@ -53,6 +58,9 @@ final class WatchHub {
     private static let matchesPerStep = 256_000
     /// A message ends after the first revision that makes it this large.
     private static let messageBytes = 256 << 10
+    /// Sending an event costs as much as examining this many changes.
+    private static let eventCost: Int = 2
+    private static let bytesPerStep: Int = 4 << 20
     private static let removalsPerStep: Int = 512
 
     private(set) var count = 0
@@ -61,10 +69,15 @@ final class WatchHub {
     private var synced = WatcherIndex()
     /// The other watchers, by call, so that a stalled call costs one check for all of its watchers.
     private var unsynced: [ObjectIdentifier: ArraySlice<Watcher>] = [:]
+    /// The calls in `unsynced` that have not had their turn, so that none waits until another has caught up.
+    private var round: [ObjectIdentifier] = []
     /// The removed watchers that may still be in `unsynced`. Purging them one by one would be quadratic.
     private var removedCount: Int = 0
     /// The removed watchers that are still in `synced`. One disconnect can remove too many for one step.
     private var pendingRemovals: [Watcher] = []
+    private var stepBytes: Int = 0
+    /// There is only one at a time, which limits the memory.
+    private var collector: RevisionCollector?
 
     func add(_ watcher: Watcher, at current: Revision) {
         // Removed watchers must not make the index outgrow `maxWatchers`.
@@ -130,10 +143,14 @@ final class WatchHub {
     /// Does a bounded amount of work. The revision history must be complete.
     func step(_ keyspace: Keyspace) {
         finishRemovals(limit: Self.removalsPerStep)
+        defer { if collector != nil, !hasWork(at: keyspace.revision) { collector = nil } }
+        stepBytes = 0
         guard count > 0 else { return }
         if revision < keyspace.revision { advanceSynced(keyspace) }
+        stepBytes = 0
         var budget = Self.changesPerStep
-        for call in Array(unsynced.keys) where budget > 0 {
+        if round.isEmpty { round = Array(unsynced.keys) }
+        while budget > 0, let call = round.popLast() {
             for _ in 0..<(unsynced[call]?.count ?? 0) {
                 guard budget > 0, let watcher = takeUnsynced(of: call) else { break }
                 if !watcher.isRemoved { catchUp(watcher, keyspace, &budget) }
@@ -155,6 +172,14 @@ final class WatchHub {
         guard case .success(let changes) = keyspace.changeIndices(from: start) else {
             revision = keyspace.revision
             for watcher in synced.all { fallBehind(watcher, at: max(watcher.next, start)) }
+            return
+        }
+        // Each watcher finds its part by binary search, unless there are even more watchers than changes.
+        if let first = largeRevision(among: changes, in: keyspace), first.count > count {
+            revision = keyspace.changeRevision(at: first.lowerBound)
+            for watcher in synced.all where !keyspace.changeIndices(in: watcher.range, among: first).isEmpty {
+                fallBehind(watcher, at: max(watcher.next, start))
+            }
             return
         }
         var (budget, matchCount) = (Self.changesPerStep, 0)
@@ -199,11 +224,38 @@ final class WatchHub {
             watcher.next = revision.next
             return
         }
+        if let first = largeRevision(among: changes, in: keyspace),
+            keyspace.changeRevision(at: first.lowerBound) <= revision
+        {
+            return collect(first, for: watcher, keyspace, &budget)
+        }
         let reached = scan(changes, upTo: revision, in: keyspace, &budget) { position, change in
             let isInRange = unsafe change.row.withKey { unsafe watcher.range.contains($0) }
             if isInRange, watcher.accepts(change) { watcher.matches.append(position) }
         }
+        budget -= watcher.matches.count * Self.eventCost
         watcher.next = sendMatches(of: watcher, keyspace) ?? reached.next
+        if stepBytes >= Self.bytesPerStep { budget = 0 }
+    }
+
+    /// Returns the changes of the first revision, if they are too many for one step.
+    private func largeRevision(among changes: Range<Int>, in keyspace: Keyspace) -> Range<Int>? {
+        guard changes.count > Self.changesPerStep else { return nil }
+        let first: Range<Int> = changes.lowerBound..<keyspace.endOfRevision(at: changes.lowerBound)
+        return first.count > Self.changesPerStep ? first : nil
+    }
+
+    private func collect(
+        _ changes: Range<Int>, for watcher: Watcher, _ keyspace: Keyspace, _ budget: inout Int
+    ) {
+        let revision: Revision = keyspace.changeRevision(at: changes.lowerBound)
+        if collector?.serves(watcher, at: revision) != true {
+            guard collector?.isInUse != true else { return }
+            collector = RevisionCollector(changes, for: watcher, in: keyspace)
+        }
+        guard let events = collector?.advance(changes, for: watcher, in: keyspace, &budget) else { return }
+        watcher.next = revision.next
+        if !events.isEmpty { watcher.onEvents(events) }
     }
 
     /// Visits the changes of whole revisions in the order of their writes, until the budget is used up.
@@ -217,6 +269,9 @@ final class WatchHub {
             let revision = keyspace.changeRevision(at: start)
             guard revision <= last else { break }
             let positions = start..<keyspace.endOfRevision(at: start)
+            if start > changes.lowerBound, positions.count > Self.changesPerStep {
+                return keyspace.changeRevision(at: start - 1)
+            }
             if let order = keyspace.writeOrder(of: positions) {
                 for position in order { body(position, keyspace.change(at: position)) }
             } else {
@@ -239,9 +294,11 @@ final class WatchHub {
                 watcher.onEvents(events)
                 (events, bytes) = ([], 0)
             }
-            if events.isEmpty, !watcher.call.hasCapacity { return change.revision }
-            let event = WatchEvent(
-                row: change.row, previous: watcher.wantsPrevious ? keyspace.previousRow(at: position) : nil)
+            if events.isEmpty, !watcher.call.hasCapacity || stepBytes >= Self.bytesPerStep {
+                return change.revision
+            }
+            let event = WatchEvent(change, at: position, in: keyspace, wantsPrevious: watcher.wantsPrevious)
+            stepBytes += event.byteCount
             events.append(event)
             bytes += event.byteCount
         }

@@ -29,7 +29,7 @@ final class WatchService {
         }
     }
 
-    private static let filters = ["NOPUT", "NODELETE"], eventTypes = ["PUT", "DELETE"]
+    private static let filters = ["NOPUT", "NODELETE"]
     private static let progressInterval = Instant.TimeAmount.seconds(60)
     /// With `fragment`, a message is split at this size.
     private static let fragmentBytes = 3 << 19
@@ -43,8 +43,13 @@ final class WatchService {
     private var streams: [ObjectIdentifier: Stream] = [:]
     private var progressRequests: [ObjectIdentifier: Stream] = [:]
     private var nextProgress: Instant?
+    let sender: EventSender
 
-    init(_ executor: CallExecutor, _ hub: WatchHub) { (self.executor, self.hub) = (executor, hub) }
+    init(_ executor: CallExecutor, _ hub: WatchHub) {
+        self.executor = executor
+        self.hub = hub
+        sender = EventSender(executor.scheduler)
+    }
 
     func begin(_ call: EtcdCall) {
         let (stream, key) = (Stream(call), ObjectIdentifier(call))
@@ -62,7 +67,7 @@ final class WatchService {
         let call = stream.call
         do throws(EtcdError) {
             while !stream.isAuthorizing, !call.isFinished, let request = try call.nextRequest() {
-                let unsent = call.channel.unsentBytes
+                let unsent = call.unsentBytes
                 guard unsent < Self.maxUnsentForRequests, executor.fits(unsent / 16, for: call) else {
                     throw .tooManyRequests
                 }
@@ -83,11 +88,11 @@ final class WatchService {
     }
 
     private func send(
-        on stream: Stream, _ id: Int64, at revision: Revision? = nil, capacity: Int = 0,
+        on stream: Stream, _ id: Int64, at revision: Revision? = nil,
         _ fields: (inout MessageWriter) -> Void = { _ in }
     ) {
         let header = executor.replica.header
-        stream.call.send(capacity: capacity) { writer in
+        stream.call.send { writer in
             writer.header(revision.map(header.at) ?? header)
             writer.int64(2, "watch_id", id)
             fields(&writer)
@@ -185,13 +190,7 @@ final class WatchService {
             watch.wasActive = true
             send(events, on: stream, id, allowsFragments: request.allowsFragments)
         }
-        watcher.onCompacted = { [self] oldest in
-            remove(id, from: stream)
-            send(on: stream, id, at: .zero) { writer in
-                writer.bool(4, "canceled", true)
-                writer.uint64(5, "compact_revision", oldest.rawValue)
-            }
-        }
+        watcher.onCompacted = { [self] in cancel(id, on: stream, compactedBefore: $0) }
         stream.watches[id] = watch
         if start > current.next { stream.futureStarts[id] = start }
         hub.add(watcher, at: current)
@@ -227,16 +226,22 @@ final class WatchService {
 
     // MARK: Events and progress
 
-    private func send(_ events: [WatchEvent], on stream: Stream, _ id: Int64, allowsFragments: Bool) {
-        guard executor.fits(events.reduce(0) { $0 + $1.byteCount }, for: stream.call) else {
-            // With this code, the client reconnects and resumes.
-            return stream.call.finish(
-                EtcdError(.unavailable, "the node has no memory for the watch's events"))
+    private func cancel(_ id: Int64, on stream: Stream, compactedBefore oldest: Revision) {
+        remove(id, from: stream)
+        send(on: stream, id, at: .zero) { writer in
+            writer.bool(4, "canceled", true)
+            writer.uint64(5, "compact_revision", oldest.rawValue)
         }
-        var rest = events[...]
+    }
+
+    private func send(_ events: [WatchEvent], on stream: Stream, _ id: Int64, allowsFragments: Bool) {
+        guard let revision = events.last?.row.modRevision else { return }
+        let call: EtcdCall = stream.call
+        let header: ResponseHeader = executor.replica.header.at(revision)
+        var rest: ArraySlice<WatchEvent> = events[...]
         while !rest.isEmpty {
-            var bytes = 0
-            let part = rest.prefix { event in
+            var bytes: Int = 0
+            let part: ArraySlice<WatchEvent> = rest.prefix { event in
                 guard !allowsFragments || bytes == 0 || bytes + event.byteCount <= Self.fragmentBytes else {
                     return false
                 }
@@ -244,16 +249,13 @@ final class WatchService {
                 return true
             }
             rest = rest.dropFirst(part.count)
-            send(on: stream, id, at: events.last?.row.modRevision, capacity: bytes) { writer in
-                writer.bool(7, "fragment", !rest.isEmpty)
-                writer.messages(11, "events", Array(part)) { writer, event in
-                    writer.choice(1, "type", event.isDelete ? 1 : 0, of: Self.eventTypes)
-                    writer.message(2, "kv") { $0.keyValue(event.row) }
-                    if let previous = event.previous {
-                        writer.message(3, "prev_kv") { $0.keyValue(previous) }
-                    }
-                }
+            // Resuming would fail at the same revision. After a compaction, the client lists again instead.
+            guard executor.canEverFit(bytes, for: call) else {
+                return cancel(id, on: stream, compactedBefore: revision.next)
             }
+            let message: EventMessage = EventMessage(
+                header: header, watchID: id, events: part, bytes: bytes, isFragment: !rest.isEmpty)
+            sender.send(message, on: call)
         }
     }
 

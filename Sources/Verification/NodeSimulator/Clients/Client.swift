@@ -25,6 +25,8 @@ final class Client {
         node = cluster.members.first { $0.number > node.number } ?? cluster.members[0]
     }
 
+    func disconnect() { for api in API.allCases { idle.removeValue(forKey: api)?.close() } }
+
     /// Makes one attempt.
     @discardableResult func send(_ request: Request, to target: Machine? = nil) async throws -> Response {
         let connection: Connection = connect(request.api, to: target)

@@ -47,6 +47,8 @@ final class DrillLog: Sendable {
         }
     }
 
+    func note(_ message: String, at time: Int64) { contents.withLock { add(message, at: time, to: &$0) } }
+
     func fail(_ reason: String) { contents.withLock { $0.failure = $0.failure ?? reason } }
 
     /// Records a leader that a node reported, unless a leader of this or a later term is already known.
@@ -94,6 +96,10 @@ struct DrillConductor: Sendable {
         if case .wait(let name) = fault.recovery { client = self.client(without: name) }
         log.begin(fault.summary, at: record.time)
         let end = Clock.now() + span
+        if case .endFlood(let name) = fault.recovery {
+            flood(name, after: fault.call, until: end, &client)
+            return undo(fault, nil, &client)
+        }
         var id: String?
         do throws(ClientError) {
             let json = try client.sendChecked(fault.call).json()
@@ -105,6 +111,21 @@ struct DrillConductor: Sendable {
         } catch { fail("\(error)") }
         pause(end - Clock.now())
         undo(fault, id, &client)
+    }
+
+    private func flood(
+        _ name: String, after setup: ParleyRequest, until end: Instant,
+        _ client: inout ClusterClient<CurlTransport>
+    ) {
+        guard let node = cluster.nodes.first(where: { $0.name == name }) else {
+            return fail("\(name) is no member")
+        }
+        do {
+            _ = try client.sendChecked(setup)
+            let flood: ListFlood = ListFlood(endpoint: node.endpoint, record: record, end: end)
+            try flood.run()
+            log.note(flood.summary, at: record.time)
+        } catch { fail("\(error)") }
     }
 
     /// Records why the drill cannot continue, and stops the clients.
@@ -132,6 +153,11 @@ struct DrillConductor: Sendable {
         repeat {
             switch fault.recovery {
             case .nothing: return log.undo(nil, at: record.time)
+            case .endFlood:
+                do throws(ClientError) {
+                    _ = try client.sendChecked(ListFlood.cleanup)
+                    return log.undo("the flood's keys are deleted", at: record.time)
+                } catch { failure = "\(error)" }
             case .wait(let name):
                 guard let node = cluster.nodes.first(where: { $0.name == name }) else { return }
                 let attempt = client.send(ParleyRequest("GET", "/livez"), to: node.endpoint)

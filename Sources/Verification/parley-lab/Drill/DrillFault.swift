@@ -55,6 +55,11 @@ struct DrillCluster: Sendable {
                 call: ParleyRequest(
                     "POST", "/faults/nodes/\(percentEncoded(Array(leader.utf8)))/disk",
                     query: [("delay", "300ms"), ("ttl", ttl)], body: []), recovery: .heal)
+        case .overload:
+            return DrillFault(
+                summary:
+                    "\(ListFlood.connections) connections flood \(leader), the leader, with sorted lists",
+                call: ListFlood.setup, recovery: .endFlood(of: leader))
         case .handOver:
             return DrillFault(
                 summary: "\(leader) transfers leadership to \(other)",
@@ -89,6 +94,8 @@ struct DrillFault: Sendable {
         case heal
         /// A paused node cannot receive requests, so wait until the pause expires.
         case wait(for: String)
+        /// The drill floods this node itself, and then deletes its keys.
+        case endFlood(of: String)
         /// There is nothing to undo.
         case nothing
     }

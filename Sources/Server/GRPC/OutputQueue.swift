@@ -1,0 +1,37 @@
+/// A stream's unsent bytes. Large messages are not copied, so identical responses share their memory.
+struct OutputQueue {
+    private static let maxCopiedBytes: Int = 64 << 10
+
+    private(set) var count: Int = 0
+    private var current: [UInt8] = []
+    private var offset: Int = 0
+    private var later: [[UInt8]] = []
+
+    /// Appends a message with its compression flag and length.
+    mutating func append(message: [UInt8]) {
+        let isCopied: Bool = message.count <= Self.maxCopiedBytes
+        func write(to buffer: inout [UInt8]) {
+            if buffer.isEmpty, isCopied { buffer.reserveCapacity(GRPCConnection.prefixBytes + message.count) }
+            buffer.append(0)
+            withUnsafeBytes(of: UInt32(message.count).bigEndian) { buffer.append(contentsOf: $0) }
+            if isCopied { buffer.append(contentsOf: message) }
+        }
+        if (later.last?.count ?? current.count) > Self.maxCopiedBytes { later.append([]) }
+        if later.isEmpty { write(to: &current) } else { write(to: &later[later.count - 1]) }
+        if !isCopied { later.append(message) }
+        count += GRPCConnection.prefixBytes + message.count
+    }
+
+    /// Moves the next bytes into `buffer`, and returns their number.
+    mutating func read(into buffer: UnsafeMutableRawBufferPointer) -> Int {
+        let range: Range<Int> = offset..<min(current.count, offset + buffer.count)
+        current.withUnsafeBytes { buffer.copyMemory(from: .init(rebasing: $0[range])) }
+        offset = range.upperBound
+        count -= range.count
+        if offset == current.count {
+            current = later.isEmpty ? [] : later.removeFirst()
+            offset = 0
+        }
+        return range.count
+    }
+}

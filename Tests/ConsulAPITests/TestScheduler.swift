@@ -1,0 +1,1 @@
+../AdmissionTests/TestScheduler.swift
