@@ -6,7 +6,9 @@ source "$(dirname "$0")/lib.sh"
 source "$(dirname "$0")/clients/python/install.sh"
 install_wheel
 install_from_git
-wheel/bin/pip install mypy==2.4.1
+# The scenarios run with the lowest versions that the package allows; python-client.sh has the newest.
+mapfile -t lowest < <(grep ^dependencies "$root/openapi/clients/python/pyproject.toml" | grep -oE '[a-z]+>=[0-9.]+')
+wheel/bin/pip install mypy==2.4.1 "${lowest[@]/>/=}"
 check "the examples type-check against the installed package" wheel/bin/mypy --strict ./*.py
 check "the API tests" env PYTHONPATH="$clients" wheel/bin/python "$clients/python/test_api.py"
 

@@ -48,7 +48,13 @@ same "a command that is not there" 127 "$(code "$PARLEY_BIN" worker --kinds miss
 same "gives its task back" "ready 0" "$("$PARLEY_BIN" task show "$id" | jq -r '"\(.state) \(.attempts)"')"
 id=$(add large --max-attempts 1)
 code "$PARLEY_BIN" worker --kinds large --once -- sh -c 'head -c 3000000 /dev/zero | tr "\0" x; echo end' >/dev/null
-same "a large output is kept from its end on" "131072 end" "$("$PARLEY_BIN" task wait "$id" | tee large | wc -c) $(tail -c 4 large)"
+same "an output that exceeds a result fails its task" failed "$(state "$id")"
+id=$(add number '[25000000000000000001,1e999]')
+"$PARLEY_BIN" worker --kinds number --once -- cat
+same "large numbers arrive unchanged" '[25000000000000000001,1e999]' "$("$PARLEY_BIN" task wait "$id")"
+id=$(add finish --max-attempts 1)
+same "a worker is stopped during a task" 143 "$(code "$PARLEY_BIN" worker --kinds finish --grace 30s -- sh -c 'kill $PPID; sleep 0.5')"
+same "which finishes within the grace period" completed "$(state "$id")"
 
 # A claim that is lost stops the command; a worker that is stopped gives back.
 id=$(add long --claim-time 1500ms)

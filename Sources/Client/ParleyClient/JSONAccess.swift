@@ -27,10 +27,15 @@ extension JSONValue {
 }
 
 extension ParleyResponse {
-    /// Parses the body as JSON.
+    /// Parses the body as JSON. If a task's payload has a number that `JSONValue` can't hold, payloads are
+    /// left out.
     public func json() throws(ClientError) -> JSONValue {
         do throws(JSONError) {
-            return try JSONValue(parsing: body)
+            if let json = try? JSONValue(parsing: body) { return json }
+            var reader: JSONReader = try JSONReader(body)
+            let json: JSONValue = try reader.valueWithoutPayloads()
+            try reader.finish()
+            return json
         } catch {
             throw .malformed("\(error)", endpoint)
         }
@@ -47,5 +52,29 @@ extension Problem {
             detail: json?.text("detail") ?? json?.text("title") ?? "", applied: json?.text("applied"),
             requestID: response.header("parley-request-id"), body: response.body,
             retryAfter: response.retryAfter)
+    }
+}
+
+extension JSONReader {
+    fileprivate mutating func valueWithoutPayloads() throws(JSONError) -> JSONValue {
+        switch try peek() {
+        case .object:
+            var members: [JSONValue.Member] = []
+            try beginObject()
+            while let name = try nextName() {
+                if name == "payload" {
+                    _ = try raw()
+                } else {
+                    members.append(JSONValue.Member(name, try valueWithoutPayloads()))
+                }
+            }
+            return .object(members)
+        case .array:
+            var elements: [JSONValue] = []
+            try beginArray()
+            while try nextElement() { elements.append(try valueWithoutPayloads()) }
+            return .array(elements)
+        default: return try value()
+        }
     }
 }

@@ -57,7 +57,11 @@ struct TaskSubcommand: ParsableCommand {
             guard let payload else { return }
             let bytes = try readJSONArgument(payload)
             // Check that the payload is valid JSON, because it is embedded in the request unchanged.
-            guard (try? JSONValue(parsing: bytes)) != nil else {
+            do {
+                var reader: JSONReader = try JSONReader(bytes)
+                try reader.skip()
+                try reader.finish()
+            } catch {
                 throw ValidationError(
                     "the payload must be JSON: put text in quotation marks, as in '\"text\"'")
             }

@@ -17,7 +17,7 @@ struct WorkerSettings: Sendable {
     var parallel: Int
     /// How long the registration lasts without renewal.
     var timeToLive: Instant.TimeAmount
-    /// The time between SIGTERM and SIGKILL.
+    /// The time for commands to finish when the worker stops, and again between SIGTERM and SIGKILL.
     var grace: Instant.TimeAmount
     /// The number of tasks after which the worker exits; nil for no limit.
     var maxTasks: Int?
@@ -47,9 +47,8 @@ final class WorkerControl: Sendable {
         var remaining: Int
         /// The number of running task threads.
         var threads: Int
-        /// The number of threads that have a task.
-        var busy = 0
-        var isStopping = false
+        var graceEnd: Instant = .never
+        var isStopping: Bool { graceEnd != .never }
         var failure: Failure?
         var code: Int32?
         /// The time until which the worker is certain to be registered.
@@ -77,8 +76,8 @@ final class WorkerControl: Sendable {
 
     /// Whether the worker has stopped starting tasks.
     var isStopping: Bool { state.withLock { $0.isStopping } }
-    /// Whether all claimed tasks have been handled. Some threads may still be polling for a task.
-    var isFinished: Bool { state.withLock { $0.threads == 0 || $0.isStopping && $0.busy == 0 } }
+    /// When the commands that still run are terminated.
+    var graceEnd: Instant { state.withLock { $0.graceEnd } }
     /// Whether all task threads have exited.
     var haveThreadsExited: Bool { state.withLock { $0.threads == 0 } }
     /// The shell exit code of the last command; nil if none has run.
@@ -103,16 +102,9 @@ final class WorkerControl: Sendable {
         }
     }
 
-    /// Records that a thread has claimed a task.
-    func taskStarted() { state.withLock { $0.busy += 1 } }
-
     /// Records that a thread has finished its task.
     func taskFinished(_ code: Int32?) {
-        state.withLock { state in
-            state.busy -= 1
-            state.code = code ?? state.code
-        }
-        wakeUp.event.signal()
+        state.withLock { $0.code = code ?? $0.code }
     }
 
     /// Records that a thread has exited.
@@ -121,10 +113,10 @@ final class WorkerControl: Sendable {
         wakeUp.event.signal()
     }
 
-    /// Stops claiming tasks, and stops the running commands.
+    /// Stops claiming tasks. A failure ends the running commands without a grace period.
     func stop(_ failure: Failure? = nil) {
         state.withLock { state in
-            state.isStopping = true
+            state.graceEnd = min(state.graceEnd, Clock.now() + (failure == nil ? settings.grace : .zero))
             state.failure = state.failure ?? failure
         }
         wakeUp.event.signal()

@@ -64,7 +64,8 @@ struct WorkerRun: ~Copyable {
             }
         }
         var ready: [Poller.Ready] = []
-        while !control.isFinished {
+        // A poll that is abandoned may just have claimed a task, so the threads finish theirs.
+        while !control.haveThreadsExited {
             poller.wait(until: renewAt, into: &ready)
             control.wakeUp.event.reset()
             handleSignals()
@@ -143,8 +144,7 @@ struct WorkerRun: ~Copyable {
         }
     }
 
-    /// Removes the worker's registration. This also releases any task that a pending long poll claimed during
-    /// shutdown.
+    /// Removes the worker's registration, and with it any claim whose response was lost.
     private mutating func deregister() {
         guard !isReplaced else { return }
         do throws(ClientError) {
@@ -162,20 +162,14 @@ struct WorkerRun: ~Copyable {
     private func finish() throws(CommandFailure) -> Int32 {
         if let failure = control.failure {
             Terminal.write("parley: \(failure.message)\n", to: STDERR_FILENO)
-            return exitIfThreadsRemain(with: failure.code)
+            return failure.code
         }
-        if let signal { return exitIfThreadsRemain(with: 128 + signal) }
-        guard settings.isOnce else { return exitIfThreadsRemain(with: 0) }
+        if let signal { return 128 + signal }
+        guard settings.isOnce else { return 0 }
         guard let code = control.code else {
             throw CommandFailure(.notFound, "no task was available")
         }
         return code
     }
 
-    /// Exits immediately if threads are still polling for tasks. This skips the exit handlers, which would
-    /// tear down state that those threads use.
-    private func exitIfThreadsRemain(with code: Int32) -> Int32 {
-        if !control.haveThreadsExited { _exit(code) }
-        return code
-    }
 }

@@ -7,8 +7,8 @@ import Primitives
 /// A thread that runs one task at a time: it claims a task, runs the command, reports the outcome, and
 /// repeats.
 struct WorkerSlot: ~Copyable {
-    /// The duration of one long poll for a task.
-    private static let wait = Instant.TimeAmount.seconds(10)
+    /// The duration of one long poll for a task, which delays the exit of an idle worker.
+    private static let wait = Instant.TimeAmount.seconds(3)
     /// How long to keep retrying the report of an outcome once the worker is stopping.
     private static let shutdownTimeout = Instant.TimeAmount.seconds(5)
 
@@ -54,7 +54,7 @@ struct WorkerSlot: ~Copyable {
         while control.reserveTask() {
             do throws(CommandFailure) {
                 guard let (task, requestedAt) = try claim() else { return }
-                control.taskStarted()
+                guard !control.isStopping else { return _ = report(.release, of: task) }
                 control.taskFinished(work(on: task, since: requestedAt))
             } catch { return control.stop(.init(message: error.message, code: error.code.rawValue)) }
         }
@@ -145,35 +145,34 @@ struct WorkerSlot: ~Copyable {
         var isLost = false
         var termination = process.command.poll()
         while termination == nil {
-            let next = process.command.isStopping ? process.command.killAt : claimState.renewAt
+            let stopAt: Instant = process.command.isStopping ? process.command.killAt : control.graceEnd
+            let next: Instant = isLost ? stopAt : min(stopAt, claimState.renewAt)
             // Check the command at least once a second, because the main thread, which relays SIGCHLD, may be
             // blocked in a request.
             pause(until: min(next, Clock.now() + .seconds(1)))
             process.transferData()
             termination = process.command.poll()
-            guard termination == nil, !process.command.isStopping else { continue }
-            if control.isStopping {
-                process.command.stop(after: settings.grace)
-            } else if let reason = heartbeatIfDue(&claimState) {
+            guard termination == nil, !isLost else { continue }
+            if let reason = heartbeatIfDue(&claimState) {
                 log("the claim on task \(task.id) was lost: \(reason)")
                 isLost = true
+            }
+            if !process.command.isStopping, isLost || control.graceEnd <= Clock.now() {
                 process.command.stop(after: settings.grace)
             }
         }
         process.transferData()
         guard let termination, !isLost else { return ExitStatus.lost.rawValue }
-        if process.command.isStopping {
+        // A service manager may signal the commands along with the worker.
+        if process.command.isStopping || control.isStopping && termination.shellExitCode == 128 + SIGTERM {
             _ = report(.release, of: task)
             return nil
         }
         if termination == .exited(0) {
             if process.output.isTruncated {
-                log(
-                    """
-                    task \(task.id): the output is too long, so only its last \(TaskReport.maxResultBytes) \
-                    bytes are kept as the result
-                    """
-                )
+                let reason: String = "the output exceeds the \(TaskReport.maxResultBytes) bytes of a result"
+                log("task \(task.id): \(reason)")
+                return (report(.fail(Array(reason.utf8)), of: task) ? ExitStatus.failure : .lost).rawValue
             }
             return report(.complete(process.output.suffix()), of: task) ? 0 : ExitStatus.lost.rawValue
         }

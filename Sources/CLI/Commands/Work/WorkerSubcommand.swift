@@ -22,13 +22,14 @@ struct WorkerSubcommand: ParsableCommand {
             discussion: """
                 The command gets the task's JSON payload on standard input, and PARLEY_TASK_ID, _KIND, \
                 _ATTEMPT, _MAX_ATTEMPTS and _TOKEN in its environment. If it exits with 0, the task is \
-                completed with the last 128 KiB of its output. Otherwise the task fails, with the end of \
+                completed with its output, of at most 128 KiB. Otherwise the task fails, with the end of \
                 standard error as the reason, and is retried later.
 
                 While the command runs, the claim is renewed through any available node, so it survives \
                 the failure of a node, including the leader. If the claim is lost, because no heartbeat \
                 succeeded in time or the task was cancelled, the command gets SIGTERM, then SIGKILL after \
-                --grace. On SIGTERM or SIGINT, commands are stopped in the same way and their tasks are \
+                --grace. On SIGTERM or SIGINT, commands get --grace to finish. The others are then \
+                stopped in the same way, and their tasks are \
                 released without counting an attempt. If this program is killed, its commands are \
                 terminated too, and its tasks are reassigned after --ttl.
 
@@ -57,7 +58,8 @@ struct WorkerSubcommand: ParsableCommand {
         var ttl = DurationArgument(.seconds(15))
         @Option(
             help: ArgumentHelp(
-                "The time from SIGTERM to SIGKILL when a task's command is stopped.", valueName: "time"))
+                "The time to finish when the worker stops, and then from SIGTERM to SIGKILL.",
+                valueName: "time"))
         var grace = DurationArgument(.seconds(5))
         @Argument(parsing: .postTerminator, help: "The command to run, after --.") var command: [String] = []
         @OptionGroup(title: "Connection") var connection: ClientOptions

@@ -16,9 +16,18 @@ extension AsyncParley {
     /// Runs tasks of these kinds, up to `concurrency` at a time, until the calling task is cancelled.
     ///
     /// The handler's value completes a task, and an error fails the attempt. The handler is cancelled if the
-    /// task is cancelled or its claim is lost. Cancelling the worker releases its tasks.
+    /// task is cancelled or its claim is lost. A cancelled worker stops claiming, gives its handlers 5 s to
+    /// finish, and then cancels them and releases their tasks.
     public func work(
         on kinds: [String], as name: String, concurrency: Int = 1,
+        _ handler: @escaping @Sendable (ClaimedTask) async throws -> Value
+    ) async throws {
+        try await work(on: kinds, as: name, concurrency: concurrency, grace: TaskRunner.defaultGrace, handler)
+    }
+
+    /// Runs tasks, and gives their handlers `grace` to finish when the calling task is cancelled.
+    public func work(
+        on kinds: [String], as name: String, concurrency: Int = 1, grace: Duration,
         _ handler: @escaping @Sendable (ClaimedTask) async throws -> Value
     ) async throws {
         guard (1...1_000).contains(concurrency) else {
@@ -30,7 +39,7 @@ extension AsyncParley {
         }
         let claim = ParleyRequest(
             "POST", "/tasks/claim", query: [("worker", name), ("kinds", kinds.joined(separator: ","))])
-        let worker = TaskRunner(client: self, claimRequest: fenced(claim), handler: handler)
+        let worker = TaskRunner(client: self, claimRequest: fenced(claim), grace: grace, handler: handler)
         try await withThrowingTaskGroup(of: Void.self) { group in
             for _ in 0..<concurrency { group.addTask { try await worker.run() } }
             try await group.next()
@@ -40,8 +49,11 @@ extension AsyncParley {
 
 /// Claims and runs one task after another.
 private struct TaskRunner: Sendable {
+    static let defaultGrace: Duration = .seconds(5)
+
     let client: AsyncParley
     let claimRequest: ParleyRequest
+    let grace: Duration
     let handler: @Sendable (AsyncParley.ClaimedTask) async throws -> AsyncParley.Value
 
     private var sender: RequestSender { client.sender }
@@ -49,11 +61,14 @@ private struct TaskRunner: Sendable {
     func run() async throws {
         var (hasConnected, isDisconnected) = (false, false)
         while true {
+            try Task.checkCancellation()
             let sentAt = ContinuousClock.now
             do {
                 // The first claim does not wait, to distinguish wrong settings from a later outage.
-                let response = try await sender.send(
-                    claimRequest, wait: hasConnected ? RequestSender.pollTime : .zero)
+                let wait: Duration = hasConnected ? RequestSender.pollTime : .zero
+                // A poll that is abandoned may just have claimed a task.
+                let response: ParleyResponse = try await delayingCancellation(by: RequestSender.pollTime * 2)
+                { try await sender.send(claimRequest, wait: wait) }
                 if isDisconnected { sender.configuration.onConnectionEvent(.restored(response.endpoint.url)) }
                 (hasConnected, isDisconnected) = (true, false)
                 if response.status != 204 { try await run(TaskClaim(response), sentAt: sentAt) }
@@ -78,7 +93,10 @@ private struct TaskRunner: Sendable {
             of: "the task \(claim.id)", request("/heartbeat"), sender, ttl: ttl, sentAt: sentAt)
         let outcome: ParleyRequest
         do {
-            let result = try await renewal.run { try await handler(task) }.bytes
+            try Task.checkCancellation()
+            let result: [UInt8] = try await delayingCancellation(by: grace) {
+                try await renewal.run { try await handler(task) }
+            }.bytes
             guard result.count <= TaskReport.maxResultBytes else {
                 throw AsyncParley.UsageError(
                     "the result has \(result.count) bytes; the limit is \(TaskReport.maxResultBytes)")
@@ -87,7 +105,7 @@ private struct TaskRunner: Sendable {
         } catch {
             // If the claim was lost, the cluster rejects this report.
             outcome =
-                Task.isCancelled
+                Task.isCancelled && error is CancellationError
                 ? request("/release")
                 : request("/fail", Array("\(error)".utf8.prefix(TaskReport.maxReasonBytes)))
         }
@@ -116,4 +134,21 @@ private struct TaskRunner: Sendable {
         }
         try await Task.sleep(for: delay)
     }
+}
+
+/// Runs `body`, and cancels it only `delay` after the caller. Any error after that is a `CancellationError`.
+private func delayingCancellation<Output: Sendable>(
+    by delay: Duration, _ body: @escaping @Sendable () async throws -> Output
+) async throws -> Output {
+    let work: Task<Output, any Error> = Task { try await body() }
+    let result: Result<Output, any Error> = await withTaskCancellationHandler {
+        await work.result
+    } onCancel: {
+        Task {
+            try? await Task.sleep(for: delay)
+            work.cancel()
+        }
+    }
+    if case .failure = result, work.isCancelled { throw CancellationError() }
+    return try result.get()
 }

@@ -1,11 +1,13 @@
 """The parts of the Python library that the shared scenarios do not reach, against a real cluster."""
 
 import asyncio
+import gc
 import os
 import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import unittest
 from collections.abc import Iterator
@@ -312,6 +314,33 @@ class Interruptions(ClusterTest):
             same(
                 (client.task(task).state, self.cluster.call("GET", "/locks/signal")["held"]), ("ready", False)
             )
+
+    def test_handler_uses_its_client_while_it_closes(self) -> None:
+        client, closing = self.connect(), self.connect()
+        ids = [client.add_task("closing", payload, max_attempts=1) for payload in ("exit", "close")]
+
+        def handle(claim: parley.Claim) -> int:
+            if claim.payload == "exit":
+                sys.exit(1)
+            closing.close()
+            return closing.increment("closing")
+
+        with self.assertLogs("parley", "ERROR"):
+            closing.work("closing", handle)
+        same([client.task(each).state for each in ids], ["failed", "completed"])
+
+    def test_dropped_client_ends_its_thread(self) -> None:
+        before = set(threading.enumerate())
+        parley.Client(self.cluster.urls).get("a")
+        gc.collect()
+        eventually("the thread to end", lambda: set(threading.enumerate()) <= before)
+
+    def test_stale_reads_need_no_quorum(self) -> None:
+        with parley.Client(self.cluster.urls[0]) as client:
+            client.put("stale/a", "1")
+            with self.cluster.killed(1), self.cluster.killed(2):
+                [item] = client.items("stale/", stale=True)
+                same((item.text, client.get("stale/a", stale=True)), ("1", item))
 
     def test_closed_or_forked_client_fails_clearly(self) -> None:
         client = self.connect()

@@ -30,6 +30,20 @@ def worker_completes_fails_and_releases(test: Context) -> None:
 
 
 @scenario()
+def graceful_restarts_run_each_task_once(test: Context) -> None:
+    client = test.driver()
+    tasks = [add(test, number % 3 * 10, max_attempts=1, timeout_ms=600000) for number in range(300)]
+    events: list[dict[str, str]] = []
+    while len(events) < len(tasks):
+        worker = client.start("work", kind="nap", worker="w")
+        worker.first(1)
+        worker.stop()
+        events += client.events[worker.id]
+    same(sorted(event.get("started", "cancelled") for event in events), sorted(tasks))
+    same({reaches(test, task, "completed")["attempts"] for task in tasks}, {1})
+
+
+@scenario()
 def cancelled_task_interrupts_its_handler(test: Context) -> None:
     worker = test.driver().start("work", kind="nap", worker="w")
     task = add(test, 600000, timeout_ms=5000)

@@ -25,7 +25,7 @@ from ._models import Change, Instance, Item, Leader, Message, Task
 from ._settings import FilePath
 from ._tokens import TokenSource
 from ._transport import Query, Request, Transport, polls
-from ._worker import Handler, Worker
+from ._worker import DEFAULT_GRACE, Handler, Worker
 
 
 class AsyncClient:
@@ -66,9 +66,10 @@ class AsyncClient:
 
     # Keys
 
-    async def get(self, key: str) -> Item | None:
-        """Reads a key. Returns None if it does not exist."""
-        fields = await self._find(Request("GET", f"/kv/{segment(key)}", {"meta": True}), "key_not_found")
+    async def get(self, key: str, *, stale: bool = False) -> Item | None:
+        """Reads a key. Returns None if it does not exist. A `stale` read needs no quorum."""
+        query: Query = {"meta": True, "consistency": "stale" if stale else None}
+        fields = await self._find(Request("GET", f"/kv/{segment(key)}", query), "key_not_found")
         return Item._parse(fields) if fields else None
 
     async def put(
@@ -101,9 +102,10 @@ class AsyncClient:
         fields = await self._write("POST", f"/kv/{segment(key)}", {"op": "incr", "by": by}, fence=fence)
         return int(fields["value"])
 
-    async def items(self, prefix: str = "") -> AsyncGenerator[Item, None]:
+    async def items(self, prefix: str = "", *, stale: bool = False) -> AsyncGenerator[Item, None]:
         """Yields the keys with a prefix in order, as of one revision. Reads pages as they are needed."""
-        async for fields in self._transport.pages("/kv", {"prefix": prefix}):
+        query = {"prefix": prefix, "consistency": "stale" if stale else None}
+        async for fields in self._transport.pages("/kv", query):
             yield Item._parse(fields)
 
     async def transaction(
@@ -339,15 +341,21 @@ class AsyncClient:
         await self._write("DELETE", f"/tasks/{segment(task_id)}", {}, fence=fence)
 
     async def work(
-        self, kinds: str | Sequence[str], handler: Handler, *, name: str | None = None, concurrency: int = 1
+        self,
+        kinds: str | Sequence[str],
+        handler: Handler,
+        *,
+        name: str | None = None,
+        concurrency: int = 1,
+        grace: float = DEFAULT_GRACE,
     ) -> None:
-        """Runs `handler` for each task until this call is cancelled, and then releases unfinished tasks.
+        """Runs `handler` for each task until this call is cancelled.
 
         The handler returns bytes or a JSON value, and an exception fails the attempt. The handler is
-        cancelled if its claim is lost.
+        cancelled if its claim is lost, or `grace` after this call, which releases its task.
         """
         kinds = [kinds] if isinstance(kinds, str) else kinds
-        await Worker(self._transport, name or _process_name(), kinds, handler).run(concurrency)
+        await Worker(self._transport, name or _process_name(), kinds, handler).run(concurrency, grace)
 
     # Namespaces
 

@@ -13,6 +13,7 @@ from ._errors import ClosedError
 from ._holds import Claim
 from ._loop import LoopThread
 from ._settings import FilePath
+from ._worker import DEFAULT_GRACE
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -124,8 +125,9 @@ class Client:
         *,
         name: str | None = None,
         concurrency: int = 1,
+        grace: float = DEFAULT_GRACE,
     ) -> None:
-        """Runs `handler` in a thread for each task, until the client is closed.
+        """Runs `handler` in a thread for each task, until the client is closed and `grace` has passed.
 
         The handler returns bytes or a JSON value, and an exception fails the attempt. A long handler should
         call its claim's `check` or `sleep`, which raise `LostError` when it must stop.
@@ -134,11 +136,24 @@ class Client:
             raise TypeError("an async handler needs AsyncClient.work")
         threads = ThreadPoolExecutor(max(concurrency, 1), "parley-task")
 
+        def run_handler(claim: Claim) -> object:
+            try:
+                with self._loop.finishing():
+                    return handler(claim)
+            except (SystemExit, KeyboardInterrupt, StopIteration) as error:
+                # These would end the event loop, or leave the future unresolved.
+                raise RuntimeError(f"the handler raised {error!r}") from error
+
         async def in_thread(claim: Claim) -> object:
-            call = threads.submit(handler, claim)
+            call = threads.submit(run_handler, claim)
             try:
                 return await asyncio.wrap_future(call)
             except asyncio.CancelledError:
+                if claim.lost:
+                    # The slot must not claim again before its thread is free.
+                    with suppress(Exception):
+                        await asyncio.wrap_future(call)
+                    raise
                 claim._end("the worker is stopping")
                 # Give the handler time to stop before another worker gets the task.
                 with suppress(Exception):
@@ -146,9 +161,10 @@ class Client:
                 raise
 
         try:
-            with suppress(ClosedError):
-                self._loop.run(
-                    lambda: self._client.work(kinds, in_thread, name=name, concurrency=concurrency)
-                )
+            self._loop.run(
+                lambda: self._client.work(kinds, in_thread, name=name, concurrency=concurrency, grace=grace)
+            )
+        except ClosedError:
+            self.close()  # Waits for the reports, which the end of the process would lose.
         finally:
             threads.shutdown(wait=False)

@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import Literal
 
 from ._encoding import duration, segment
-from ._errors import APIError, LostError, ParleyError, UnavailableError
+from ._errors import APIError, LostError, OutcomeUnknownError, ParleyError, UnavailableError
 from ._holds import Lease, Lock, now, renewing
 from ._transport import POLL_SECONDS, Query, Request, Transport
 
@@ -44,9 +44,19 @@ async def hold_lock(
     path = f"/{kind}s/{segment(name)}"
     action = f"{path}/{'acquire' if kind == 'lock' else 'campaign'}"
     leases = await _leases_path(transport, path)
+    has_connected = False
     while True:
         async with AsyncExitStack() as stack:
-            lease = await stack.enter_async_context(_granted(transport, leases, ttl))
+            try:
+                lease = await stack.enter_async_context(_granted(transport, leases, ttl))
+            except (UnavailableError, OutcomeUnknownError) as error:
+                # A failure of the first request may mean wrong settings.
+                if not has_connected or now() >= end:
+                    raise
+                logger.warning("cannot wait for the %s %r, retrying: %s", kind, name, error)
+                await asyncio.sleep(1)
+                continue
+            has_connected = True
             remaining = min(max(0, end - now()), _MAX_SERVER_WAIT)
             request = Request("POST", action, {**query, "lease": lease.id}, wait=remaining)
             try:
@@ -55,8 +65,8 @@ async def hold_lock(
                 await stack.enter_async_context(
                     renewing(transport, lock, f"{path}/renew", lock.token, interrupt=interrupt)
                 )
-            except (LostError, APIError) as error:
-                has_expired = isinstance(error, LostError) or error.code in _WAIT_ENDED
+            except (LostError, UnavailableError, OutcomeUnknownError, APIError) as error:
+                has_expired = not isinstance(error, APIError) or error.code in _WAIT_ENDED
                 if has_expired and now() < end:
                     continue
                 raise

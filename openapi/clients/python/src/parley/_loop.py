@@ -7,37 +7,73 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from concurrent.futures import CancelledError, Future
 from contextlib import AbstractAsyncContextManager, contextmanager, suppress
 from typing import Any, TypeVar
-from weakref import WeakSet
+from weakref import WeakSet, finalize
 
 from ._errors import ClosedError
 
 T = TypeVar("T")
 
 
+class _Runner:
+    """The thread's part. It does not refer to the `LoopThread`, which can therefore be garbage collected."""
+
+    def __init__(self, cleanup: Callable[[], Awaitable[None]]) -> None:
+        self.pid = os.getpid()
+        self.loop = asyncio.new_event_loop()
+        self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
+        self.generators: WeakSet[AsyncGenerator[Any, None]] = WeakSet()
+        self.has_ended = False
+        self._cleanup = cleanup
+        self._stop = asyncio.Event()
+
+    def run(self) -> None:
+        with asyncio.Runner(loop_factory=lambda: self.loop) as runner:
+            runner.run(self._serve())
+
+    def stop(self) -> None:
+        if os.getpid() == self.pid:
+            self.loop.call_soon_threadsafe(self._stop.set)
+
+    async def _serve(self) -> None:
+        await self._stop.wait()
+        await asyncio.gather(*self.tasks, return_exceptions=True)
+        self.has_ended = True
+        await asyncio.gather(*(generator.aclose() for generator in self.generators), return_exceptions=True)
+        await self._cleanup()
+
+
 class LoopThread:
     def __init__(self, cleanup: Callable[[], Awaitable[None]]) -> None:
-        self._cleanup = cleanup
-        self._pid = os.getpid()
-        self._loop = asyncio.new_event_loop()
-        self._stop = asyncio.Event()
+        self._runner = _Runner(cleanup)
         # Guards the next two fields. Reentrant, because a signal handler may call `close`.
         self._mutex = threading.RLock()
         self._is_closed = False
         self._calls: set[Future[Any]] = set()
-        # Only the loop's thread uses these.
-        self._tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
-        self._generators: WeakSet[AsyncGenerator[Any, None]] = WeakSet()
-        self._thread = threading.Thread(target=self._main, name="parley", daemon=True)
+        self._finishing: set[int] = set()
+        self._thread = threading.Thread(target=self._runner.run, name="parley", daemon=True)
         self._thread.start()
+        self._finalizer = finalize(self, self._runner.stop)
+        self._finalizer.atexit = False
+
+    @contextmanager
+    def finishing(self) -> Generator[None, None, None]:
+        """Lets this thread make calls while the client closes, as a task's handler must."""
+        self._finishing.add(threading.get_ident())
+        try:
+            yield
+        finally:
+            self._finishing.discard(threading.get_ident())
 
     def run(self, call: Callable[[], Awaitable[T]]) -> T:
-        if os.getpid() != self._pid:
+        if os.getpid() != self._runner.pid:
             raise RuntimeError("a client cannot be used after a fork; create one in each process")
         with self._mutex:
-            if self._is_closed:
+            is_finishing = threading.get_ident() in self._finishing
+            if self._runner.has_ended or (self._is_closed and not is_finishing):
                 raise ClosedError("the client is closed")
-            future = asyncio.run_coroutine_threadsafe(self._tracked(call), self._loop)
-            self._calls.add(future)
+            future = asyncio.run_coroutine_threadsafe(self._tracked(call, is_finishing), self._runner.loop)
+            if not is_finishing:
+                self._calls.add(future)
         try:
             return future.result()
         except CancelledError:
@@ -51,7 +87,7 @@ class LoopThread:
         """If the caller drops the iterator, asyncio closes `generator` on the loop."""
 
         async def step() -> T:
-            self._generators.add(generator)
+            self._runner.generators.add(generator)
             return await anext(generator)
 
         with suppress(StopAsyncIteration):
@@ -77,27 +113,20 @@ class LoopThread:
 
     def close(self) -> None:
         """Cancels all calls, and waits until they have cleaned up."""
-        if os.getpid() != self._pid:
+        if os.getpid() != self._runner.pid:
             return
         with self._mutex:
             if not self._is_closed:
                 self._is_closed = True
                 for call in self._calls:
                     call.cancel()
-                self._loop.call_soon_threadsafe(self._stop.set)
-        self._thread.join()
+                self._finalizer.detach()
+                self._runner.stop()
+        # The loop waits for the handlers.
+        if threading.get_ident() not in self._finishing:
+            self._thread.join()
 
-    async def _tracked(self, call: Callable[[], Awaitable[T]]) -> T:
-        if task := asyncio.current_task():
-            self._tasks.add(task)
+    async def _tracked(self, call: Callable[[], Awaitable[T]], is_finishing: bool) -> T:
+        if not is_finishing and (task := asyncio.current_task()):
+            self._runner.tasks.add(task)
         return await call()
-
-    def _main(self) -> None:
-        with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
-            runner.run(self._serve())
-
-    async def _serve(self) -> None:
-        await self._stop.wait()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
-        await asyncio.gather(*(generator.aclose() for generator in self._generators), return_exceptions=True)
-        await self._cleanup()

@@ -12,6 +12,7 @@ from ._retry import is_transient
 from ._transport import POLL_SECONDS, Request, Transport
 
 logger = logging.getLogger("parley")
+DEFAULT_GRACE = 5.0
 _MAX_RESULT_BYTES = 128 << 10
 _MAX_REASON_BYTES = 4096
 
@@ -25,25 +26,48 @@ class Worker:
         self._transport = transport
         self._query = {"worker": name, "kinds": ",".join(kinds)}
         self._handler = handler
+        self._is_stopping = False
+        self._running: set[asyncio.Task[None]] = set()
 
-    async def run(self, concurrency: int) -> None:
+    async def run(self, concurrency: int, grace: float) -> None:
         if concurrency < 1:
             raise ValueError(f"concurrency must be at least 1, not {concurrency}")
+        if not grace >= 0:
+            raise ValueError(f"grace must be 0 or more seconds, not {grace}")
+        slots = [asyncio.create_task(self._run_slot()) for _ in range(concurrency)]
         try:
-            async with asyncio.TaskGroup() as group:
-                for _ in range(concurrency):
-                    group.create_task(self._run_slot())
-        except ExceptionGroup as errors:
+            failed, _ = await asyncio.wait(slots, return_when=asyncio.FIRST_COMPLETED)
             # The slots fail for the same reason, such as a missing permission.
-            raise errors.exceptions[0] from None
+            failed.pop().result()
+        finally:
+            await self._stop(slots, grace)
+
+    async def _stop(self, slots: list[asyncio.Task[None]], grace: float) -> None:
+        """Lets the handlers finish, unless the worker is cancelled again."""
+        self._is_stopping = True
+        try:
+            await asyncio.wait(slots, timeout=grace)
+            for task in self._running:
+                task.cancel()
+            # A poll that is abandoned may just have claimed a task.
+            await asyncio.wait(slots, timeout=POLL_SECONDS + self._transport.timeout)
+        finally:
+            for slot in slots:
+                slot.cancel()
+            await asyncio.gather(*slots, return_exceptions=True)
 
     async def _run_slot(self) -> None:
-        while not _is_cancelling():  # A handler may have swallowed the cancellation.
-            if claim := await self._claim():
-                try:
-                    await self._process(claim)
-                except ParleyError as error:
-                    logger.warning("gave up the task %s: %s", claim.id, error)
+        while not self._is_stopping:
+            if not (claim := await self._claim()):
+                continue
+            task = asyncio.create_task(self._process(claim))
+            self._running.add(task)
+            try:
+                await task
+            except ParleyError as error:
+                logger.warning("gave up the task %s: %s", claim.id, error)
+            finally:
+                self._running.discard(task)
 
     async def _claim(self) -> Claim | None:
         sent_at = now()
@@ -60,6 +84,9 @@ class Worker:
         return Claim(response.json, sent_at) if response.json else None
 
     async def _process(self, claim: Claim) -> None:
+        if self._is_stopping:
+            await self._transport.send(_report(claim, "release"))
+            return
         try:
             async with renewing(
                 self._transport, claim, f"/tasks/{claim.id}/heartbeat", claim.token, interrupt=True
