@@ -159,6 +159,9 @@ export PARLEY_ENDPOINTS PARLEY_TOKEN=$root
 PARLEY_ENDPOINTS=$(endpoints)
 echo 'correct horse' | PARLEY_TOKEN= "$PARLEY_BIN" login zoe --token-file "$WORK/token"
 same "a login leaves a file that nobody else can read" 600 "$(stat -c %a "$WORK/token")"
+cp "$WORK/token" "$WORK/replaced"
+echo 'correct horse' | PARLEY_TOKEN= "$PARLEY_BIN" login zoe --token-file "$WORK/replaced"
+same "and keeps the token that it replaces" "600 $(cat "$WORK/token")" "$(stat -c %a "$WORK/replaced.previous") $(cat "$WORK/replaced.previous")"
 check "it is good for what zoe may do" "$PARLEY_BIN" put app/x 1 --token-file "$WORK/token"
 check "and for nothing else" exits_with 1 "$PARLEY_BIN" get app/x --token-file "$WORK/token" 2>"$WORK/denied"
 check "because the permission is missing" grep -qE 'permission|may not' "$WORK/denied"

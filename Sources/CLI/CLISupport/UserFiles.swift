@@ -14,6 +14,26 @@ package func openInput(_ path: String) throws(SystemError) -> Descriptor {
 
 /// A file that only its owner can read.
 package enum PrivateFile {
+    private static let maxTokenBytes: Int = 4 << 10
+
+    /// Appends the file's token to `PATH.previous` first, because it may be the only copy.
+    package static func replaceToken(with token: String, in path: String) throws(SystemError) {
+        if let file = try? Files.open(path, .read),
+            let old = try Terminal.readAll(file.number, limit: maxTokenBytes), !old.isEmpty
+        {
+            let copy: Descriptor = Descriptor(
+                owning: try systemCall("open") {
+                    open(
+                        cString(path + ".previous"), O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW | O_CLOEXEC,
+                        0o600)
+                })
+            try systemCall("fchmod") { fchmod(copy.number, 0o600) }
+            let newline: UInt8 = UInt8(ascii: "\n")
+            try Terminal.writeAll(old.last == newline ? old : old + [newline], to: copy.number)
+        }
+        try write(token + "\n", to: path)
+    }
+
     /// Replaces the file atomically: it is never visible incomplete or with wider permissions.
     package static func write(_ text: String, to path: String) throws(SystemError) {
         let temporaryPath = path + ".part"

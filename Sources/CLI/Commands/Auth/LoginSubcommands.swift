@@ -166,6 +166,6 @@ func saveToken(_ response: ParleyResponse, _ file: String?, _ connection: Client
     }
     guard let file else { return Terminal.line(token) }
     try withSystemErrors("can't write \(file)") { () throws(SystemError) in
-        try PrivateFile.write(token + "\n", to: file)
+        try PrivateFile.replaceToken(with: token, in: file)
     }
 }
