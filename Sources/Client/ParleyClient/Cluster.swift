@@ -25,6 +25,8 @@ public struct NodeStatus: Sendable {
     public var failure: String?
     /// Whether the node at the endpoint belongs to another cluster, bootstrap or restore than most others.
     public var isForeign = false
+    /// Whether the node is ready, but rejects the credentials, such as the recovery token of another node.
+    package var isReadyWithoutAccess: Bool = false
 }
 
 /// The values by which the nodes of one cluster recognize each other.
@@ -186,6 +188,12 @@ extension ClusterClient {
             }
             guard response.status == 200 else {
                 node.failure = Problem(response).description
+                if response.status == 401,
+                    case .answered(let probe) = sendWithRetries(
+                        ParleyRequest("GET", "/readyz"), to: node.endpoint)
+                {
+                    node.isReadyWithoutAccess = probe.status == 200
+                }
                 return nil
             }
             if let name = response.header("parley-node") { node.name = name }

@@ -23,7 +23,7 @@ struct StatusCommand: ParsableCommand {
         var failures = nodes.filter(\.isForeign).map {
             $0.failure ?? "a node of another bootstrap or restore responds at \($0.endpoint.url)"
         }
-        let unreachable = nodes.filter { $0.report == nil && !$0.isForeign }.map {
+        let unreachable = nodes.filter { $0.report == nil && !$0.isForeign && !$0.isReadyWithoutAccess }.map {
             "\($0.name.isEmpty ? $0.endpoint.url : $0.name) (\($0.failure ?? ""))"
         }
         if !unreachable.isEmpty { failures.append("no response from \(unreachable.joined(separator: ", "))") }
@@ -36,7 +36,9 @@ struct StatusCommand: ParsableCommand {
         ]
         for node in nodes {
             guard let report = node.report else {
-                let state = node.isForeign ? "wrong node" : "no response"
+                let state =
+                    node.isForeign
+                    ? "wrong node" : node.isReadyWithoutAccess ? "ready, no access" : "no response"
                 rows.append([node.name.isEmpty ? "?" : node.name, node.endpoint.url, state])
                 continue
             }
