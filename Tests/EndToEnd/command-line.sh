@@ -42,6 +42,16 @@ refused 2 'exclude' watch --key a --prefix b
 same "watch runs a command at each change" "put a/1 one;delete a/1 " "$("$PARLEY_BIN" put a/1 one >/dev/null; "$PARLEY_BIN" delete a/1 >/dev/null
     "$PARLEY_BIN" watch --key a/1 --from 1 --max 2 -- sh -c 'printf "%s;" "$PARLEY_EVENT $PARLEY_KEY $(cat)"' | head -c -1)"
 refused 2 'did you mean watch' wacth
+same "increment" "1 -4" "$("$PARLEY_BIN" incr n/a) $("$PARLEY_BIN" increment n/a --by -5)"
+same "history" "1 -4" "$("$PARLEY_BIN" history n/a --table | awk '$3 == "put" { print $4 }' | xargs)"
+same "a dry run" "would delete 1 key" "$("$PARLEY_BIN" del n/ --prefix --dry-run)"
+same "deletes nothing" 1 "$("$PARLEY_BIN" --timeout 9s count n/)"
+same "a prefix as in etcdctl" "n/a" "$("$PARLEY_BIN" get n/ --prefix --keys-only)"
+same "and as in consul" "deleted 1 key" "$("$PARLEY_BIN" kv delete -recurse n/)"
+same "compact" "compacted up to revision 3" "$("$PARLEY_BIN" compact 3)"
+check "the revision stays readable" "$PARLEY_BIN" get greeting --rev 3
+for words in "lock list" "member list" "queue ls" version; do check "$words" "$PARLEY_BIN" $words; done
+same "a lock may be named like an alias" ran "$("$PARLEY_BIN" lock list -- echo ran)"
 
 # What can't be written is no success; who stops reading has enough.
 for verb in "get piped" "list" "members" "--help"; do

@@ -1,5 +1,5 @@
-import Admission
 import API
+import Admission
 import Clocks
 import HTTP
 import Primitives

@@ -53,8 +53,11 @@ package enum Program {
         _ root: any ParsableCommand.Type, _ arguments: [String], warnings: [String] = [],
         output: (String) -> Void, errors: (String) -> Void
     ) -> Int32 {
+        var arguments: [String] = arguments
         do {
-            var command = try root.parseAsRoot(arguments)
+            let parsed: (any ParsableCommand)? = try? root.parseAsRoot(arguments)
+            if parsed == nil { arguments = CommandAliases.translate(arguments, below: root) }
+            var command: any ParsableCommand = try parsed ?? root.parseAsRoot(arguments)
             let repeated = RepeatedOptions.warnings(for: arguments) {
                 CommandOption.all(of: type(of: command))
             }
@@ -103,21 +106,19 @@ package enum Program {
         let mayBeCommand =
             command.configuration.defaultSubcommand == nil || message.contains("nexpected argument")
         if let unknown, mayBeCommand {
-            let names = subcommands(of: command).filter { $0.configuration.shouldDisplay }.map {
+            let names = command.allSubcommands.filter { $0.configuration.shouldDisplay }.map {
                 $0._commandName
             }
             if let suggestion = closestMatch(to: unknown, among: names) {
                 message = "there is no command '\(unknown)': did you mean \(suggestion)?"
+            } else if command != root, message.contains("'\(unknown)'") {
+                message = "there is no command '\(unknown)'; use one of \(names.joined(separator: ", "))"
             }
         }
         let name = find(Array(arguments.prefix(1)), below: root).command
         let path = name == root ? "parley" : "parley \(name._commandName)"
         errors("parley: \(message) (see \(path) --help)\n")
         return ExitStatus.usage.rawValue
-    }
-
-    private static func subcommands(of command: any ParsableCommand.Type) -> [any ParsableCommand.Type] {
-        command.configuration.subcommands + command.configuration.groupedSubcommands.flatMap(\.subcommands)
     }
 
     /// Returns the command that the arguments select. Also returns the next argument if a subcommand name was
@@ -127,7 +128,7 @@ package enum Program {
     ) -> (command: any ParsableCommand.Type, unknown: String?) {
         var command = root
         for argument in arguments {
-            let candidates = subcommands(of: command)
+            let candidates = command.allSubcommands
             guard let next = candidates.first(where: { $0._commandName == argument }) else {
                 return (command, candidates.isEmpty || argument.hasPrefix("-") ? nil : argument)
             }

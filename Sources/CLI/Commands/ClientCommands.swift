@@ -6,7 +6,8 @@ package let clientCommands: [CommandGroup] = [
     CommandGroup(
         name: "Keys and values",
         subcommands: [
-            Put.self, Get.self, Delete.self, List.self, Diff.self, TransactionCommand.self,
+            Put.self, Get.self, Delete.self, List.self, CountSubcommand.self, IncrementSubcommand.self,
+            HistorySubcommand.self, CompactSubcommand.self, Diff.self, TransactionCommand.self,
             Watch.self, Import.self, Export.self,
         ]),
     CommandGroup(

@@ -3,6 +3,7 @@
 import ArgumentParser
 import CLISupport
 import Glibc
+import JSON
 import ParleyClient
 import Platform
 import Primitives
@@ -67,4 +68,18 @@ func sendAndPrint(
     var client = try connection.client(waiting: waiting)
     let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
     printResponse(response.body)
+}
+
+/// Sends a request and prints one line, or the response with `--json` or if there is no such line.
+func sendAndSummarize(
+    _ request: ParleyRequest, _ connection: ClientOptions, _ summary: (JSONValue) -> String?
+) throws(CommandFailure) {
+    var client: ClusterClient<CurlTransport> = try connection.client()
+    let response: ParleyResponse = try withClientErrors { () throws(ClientError) in
+        try client.sendChecked(request)
+    }
+    guard !connection.json, let line = (try? response.json()).flatMap(summary) else {
+        return printResponse(response.body)
+    }
+    Terminal.line(line)
 }

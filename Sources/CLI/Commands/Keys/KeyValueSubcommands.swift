@@ -144,6 +144,7 @@ struct Delete: ParsableCommand, AcceptsRawBytes {
 
     @Argument(help: "The key.") var key: String?
     @Option(help: ArgumentHelp("Delete all keys with this prefix.", valueName: "text")) var prefix: String?
+    @Flag(help: "With --prefix, only count the keys that you may read.") var dryRun: Bool = false
     @Option(
         help: ArgumentHelp("Delete only if the key was last changed at this revision.", valueName: "revision")
     )
@@ -157,6 +158,7 @@ struct Delete: ParsableCommand, AcceptsRawBytes {
         }
         // An unset shell variable must not delete every key.
         if prefix == "" { throw ValidationError("--prefix is empty, which would delete every key") }
+        if dryRun, prefix == nil { throw ValidationError("--dry-run needs --prefix") }
         if prefix != nil, ifRevision != nil {
             throw ValidationError("--if-revision needs a key, not --prefix")
         }
@@ -167,13 +169,15 @@ struct Delete: ParsableCommand, AcceptsRawBytes {
     }
 
     private func deletePrefix() throws {
-        var client = try connection.client()
-        let request = ParleyRequest(
-            "DELETE", "/kv", query: queryItems(("prefix", prefix), ("fence", fences.list)))
-        let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
-        if connection.json { return printResponse(response.body) }
-        let json = try withClientErrors { () throws(ClientError) in try response.json() }
-        Terminal.line("deleted \(formatCount(Int(json["deleted"]?.integer ?? 0), "key"))")
+        let request: ParleyRequest =
+            dryRun
+            ? CountSubcommand.request(prefix: prefix ?? "")
+            : ParleyRequest("DELETE", "/kv", query: queryItems(("prefix", prefix), ("fence", fences.list)))
+        try sendAndSummarize(request, connection) { json in
+            json.number(dryRun ? "count" : "deleted").map {
+                (dryRun ? "would delete " : "deleted ") + formatCount(Int($0), "key")
+            }
+        }
     }
 
     private func delete(_ key: [UInt8]) throws {

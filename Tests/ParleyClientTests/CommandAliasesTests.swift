@@ -1,0 +1,21 @@
+import Testing
+
+@testable import CLISupport
+@testable import parley
+
+@Suite struct CommandAliasesTests {
+    @Test(arguments: [
+        ("ls app/", "list --prefix app/"), ("get app/ --prefix --keys-only", "list --prefix app/ --keys"),
+        ("kv get -recurse app/", "list --prefix app/"), ("get a --rev=3", "get a --revision=3"),
+        ("del a/ --prefix", "delete --prefix a/"), ("del a --prefix b", "delete a --prefix b"),
+        ("--ns a --json get k --ns b", "get k --ns a --json --ns b"),
+        ("--endpoints=a:1 lock x -- ls --rev", "lock x --endpoints=a:1 -- ls --rev"),
+        ("member list", "members"), ("lease delete l-1", "lease revoke l-1"),
+        ("task get t-1", "task show t-1"),
+        ("user create ann", "user create ann"), ("--ns", "--ns"), ("kv", "kv"),
+    ])
+    func `the habits of other tools are translated`(typed: String, meant: String) {
+        let words = typed.split(separator: " ").map(String.init)
+        #expect(CommandAliases.translate(words, below: Parley.self).joined(separator: " ") == meant)
+    }
+}
