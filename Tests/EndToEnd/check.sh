@@ -45,10 +45,10 @@ judged 0 .verdict=linearizable --history "$WORK/quiet.jsonl"
 # A read tells what the key held before, although somebody was told of the write since then before the read began.
 falsify stale '. as $all
     | first($all[] | select(.op == "get" and .consistency == null and .rev == null and .answer.value != null) as $late
-        | select(any($all[]; .key == $late.key and .returned < $late.invoked
-            and .answer.revision == $late.answer.revision))
+        | $all[] | select(.op == "put" and .key == $late.key and .returned < $late.invoked
+            and .answer.revision == $late.answer.revision) as $write
         | $all[] | select(.op == "get" and .rev == null and .key == $late.key and .answer.value != null
-            and .answer.revision < $late.answer.revision)
+            and .returned < $write.invoked and (.answer.value | startswith("c")))
         | {id: $late.id, answer, at}) as $old
     | map(if .id == $old.id then . + $old else . end)'
 judged 1 .verdict=violation --history "$WORK/stale.jsonl"
