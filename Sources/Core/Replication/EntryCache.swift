@@ -79,6 +79,18 @@ struct EntryCache: Sendable {
         }
     }
 
+    /// The same, but only applied entries count. Otherwise a burst would evict what the slower follower needs
+    /// next, and reading that from a slow disk would leave it further behind.
+    mutating func trimApplied(to limit: Int, applied: LogIndex) {
+        guard bytes > limit else { return }
+        var unapplied: Int = 0
+        for entry in entries[head...].reversed() {
+            guard entry.index > applied else { break }
+            unapplied += entry.payload.count + Self.overhead
+        }
+        trim(to: limit + unapplied, applied: applied)
+    }
+
     mutating func removeAll() {
         entries.removeAll()
         head = 0

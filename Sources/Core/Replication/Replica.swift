@@ -330,7 +330,11 @@ public struct Replica: Sendable {
         scheduleTimerCheck(at: now, wall: wall)
         scheduleFreeing(at: now, wall: wall)
         recordFreshness(at: now)
-        cache.trim(to: limits.entryCacheBytes, applied: keyspace.appliedIndex)
+        if raft.role == .leader {
+            cache.trimApplied(to: limits.entryCacheBytes, applied: keyspace.appliedIndex)
+        } else {
+            cache.trim(to: limits.entryCacheBytes, applied: keyspace.appliedIndex)
+        }
         if cache.bytes > EntryCache.spareBytes {
             cache.trim(to: EntryCache.spareBytes, applied: min(keyspace.appliedIndex, raft.replicatedIndex))
         }

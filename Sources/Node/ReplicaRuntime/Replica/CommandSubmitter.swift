@@ -1,5 +1,6 @@
 package import API
 import Admission
+import Consensus
 import NodeCore
 package import NodeServices
 package import Primitives
@@ -69,8 +70,16 @@ package final class CommandSubmitter: EnvironmentAccess {
         let hasLeader: Bool =
             core.leaderHint != nil || core.currentAsOf.map { now - $0 < Self.electionTime } == true
         scheduler.writes.update(
-            Self.load(of: &core.node), maxBytes: core.node.replica.limits.pendingBytes,
+            Self.load(of: &core.node), maxBytes: Self.maxBytes(of: &core.node),
             isEnforced: hasLeader && !environment.isDraining)
+    }
+
+    /// A commit takes about two syncs, so all voters together fill a third of a follower's pipeline.
+    /// A follower that has fallen behind needs the rest, because its entries are first read from disk.
+    private static func maxBytes(of node: inout Node) -> Int {
+        let voters: Int = node.replica.raft.configuration.voters.count
+        let share: Int = voters > 1 ? node.replica.raft.options.maxBytesInFlight * 2 / 3 / voters : .max
+        return min(share, node.replica.limits.pendingBytes)
     }
 
     /// Passed `inout`, because reading the property would copy the node.
