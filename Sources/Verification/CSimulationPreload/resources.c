@@ -17,7 +17,7 @@
 
 #include "CSimulationPreload.h"
 
-enum { block_bytes = 4096, max_depth = 8, memory_granularity = 1 << 18 };
+enum { block_bytes = 4096, max_depth = 8, memory_granularity = 1 << 20 };
 static const int64_t other_volume_bytes = INT64_C(1) << 40;
 /// Measuring the heap is slow.
 static const int64_t memory_interval = 5 * MILLISECOND;
@@ -137,7 +137,8 @@ ssize_t pread(int file, void *buffer, size_t count, off_t offset) {
     if (file != statm) return read_sparse(file, buffer, count, offset);
     if (machine.now >= next_measurement) {
         struct mallinfo2 heap = mallinfo2();
-        memory_bytes = (int64_t)(heap.uordblks + heap.hblkhd) / memory_granularity * memory_granularity;
+        // The heap differs slightly between runs, and nodes send its size to their peers.
+        memory_bytes = ((int64_t)(heap.uordblks + heap.hblkhd) / memory_granularity + 1) * memory_granularity;
         next_measurement = machine.now + memory_interval;
     }
     return snprintf(buffer, count, "0 %ld 0", (long)(memory_bytes / getpagesize()));
