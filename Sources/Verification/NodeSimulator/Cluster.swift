@@ -120,6 +120,8 @@ final class Cluster {
             programs.environment + [
                 "LD_PRELOAD=\(programs.library)", "SIMULATION_VOLUME=\(machine.dataDirectory)",
                 "SWIFT_DETERMINISTIC_HASHING=1", "SWIFT_BACKTRACE=enable=no", "MALLOC_ARENA_MAX=1",
+                // Cached chunks would count as used memory, and their number varies between runs.
+                "GLIBC_TUNABLES=glibc.malloc.tcache_count=0",
                 "PARLEY_ENDPOINTS=" + voters.map(url).joined(separator: ","),
             ]
         if let adminToken { environment.append("PARLEY_AUTH_TOKEN=\(adminToken)") }
