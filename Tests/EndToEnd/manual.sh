@@ -2,29 +2,38 @@
 # The README and the manual's pages, or those that are named: their commands are pasted, in order, into one shell beside a
 # cluster. What stands behind a command, after two blanks and "#", has to be in its answer; "…" is anything. Without such
 # a comment the answer must not be a problem. Blocks right below an HTML comment are not run. SHOW=1 prints the answers.
-# SECURED=tls runs them over TLS. SECURED=auth also enables authentication: a line "Permissions: `GRANT` ..." in a page is then
-# all that the user may do, up to the next such line. See manual-secured.sh.
+# Lines that start with "#> " are the whole output of the command before them, apart from the width of white space.
+# OWN_CLUSTER=1 starts no nodes, for pages that run `parley dev`. The examples of other pages than those in PAGES need outside programs.
+# SECURED=tls runs them over TLS. SECURED=auth also enables authentication: a comment "<!-- Permissions: `GRANT` ... -->" is then
+# all that the user may do, up to the next one; the block below it is run. See manual-secured.sh.
 . "$(dirname "$0")/lib.sh"
 SECURED=${SECURED:-}
 [ -z "$SECURED" ] || . "$(dirname "$0")/secured.sh"
 ROOT=$(cd "$(dirname "$0")/../.." && pwd)
 MANUAL=Sources/Manual
 PAGES=("$@")
-[ $# -gt 0 ] || PAGES=(README.md "$MANUAL"/{Keys,Locks,Tasks,Services,Messages,Clients,Operations,Performance,Membership,Backups,Namespaces,Memory,Overload,Testing,Upgrades,Consistency,Troubleshooting,Encryption}.md)
+[ $# -gt 0 ] || PAGES=(README.md "$MANUAL"/{Keys,Guarantees,Locks,Tasks,Services,Messages,Clients,Operations,Performance,Membership,Backups,Namespaces,Memory,Overload,Testing,Upgrades,Consistency,Troubleshooting,Encryption}.md)
 [ $# -gt 0 ] || [ "$SECURED" = auth ] || PAGES+=("$MANUAL/Security.md")
 
 # commands PAGE: the lines of its shell blocks, each with its number, and with this test's ports
 commands() {
     awk '/^```/ { inside = !inside && /^```sh$/ && last !~ /^<!--/; last = ""; next }
-        inside || /^Permissions: / { print NR "\t" $0 }
+        sub(/^<!-- Permissions: /, "Permissions: ") || inside || /^Permissions: / { print NR "\t" $0 }
         !inside && NF { last = $0 }' "$ROOT/$1" |
         sed "s/127\.0\.0\.1:7071/127.0.0.1:$PORT/g; s/127\.0\.0\.1:7072/127.0.0.1:$((PORT + 1))/g; s/127\.0\.0\.1:7073/127.0.0.1:$((PORT + 2))/g" |
+        sed "s/\tparley dev /&--port $PORT /" |
         sed "${SECURED:+s,http://127,https://127,g}"
 }
+squeeze() { tr -s ' \t' ' ' <<<"$1" | sed 's/^ //; s/ $//'; }
 fits() { # fits WANTED FILE: the file has the parts of the text in their order; without a text, no problem
     local part rest
     { rest=$(<"$2"); } 2>/dev/null # bash warns of zero bytes
     [ -n "$1" ] || { [[ $rest != *'"type":"/problems/'* ]]; return; }
+    if [[ $1 == $'\n'* ]]; then # from "#> " lines
+        part=$(squeeze "${1:1}" | sed 's/[][*?\\]/\\&/g; s/…/*/g')
+        [[ $(squeeze "$rest") == $part ]]
+        return
+    fi
     while IFS= read -r part; do
         [[ $rest == *"$part"* ]] || return 1
         rest=${rest#*"$part"}
@@ -54,10 +63,12 @@ permit() { # permit LINE: the user gets the grants that the line has in backtick
     grant reader "${grants[@]}"
     act_as reader
 }
-run() { # run PAGE: a line that begins with blanks belongs to the command before
+run() { # run PAGE: a line that begins with blanks, or is in a here-document up to EOF, belongs to the command before
     local name=${1##*/} number line place= command= wanted= background=() comment='^(.*[^ ])  +# (.*)$'
     permit ''
     while IFS=$'\t' read -r number line; do
+        if [[ $command == *"<<'EOF'"* && $command != *$'\nEOF' ]]; then command+=$'\n'$line; continue; fi
+        if [[ $line == '#> '* ]]; then wanted+=$'\n'${line:3}; continue; fi
         if [[ $line != ' '* ]]; then
             [ -z "$command" ] || paste "$place" "$command" "$wanted"
             place=${name%.md}:$number command= wanted=
@@ -73,7 +84,7 @@ run() { # run PAGE: a line that begins with blanks belongs to the command before
     done
 }
 
-if [ -n "$SECURED" ]; then start_secured --enable-faults; else start_all --enable-faults; wait_ready; fi
+if [ -n "$SECURED" ]; then start_secured --enable-faults; elif [ -z "${OWN_CLUSTER:-}" ]; then start_all --enable-faults; wait_ready; fi
 [ "$SECURED" != auth ] || enable_authentication
 mkdir "$WORK/answers" "$WORK/folder"
 printf 'silent\nshow-error\nmax-time = 30\n' >>"$WORK/.curlrc"
@@ -81,6 +92,8 @@ export CURL_HOME=$WORK PARLEY_ENDPOINTS PATH="$(dirname "$PARLEY_BIN"):$PATH"
 PARLEY_ENDPOINTS=$(endpoints)
 (   # in a shell of their own: what they start and wait for is theirs
     cd "$WORK/folder"
+    export TMPDIR=$WORK
+    trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
     for page in "${PAGES[@]}"; do
         before=$passed
         run "$page"
