@@ -39,6 +39,18 @@ struct CurrencyTests {
         #expect(owner.replica.currentAsOf == owner.now)
     }
 
+    @Test func `a follower that always trails is as recent as the last commit index that it has reached`() {
+        var owner = ReplicaHarness()
+        owner.follow()
+        _ = owner.wait(.milliseconds(100))
+        let reached = owner.now
+        owner.turn(heartbeat(owner, 1, leaderCommit: 2))
+        _ = owner.wait(.milliseconds(100))
+        owner.turn(heartbeat(owner, 1, leaderCommit: 3))
+        owner.turn(owner.append([owner.command(1)], from: NodeID(2), term: Term(1)))
+        #expect(owner.replica.currentAsOf == reached)
+    }
+
     @Test func `a stale heartbeat does not make a node current once it has seen a higher commit`() {
         var owner = ReplicaHarness()
         owner.follow()

@@ -98,7 +98,8 @@ extension Raft {
         guard let peerIndex = leadership?.peerIndex(of: node), let latestRound = leadership?.reads.number
         else { return }
         leadership?.peers[peerIndex].recordContact(at: now)
-        let timeout = options.heartbeatInterval * 2
+        // An append may wait for a read from this node's log, and then for the peer's sync.
+        let timeout = options.heartbeatInterval * 2 + syncLatency.allowance * 2
         leadership?.peers[peerIndex].retryIfTimedOut(timeout, at: now)
         // Cap the round number, because a peer can't acknowledge a heartbeat round that has not begun.
         leadership?.peers[peerIndex].acknowledged(round: min(round, latestRound))

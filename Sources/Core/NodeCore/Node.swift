@@ -29,6 +29,7 @@ public struct Node: Sendable {
     /// (`never` if it is not waiting).
     private var persisting: (sequence: UInt64, since: Instant) = (0, .never)
     private var isStalled = false
+    private var appends: AppendSequencer = AppendSequencer()
     /// When a leader next checks whether its link is saturated.
     var nextLinkCheck = Instant.zero
 
@@ -195,9 +196,12 @@ public struct Node: Sendable {
             persisting = (persist.sequence, min(persisting.since, now))
             pending.append(.log(.persist(persist)))
         case .send(let message, let peer):
+            if !appends.isIdle, case .consensus(let append) = message, appends.hold(append) { return }
             send(message, to: peer, at: now, wall: wall)
             if replica.raft.isQuiescent { markHeartbeat(message, to: peer, now, wall) }
-        case .readLog(let replicate): pending.append(.log(.read(replicate)))
+        case .readLog(let replicate):
+            appends.beginRead(for: replicate.to)
+            pending.append(.log(.read(replicate)))
         case .checkpoint(let keyspace, let reference):
             pending.append(.checkpoint(.write(keyspace, reference)))
             if isPlanted(.cutsBeforeCheckpoint) {
@@ -238,9 +242,11 @@ public struct Node: Sendable {
             for message in messages { send(.consensus(message), to: message.to, at: now, wall: wall) }
             step(.persisted(sequence: sequence), now, wall)
         case .read(let replicate, let entries):
+            let held: [Message] = appends.endRead(for: replicate.to)
             guard !entries.isEmpty else { return step(.peerUnreachable(replicate.to), now, wall) }
-            let message = replicate.message(from: localID, carrying: entries)
-            send(.consensus(message), to: replicate.to, at: now, wall: wall)
+            for message in [replicate.message(from: localID, carrying: entries)] + held {
+                send(.consensus(message), to: replicate.to, at: now, wall: wall)
+            }
         case .compact(let reference, let firstIndex):
             step(.checkpointWritten(reference, firstIndex: firstIndex), now, wall)
         case .storage(let isShort): step(.storage(isShortOfSpace: isShort), now, wall)

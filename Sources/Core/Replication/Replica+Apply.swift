@@ -111,7 +111,12 @@ extension Replica {
             raft.role == .leader
             ? raft.isReady && keyspace.appliedIndex >= raft.commit
             : keyspace.appliedIndex >= leaderCommit && keyspace.appliedTerm == raft.term
-        if isCurrent, let time = raft.role == .leader ? now : leaderContactAt { currentAsOf = time }
+        if isCurrent, let time = raft.role == .leader ? now : leaderContactAt {
+            currentAsOf = time
+            catchUpTarget = nil
+        } else if currentAsOf != nil {
+            recordTrailing()
+        }
         if isCurrent, raft.role == .follower, leaderContactAt != nil {
             outages.recordFollowing(
                 in: raft.term, hasVoted: raft.vote != nil, at: now, isQuiescent: raft.isQuiescent)
@@ -119,6 +124,18 @@ extension Replica {
             if timing.queue.count == 0 { outages.endSuspicion() }
         }
         leaderContactAt = nil
+    }
+
+    /// Under continuous writes, a slow follower never reaches the latest commit index. It is as recent as the
+    /// last one that it has reached.
+    private mutating func recordTrailing() {
+        if let target = catchUpTarget, keyspace.appliedIndex >= target.commit,
+            keyspace.appliedTerm == raft.term
+        {
+            currentAsOf = target.time
+            catchUpTarget = nil
+        }
+        if catchUpTarget == nil, let time = leaderContactAt { catchUpTarget = (leaderCommit, time) }
     }
 
     /// Requests a checkpoint when the log written since the last one is larger than the data, which keeps

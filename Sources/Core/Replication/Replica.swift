@@ -143,6 +143,8 @@ public struct Replica: Sendable {
     var leaderCommit = LogIndex.zero
     /// When a message from the leader arrived, if one has since entries were last applied.
     var leaderContactAt: Instant?
+    /// An earlier commit index of the leader that this node has yet to apply, and when it was received.
+    var catchUpTarget: (commit: LogIndex, time: Instant)?
     var nextSweep = Instant.never
     /// When to add the next chunk of a large command's changes to the revision history.
     var nextHistory = Instant.zero
