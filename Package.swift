@@ -332,7 +332,8 @@ let package = Package(
             [
                 "API", "Admission", "BackupStorage", "Clocks", "ClusterDiscovery", "Consensus",
                 "Cryptography", "Curl", "Diagnostics", "DiskIO", "FaultInjection", "Gossip", "HTTP",
-                "HTTPServer", "JSON", "Links", "NamespaceRuntime", "NodeCore", "NodeServices", "NodeSettings",
+                "HTTPServer", "JSON", "Links", "NamespaceHosting", "NamespaceRuntime", "NodeCore",
+                "NodeServices", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "Replication", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol",
                 "Watches", "Wire", "Workers",

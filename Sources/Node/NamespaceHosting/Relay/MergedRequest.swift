@@ -2,6 +2,7 @@ import API
 import HTTP
 import HTTPServer
 import NodeServices
+import Primitives
 import ReplicaRuntime
 import Store
 
@@ -16,6 +17,13 @@ final class MergedRequest: RelayedWork {
     private var calls: [RelayCall?]
     private var unacknowledged: [Int]
     private var hasEnded = false
+    /// Nil for a watch, which needs all shards at once.
+    private let limitedOwner: RelayShares.Owner?
+    private var callsInFlight: Int = 0
+    /// The call that waits for the fan-out limit.
+    private var deferred: MergeStep?
+    /// Until the first call, the request can be rejected without any effect.
+    private var unsent: (request: Request, deadline: Instant)?
     /// The weakest consistency and the greatest lag of the shards' responses.
     private var consistency: String?, lag: Int?
 
@@ -26,10 +34,17 @@ final class MergedRequest: RelayedWork {
         (self.merger, self.shards, self.service, isHead) = (merger, shards, service, request.method == .head)
         writer = StreamWriter(transport: service.services.transport, handle: handle)
         (calls, unacknowledged) = (shards.map { _ in nil }, shards.map { _ in 0 })
+        let api: HTTPAPI = service.services.responder.api
+        let waits: Bool = merger.isEndless || api.isWatch(request) || api.isLongLived(request)
+        limitedOwner = waits ? nil : shards.first.map { service.client.owner(of: handle, in: $0.name) }
+        unsent = (request, service.now + api.timeout(of: request))
     }
 
     func resume() {
-        while !hasEnded, writer.isReady(), let step = merger.next(), perform(step) {}
+        // A deferred call starts even if the client does not read, because other requests wait behind it.
+        while !hasEnded, let step = deferred.take() ?? (writer.isReady() ? merger.next() : nil), perform(step)
+        {}
+        resumeNextRequest()
         for shard in shards.indices where unacknowledged[shard] > 0 && merger.wantsMore(from: shard) {
             calls[shard]?.acknowledge(unacknowledged[shard])
             unacknowledged[shard] = 0
@@ -40,6 +55,14 @@ final class MergedRequest: RelayedWork {
     private func perform(_ step: MergeStep) -> Bool {
         switch step {
         case .request(let request, let shard):
+            if let owner = limitedOwner,
+                !service.fanOut.acquire(for: writer.handle, of: owner, hasBegun: unsent == nil)
+            {
+                deferred = step
+                return false
+            }
+            unsent = nil
+            callsInFlight += 1
             let call = RelayCall(request, to: shards[shard], for: writer.handle, through: service.client)
             (calls[shard], unacknowledged[shard]) = (call, 0)
             call.start { [self] in receive($0, from: shard) }
@@ -71,9 +94,23 @@ final class MergedRequest: RelayedWork {
             }
             merger.receive(head: head, body: body, isLast: isLast, from: shard)
             unacknowledged[shard] += body.count
-        case .failed(let problem): merger.fail(problem, from: shard)
+            if isLast { release(1) }
+        case .failed(let problem):
+            merger.fail(problem, from: shard)
+            release(1)
         }
         service.pause(writer.handle)
+    }
+
+    private func release(_ count: Int) {
+        guard let owner = limitedOwner else { return }
+        callsInFlight -= count
+        service.fanOut.release(count, of: owner, withdrawing: hasEnded ? writer.handle : nil)
+        resumeNextRequest()
+    }
+
+    private func resumeNextRequest() {
+        if let owner = limitedOwner, let next = service.fanOut.next(of: owner) { service.pause(next) }
     }
 
     private func withFreshness(_ response: consuming Response) -> Response {
@@ -86,10 +123,17 @@ final class MergedRequest: RelayedWork {
         hasEnded = true
         for call in calls { call?.cancel() }
         calls = shards.map { _ in nil }
+        release(callsInFlight)
         service.finish(writer.handle)
     }
 
-    func checkTimeouts() {}
+    func checkTimeouts() {
+        guard deferred != nil, let unsent, unsent.deadline <= service.now else { return }
+        end()
+        let problem: Problem = Problem(
+            .overloaded, "the request waited too long behind this client's other requests that span shards")
+        service.reject(unsent.request, problem, on: writer.handle)
+    }
     func clientClosed() { end() }
 
     func endIfLongLived() {

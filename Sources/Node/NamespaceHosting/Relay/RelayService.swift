@@ -24,6 +24,7 @@ final class RelayService: EnvironmentAccess {
 
     let environment: NodeEnvironment
     let client: RelayClient
+    var fanOut: FanOutLimiter<RelayShares.Owner, RequestHandle> = FanOutLimiter()
     private var work: [RequestHandle: any RelayedWork] = [:]
     /// The requests to resume in the next turn.
     private var paused: Set<RequestHandle> = []

@@ -1,0 +1,43 @@
+/// Limits the shard calls that merged requests have in flight. Each call needs a connection, so a burst of
+/// lists would otherwise start thousands of TLS handshakes and finish no list.
+struct FanOutLimiter<Owner: Hashable, Request: Equatable> {
+    private struct Share {
+        var calls: Int = 0
+        var waiting: [Request] = []
+    }
+
+    /// The calls that the owners divide equally, and those that each gets in any case.
+    static var total: Int { 96 }
+    static var minimum: Int { 2 }
+
+    private var shares: [Owner: Share] = [:]
+
+    private var limit: Int { max(Self.minimum, Self.total / max(1, shares.count)) }
+
+    /// Returns whether a call may start; otherwise the request waits until `next` returns it. Requests that
+    /// have begun go first, so that few are in memory at a time.
+    mutating func acquire(for request: Request, of owner: Owner, hasBegun: Bool) -> Bool {
+        var share: Share = shares.updateValue(Share(), forKey: owner) ?? Share()
+        defer { shares[owner] = share }
+        let position: Int? = share.waiting.firstIndex(of: request)
+        guard share.calls < limit, hasBegun || position == 0 || share.waiting.isEmpty else {
+            if position == nil { share.waiting.insert(request, at: hasBegun ? 0 : share.waiting.count) }
+            return false
+        }
+        if let position { share.waiting.remove(at: position) }
+        share.calls += 1
+        return true
+    }
+
+    mutating func release(_ count: Int, of owner: Owner, withdrawing request: Request? = nil) {
+        guard var share = shares.removeValue(forKey: owner) else { return }
+        share.calls -= count
+        if let request { share.waiting.removeAll { $0 == request } }
+        if share.calls > 0 || !share.waiting.isEmpty { shares[owner] = share }
+    }
+
+    /// Returns the waiting request whose call may start now.
+    func next(of owner: Owner) -> Request? {
+        shares[owner].flatMap { $0.calls < limit ? $0.waiting.first : nil }
+    }
+}
