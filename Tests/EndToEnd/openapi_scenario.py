@@ -136,6 +136,9 @@ def tasks():
     call("DELETE /workers/missing", status=[404])
     call("PUT /schedules/s", {"cron": "@yearly", "task": {"kind": "k"}})
     call("PUT /schedules/s", {"cron": "0 0 31 2 *", "task": {"kind": "k"}}, [422])
+    for verb in ("pause", "trigger", "resume"):
+        call(f"POST /schedules/s/{verb}")
+    call("POST /tasks/retry")
     call("GET /schedules")
     call("GET /schedules/missing", status=[404])
 

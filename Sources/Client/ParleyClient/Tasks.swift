@@ -17,6 +17,8 @@ public struct TaskClaim: Sendable {
     public var token: UInt64
     /// How long the claim lasts after each heartbeat.
     public var timeout: Instant.TimeAmount
+    /// How long the attempt may last despite heartbeats.
+    public var timeLimit: Instant.TimeAmount?
 }
 
 extension TaskClaim {
@@ -29,7 +31,8 @@ extension TaskClaim {
             id: id, kind: kind, payload: payload, attempt: try json.requiredNumber("attempt", in: response),
             maximumAttempts: try json.requiredNumber("max_attempts", in: response),
             token: try json.requiredNumber("token", in: response),
-            timeout: .milliseconds(Int(try json.requiredNumber("timeout_ms", in: response))))
+            timeout: .milliseconds(Int(try json.requiredNumber("timeout_ms", in: response))),
+            timeLimit: json.number("time_limit_ms").map { .milliseconds(Int(clamping: $0)) })
     }
 
     /// Returns the raw JSON text of an object's field. Parsing and re-encoding the value could change its
@@ -134,7 +137,7 @@ extension ClusterClient {
                     "GET", "/workers", query: [("limit", "1000")] + (cursor.map { [("cursor", $0)] } ?? [])))
             let json = try response.json()
             if let found = json.items("items")?.first(where: { $0.text("worker") == name }) {
-                return found.text("lease")
+                return found["passive"] == nil ? found.text("lease") : nil
             }
             cursor = json.text("next")
         } while cursor != nil

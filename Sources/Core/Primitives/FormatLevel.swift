@@ -59,6 +59,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let nodeCapacity = FormatLevel(4)
     /// Adds a size limit to namespaces.
     public static let namespaceLimits = FormatLevel(4)
+    /// Adds time limits to tasks, a longer retention and bulk retry of failed tasks, and paused schedules.
+    public static let taskControl = FormatLevel(4)
     /// The highest level that this build reads.
     public static let newest = FormatLevel(4)
 

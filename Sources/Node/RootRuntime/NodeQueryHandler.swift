@@ -20,11 +20,11 @@ package final class NodeQueryHandler: EnvironmentAccess {
     private let directory: ParticipantDirectory
     private let inboxReader: InboxReader
     private let participants: ParticipantHandler
-    private let diagnostics: DiagnosticsEndpoint
+    private let diagnostics: DiagnosticsComponents
     /// Serves the stop check of the named member.
     package var checkStop: (String, RequestTraits, RequestHandle) -> Void = { _, _, _ in }
 
-    init(replica: ReplicaComponents, messaging: MessagingComponents, diagnostics: DiagnosticsEndpoint) {
+    init(replica: ReplicaComponents, messaging: MessagingComponents, diagnostics: DiagnosticsComponents) {
         environment = replica.services.environment
         core = replica.services.core
         waiters = replica.services.waiters
@@ -54,7 +54,8 @@ package final class NodeQueryHandler: EnvironmentAccess {
         case .snapshot:
             longPolls.park(handle, .snapshot(plan, nil), until: now + plan.freshness.timeout, plan.traits)
             waiters.needsRecheck = true
-        case .doctor: diagnostics.serve(plan.traits, on: handle)
+        case .doctor: diagnostics.endpoint.serve(plan.traits, on: handle)
+        case .clusterMetrics: diagnostics.metrics.serve(plan.traits, on: handle)
         case .top(let query): serve(query, plan.traits, on: handle)
         case .stopCheck(let name): checkStop(name, plan.traits, handle)
         case .inbox(let query) where query.wait != nil && !inboxReader.isReady(for: plan):

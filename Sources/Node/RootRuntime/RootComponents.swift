@@ -55,13 +55,13 @@ package final class RootComponents: EnvironmentAccess {
         passwords = auth.passwords
         collector = diagnostics.collector
         shutdown = ShutdownCoordinator(drain: replica.drain, http: process.http, gossip: gossip)
-        queries = NodeQueryHandler(replica: replica, messaging: messaging, diagnostics: diagnostics.endpoint)
+        queries = NodeQueryHandler(replica: replica, messaging: messaging, diagnostics: diagnostics)
         requestRouter = RootRequestRouter(
             replica: replica, auth: auth, messaging: messaging, faultEndpoint: faultEndpoint, queries: queries
         )
         stateObserver = RootStateObserver(services: services, messaging: messaging)
         peerRouter = RootPeerRouter(
-            services: services, diagnostics: diagnostics.endpoint, faultEndpoint: faultEndpoint,
+            services: services, diagnostics: diagnostics, faultEndpoint: faultEndpoint,
             discovery: discovery)
         inputRouter = NodeInputRouter(services: services, discovery: discovery)
 
@@ -71,6 +71,7 @@ package final class RootComponents: EnvironmentAccess {
             diagnostics.endpoint, collector, gossip, AuditPublisher(services: services), services.rateLimits,
             auth.largeBodies, messaging.receiver, MemberBootstrapper(services: services), peerAuth,
             messaging.snapshotRecorder, discovery, shutdown, InboxNotifier(services: services),
+            diagnostics.metrics,
         ]
         for component in components { component.register(with: scheduler) }
         scheduler.addDeadline { [sampler = replica.operations.sampler] in sampler.nextSample }

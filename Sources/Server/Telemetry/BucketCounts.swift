@@ -2,7 +2,7 @@
 package struct BucketCounts: Sendable {
     let bounds: [Double]
     /// One count for each bound, and one for `+Inf`. They are not cumulative.
-    let counts: [UInt64]
+    var counts: [UInt64]
 
     /// Interpolates within a bucket, like Prometheus's `histogram_quantile`. Returns nil if nothing has been
     /// observed since `earlier`.
@@ -17,5 +17,16 @@ package struct BucketCounts: Sendable {
             lower = upper
         }
         return lower
+    }
+}
+
+extension BucketCounts {
+    package init(emptyWith bounds: [Double]) {
+        self.init(bounds: bounds, counts: [UInt64](repeating: 0, count: bounds.count + 1))
+    }
+
+    /// Adds the observations of a histogram with the same bounds.
+    package mutating func add(_ other: BucketCounts) {
+        counts = zip(counts, other.counts).map { $0 &+ $1 }
     }
 }

@@ -10,12 +10,15 @@ final class Renewal: Sendable {
     private let interval: Duration
     /// Less than the TTL, to allow for clock drift and for the closure to stop.
     private let validity: Duration
+    /// When a task's attempt ends despite renewals.
+    private let deadline: ContinuousClock.Instant?
     private let state: Mutex<(sentAt: ContinuousClock.Instant, loss: AsyncParley.LostError?, hasEnded: Bool)>
 
     init(
         of resource: String, _ request: ParleyRequest, _ sender: RequestSender, ttl: Duration,
-        sentAt: ContinuousClock.Instant
+        sentAt: ContinuousClock.Instant, timeLimit: Duration? = nil
     ) {
+        deadline = timeLimit.map { .now + $0 }
         (self.resource, self.request, self.sender) = (resource, request, sender)
         // The cap limits how long a broken lock or a cancelled task goes unnoticed.
         (interval, validity) = (min(ttl / 4, .seconds(5)), ttl * 0.9)
@@ -25,11 +28,16 @@ final class Renewal: Sendable {
     /// When the last successful request was sent.
     var sentAt: ContinuousClock.Instant { state.withLock { $0.sentAt } }
 
+    var hasReachedTimeLimit: Bool { deadline.map { $0 <= .now } ?? false }
+
     var isHeld: Bool { loss == nil && !state.withLock { $0.hasEnded } }
 
     /// Reads the clock, because the renewing task may not have run since the process was paused.
     private var loss: AsyncParley.LostError? {
         state.withLock { state in
+            if state.loss == nil, hasReachedTimeLimit {
+                state.loss = AsyncParley.LostError(resource, cause: "it reached its time limit")
+            }
             if state.loss == nil, .now >= state.sentAt + validity {
                 state.loss = AsyncParley.LostError(resource, cause: "it was not renewed in time")
             }
@@ -60,12 +68,16 @@ final class Renewal: Sendable {
         return try result.get()
     }
 
+    private func limited(_ time: ContinuousClock.Instant) -> ContinuousClock.Instant {
+        min(time, deadline ?? time)
+    }
+
     private func renewUntilLost() async {
         do {
             while true {
-                try await Task.sleep(until: sentAt + interval)
+                try await Task.sleep(until: limited(sentAt + interval))
                 guard loss == nil else { return }
-                try await renew(until: sentAt + validity)
+                try await renew(until: limited(sentAt + validity))
             }
         } catch {
             state.withLock {

@@ -35,6 +35,18 @@ extension AsyncParley {
         after: [String] = [],
         maxAttempts: Int? = nil, timeout: Duration? = nil, dedupe: String? = nil
     ) async throws -> String {
+        try await addTask(
+            kind, payload: payload, priority: priority, delay: delay, after: after, maxAttempts: maxAttempts,
+            timeout: timeout, dedupe: dedupe, timeLimit: nil)
+    }
+
+    /// Adds a task whose attempts are cancelled and fail after `timeLimit`.
+    @discardableResult
+    public func addTask(
+        _ kind: String, payload: some Encodable, priority: Int? = nil, delay: Duration? = nil,
+        after: [String] = [], maxAttempts: Int? = nil, timeout: Duration? = nil, dedupe: String? = nil,
+        timeLimit: Duration?
+    ) async throws -> String {
         let payload = try Value.json(payload)
         let request = ParleyRequest("POST", "/tasks") { json in
             json.field("kind", kind)
@@ -46,6 +58,7 @@ extension AsyncParley {
             if let delay { json.field("delay_ms", delay.span.milliseconds) }
             if let maxAttempts { json.field("max_attempts", maxAttempts) }
             if let timeout { json.field("timeout_ms", timeout.span.milliseconds) }
+            if let timeLimit { json.field("time_limit_ms", timeLimit.span.milliseconds) }
             if let dedupe { json.field("dedupe", dedupe) }
         }
         return try await write(request).text("id")

@@ -40,9 +40,11 @@ extension AsyncParley {
         let claim = ParleyRequest(
             "POST", "/tasks/claim", query: [("worker", name), ("kinds", kinds.joined(separator: ","))])
         let worker = TaskRunner(client: self, claimRequest: fenced(claim), grace: grace, handler: handler)
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            for _ in 0..<concurrency { group.addTask { try await worker.run() } }
-            try await group.next()
+        try await WorkerListing(name: name, sender: sender).run {
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for _ in 0..<concurrency { group.addTask { try await worker.run() } }
+                try await group.next()
+            }
         }
     }
 }
@@ -90,7 +92,8 @@ private struct TaskRunner: Sendable {
             attempt: Int(clamping: claim.attempt), token: claim.token)
         let ttl = claim.timeout.duration
         let renewal = Renewal(
-            of: "the task \(claim.id)", request("/heartbeat"), sender, ttl: ttl, sentAt: sentAt)
+            of: "the task \(claim.id)", request("/heartbeat"), sender, ttl: ttl, sentAt: sentAt,
+            timeLimit: claim.timeLimit?.duration)
         let outcome: ParleyRequest
         do {
             try Task.checkCancellation()
@@ -103,6 +106,8 @@ private struct TaskRunner: Sendable {
             }
             outcome = client.fenced(request("/complete", result))
         } catch {
+            // The cluster fails the attempt itself.
+            if renewal.hasReachedTimeLimit { return }
             // If the claim was lost, the cluster rejects this report.
             outcome =
                 Task.isCancelled && error is CancellationError

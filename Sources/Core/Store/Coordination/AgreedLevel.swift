@@ -18,6 +18,7 @@ extension Keyspace {
     mutating func agree(on level: FormatLevel) -> Outcome {
         if level > agreedLevel {
             coordination.set(RowKey(.agreedLevel), level)
+            if agreedLevel < .taskControl, level >= .taskControl { coordination.indexRetryableTasks() }
             agreedLevel = level
             // The cached permissions were resolved by the rules of the old level.
             recentPrincipals = []

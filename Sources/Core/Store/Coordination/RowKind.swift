@@ -113,6 +113,8 @@ public enum RowKind: UInt8, Sendable {
     case dueSchedule = 72
     /// The timer that all schedules share; a single row.
     case scheduleTimer = 73
+    /// Like `finishedTask`, for failed and cancelled tasks from level 4.
+    case retryableTask = 74
 
     /// A job, keyed by number.
     case job = 100

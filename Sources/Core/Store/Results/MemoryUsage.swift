@@ -64,7 +64,8 @@ struct RowFootprint: Sendable, Equatable {
         switch kind {
         case .outcome, .cancelled, .outcomeAge, .waitingOutcome, .largeOutcome: return .idempotencyRecords
         case .evictedKeys: return .evictedKeys
-        case .task, .taskPart, .taskLane, .readyTask, .taskDependent, .taskDedupe, .finishedTask, .worker,
+        case .task, .taskPart, .taskLane, .readyTask, .taskDependent, .taskDedupe, .finishedTask,
+            .retryableTask, .worker,
             .workerClaim, .schedule, .dueSchedule, .kindDedupe:
             return .tasks
         case .job, .jobPart, .partPayload, .returnedPart, .soleClaim, .finishedJob: return .jobs

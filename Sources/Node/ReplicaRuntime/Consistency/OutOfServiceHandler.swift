@@ -19,7 +19,7 @@ extension Plan {
         case .local(let plan):
             switch plan.view {
             case .doctor, .metrics, .probe, .health, .cluster, .members, .member, .leader, .raft, .raftLog,
-                .transitions, .state, .gossip, .detector, .clock, .verify, .metricsHistory:
+                .transitions, .state, .gossip, .detector, .clock, .verify, .metricsHistory, .clusterMetrics:
                 true
             default: false
             }

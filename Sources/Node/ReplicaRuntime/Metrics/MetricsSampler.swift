@@ -1,4 +1,4 @@
-import API
+package import API
 import HTTPServer
 import NodeServices
 import NodeSettings
@@ -23,7 +23,7 @@ package final class MetricsSampler: LoopComponent {
     private let transport: any ClientTransport
     private var previous: Totals?
     package private(set) var nextSample = Instant.zero
-    private(set) var history = MetricsHistory()
+    package private(set) var history = MetricsHistory()
 
     init(services: RequestServices) {
         environment = services.environment
@@ -51,8 +51,8 @@ package final class MetricsSampler: LoopComponent {
             case .errors: Double(new.errors - old.errors) / seconds
             case .readMedian: new.gets.quantile(0.5, since: old.gets)
             case .readTail: new.gets.quantile(0.99, since: old.gets)
-            case .writeMedian: new.puts.quantile(0.5, since: old.puts)
-            case .writeTail: new.puts.quantile(0.99, since: old.puts)
+            case .writeMedian: new.updates.quantile(0.5, since: old.updates)
+            case .writeTail: new.updates.quantile(0.99, since: old.updates)
             case .syncMedian: new.syncs.quantile(0.5, since: old.syncs)
             case .syncTail: new.syncs.quantile(0.99, since: old.syncs)
             case .cpu: (current.cpuSeconds - earlier.cpuSeconds) / seconds

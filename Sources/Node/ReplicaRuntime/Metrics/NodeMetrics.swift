@@ -288,23 +288,37 @@ package final class NodeMetrics {
 
     package func recordConsulQueries(blocked count: Int) { consul?.set(blockingQueries: count, in: &metrics) }
 
-    /// The numbers of requests, and the latencies of keys and syncs, since the start.
+    /// The numbers of requests, and the latencies of key reads, writes and syncs, since the start.
     struct Activity {
         var reads: UInt64 = 0, writes: UInt64 = 0, errors: UInt64 = 0
-        let gets, puts, syncs: BucketCounts
+        var gets, updates, syncs: BucketCounts
+    }
+
+    private static let storedResources: Set<Substring> = [
+        "kv", "txn", "leases", "locks", "elections", "semaphores", "barriers", "queues", "tasks", "workers",
+        "schedules", "jobs", "groups", "services",
+    ]
+
+    /// Whether a route counts towards the write latency. One that can wait for another client does not.
+    private static func isTimedWrite(_ entry: RouteEntry) -> Bool {
+        !entry.method.isSafe && !entry.parameters.contains(.wait)
+            && storedResources.contains(entry.pattern.dropFirst().prefix(while: { $0 != "/" }))
     }
 
     func activity() -> Activity {
-        func keyLatency(_ method: String) -> BucketCounts {
-            let histogram = metrics.histogram(in: durationFamily, ["/kv/{key...}", method])
-            return metrics.bucketCounts(of: histogram)
-        }
+        let gets = metrics.histogram(in: durationFamily, ["/kv/{key...}", "get"])
         var activity = Activity(
-            gets: keyLatency("get"), puts: keyLatency("put"), syncs: metrics.bucketCounts(of: syncs))
+            gets: metrics.bucketCounts(of: gets), updates: BucketCounts(emptyWith: Metrics.latencyBounds),
+            syncs: metrics.bucketCounts(of: syncs))
+        // All statuses of a route share one histogram.
+        var added: Set<RouteIndex> = []
         for (key, series) in series {
             let count = metrics.value(of: series.count)
             if key.method.isSafe { activity.reads += count } else { activity.writes += count }
             if key.status >= 500 { activity.errors += count }
+            if let route = key.route, Self.isTimedWrite(route.entry), added.insert(route).inserted {
+                activity.updates.add(metrics.bucketCounts(of: series.duration))
+            }
         }
         return activity
     }

@@ -1,3 +1,4 @@
+import API
 import Diagnostics
 import HTTPServer
 import NodeServices
@@ -11,6 +12,7 @@ import Watches
 struct DiagnosticsComponents {
     let collector: DiagnosticsCollector
     let endpoint: DiagnosticsEndpoint
+    let metrics: ClusterMetricsEndpoint
 
     init(
         services: RequestServices, network: NetworkComponents, replica: HostedReplica,
@@ -28,6 +30,8 @@ struct DiagnosticsComponents {
         endpoint = DiagnosticsEndpoint(
             services: services, validator: network.validator, collector: collector,
             memoryBreakdown: { operations.resources.memoryBreakdown })
+        metrics = ClusterMetricsEndpoint(
+            services: services, validator: network.validator, history: { operations.sampler.history })
     }
 
     /// Returns the diagnostic checks for file descriptors, the clock and certificates.

@@ -38,6 +38,15 @@ package struct MetricsHistory: Sendable {
         samples.append((time, Series.allCases.map { value($0) ?? .nan }))
     }
 
+    /// The history as a JSON object.
+    package var jsonText: [UInt8] {
+        var json = JSONWriter()
+        json.beginObject()
+        write(to: &json)
+        json.endObject()
+        return json.take()
+    }
+
     func write(to json: inout JSONWriter) {
         json.field("interval_ms", Self.interval.milliseconds)
         json.name("times_ms")

@@ -129,6 +129,7 @@ extension RouteEntry {
         route(.health, .get, "/health", .anonymous, [.full]),
         route(.metrics, .get, "/metrics", .anonymous),
         route(.metricsHistory, .get, "/metrics/history", .authenticated),
+        route(.clusterMetrics, .get, "/metrics/cluster", .read(.cluster)),
         route(.workMetrics, .get, "/metrics/work", .authenticated, Parameter.freshness),
     ]
 }

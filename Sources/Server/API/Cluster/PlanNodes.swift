@@ -62,6 +62,7 @@ extension HTTPAPI {
             let full = try request.parameters.flag(.full)
             return .health(full: full || accept.contains("application/health+json"))
         case .metricsHistory: return .metricsHistory
+        case .clusterMetrics: return .clusterMetrics
         case .metrics:
             let accept = request.http.fieldText("accept")?.lowercased() ?? ""
             return .metrics(openMetrics: accept.contains("application/openmetrics-text"))

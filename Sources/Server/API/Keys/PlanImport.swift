@@ -212,7 +212,10 @@ private struct LineFields {
                 switch name {
                 case "key": try Self.set(&key, reader.bytes(), name)
                 case "key_b64": try Self.set(&key, reader.base64(), name)
-                case "value": try Self.set(&value, reader.bytes(), name)
+                case "value":
+                    // A number is stored as it is written, so no digit is lost.
+                    let isLiteral: Bool = [.number, .bool].contains(try reader.peek())
+                    try Self.set(&value, isLiteral ? reader.raw() : reader.bytes(), name)
                 case "value_b64": try Self.set(&value, reader.base64(), name)
                 case "content_type": type = try Self.checked(type: reader.string())
                 case "lease": leaseID = try Self.checked(lease: reader.string())

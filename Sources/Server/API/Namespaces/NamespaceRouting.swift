@@ -35,6 +35,7 @@ package enum RouteScope: Sendable, Equatable {
         self =
             switch segments.first ?? "" {
             case let first where Self.namespaced.contains(first): .namespace
+            case "metrics" where segments.dropFirst().first == "cluster": .unsupported
             // These routes authenticate, so they need the namespace's current permissions.
             case "metrics" where segments.count > 1: .namespace
             case "readyz", "health", "metrics": .replica

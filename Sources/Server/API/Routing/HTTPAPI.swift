@@ -262,7 +262,9 @@ public struct HTTPAPI: Sendable {
         case .listTasks, .countTasks, .getTask, .listWorkers, .listSchedules, .getSchedule:
             return try planTasks(route, requestContext)
         case .putSchedule: return try planPutSchedule(requestContext)
-        case .deleteSchedule: return try planDeleteSchedule(requestContext)
+        case .deleteSchedule, .pauseSchedule, .resumeSchedule, .triggerSchedule:
+            return try planScheduleChange(route, requestContext)
+        case .retryTasks: return try planRetryFailedTasks(requestContext)
         case .addTask: return try planAddTask(requestContext)
         case .claimTasks: return try planClaimTasks(requestContext)
         case .cancelTask: return try planCancelTask(requestContext)
@@ -306,7 +308,7 @@ public struct HTTPAPI: Sendable {
             .readInbox,
             .streamInbox, .acknowledgeInbox, .readParticipantState, .writeParticipantState, .cluster,
             .members, .member, .leader, .raft, .raftLog, .raftTransitions, .livez, .livezCheck, .readyz,
-            .readyzCheck, .startupz, .startupzCheck, .health, .metrics, .metricsHistory:
+            .readyzCheck, .startupz, .startupzCheck, .health, .metrics, .metricsHistory, .clusterMetrics:
             return .local(try planLocal(route, requestContext))
         }
     }

@@ -15,7 +15,7 @@ public enum Parameter: String, Sendable, CaseIterable {
     case redirect, forward, fence
     // Leases
     case ttl, lease, keepLease = "keep_lease", name, onExpire = "on_expire", lockDelay = "lock_delay"
-    case hold, onDisconnect = "on_disconnect"
+    case hold, onDisconnect = "on_disconnect", passive
     // Locks, elections and semaphores
     case owner, token, candidate, value, priority, permits
     // Nodes and messages

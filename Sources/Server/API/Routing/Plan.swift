@@ -381,8 +381,8 @@ public struct LocalPlan: Sendable {
         case health(full: Bool)
         /// The metrics, in OpenMetrics or Prometheus text format.
         case metrics(openMetrics: Bool)
-        /// The last hour of the main metrics.
-        case metricsHistory
+        /// The last hour of the main metrics, of this node or of all members.
+        case metricsHistory, clusterMetrics
         /// The messages in a participant's inbox.
         case inbox(InboxQuery)
         /// Removes messages from an inbox.

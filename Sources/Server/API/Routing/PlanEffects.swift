@@ -36,7 +36,7 @@ extension LocalPlan.View {
         switch self {
         case .state, .gossip, .detector, .doctor, .cluster, .members, .member, .leader, .raft, .raftLog,
             .transitions, .probe, .health, .metrics, .metricsHistory, .participantState, .clock(.read),
-            .clock(.now),
+            .clock(.now), .clusterMetrics,
             .clock(.skew), .stopCheck, .top, .backup(.list), .backup(.fetch(.some, _)):
             false
         // Reading an inbox has a side effect even if it acknowledges nothing: it increments the messages'
@@ -51,7 +51,7 @@ extension LocalPlan.View {
         switch self {
         case .state, .gossip, .detector, .doctor, .verify, .cluster, .members, .member, .leader, .raft,
             .transitions, .probe, .health, .metrics, .metricsHistory, .clock(.read), .clock(.now),
-            .clock(.skew):
+            .clock(.skew), .clusterMetrics:
             true
         case .raftLog, .participantState, .backup, .inbox, .acknowledge, .publishState, .step, .snapshot,
             .clock(.tick), .clock(.observe), .stopCheck, .top:

@@ -24,10 +24,11 @@ enum RouteID: UInt8, CaseIterable {
     case watch, watchMany
     case listLeases, grantLease, getLease, revokeLease, renewLease, holdLease
     case getRequest, cancelRequest
-    case listTasks, addTask, watchTasks, countTasks, claimTasks, getTask, cancelTask, retryTask
+    case listTasks, addTask, watchTasks, countTasks, claimTasks, getTask, cancelTask, retryTask, retryTasks
     case heartbeatTask, progressTask, completeTask, failTask, releaseTask
     case listWorkers, registerWorker, removeWorker
-    case listSchedules, putSchedule, getSchedule, deleteSchedule
+    case listSchedules, putSchedule, getSchedule, deleteSchedule, pauseSchedule, resumeSchedule,
+        triggerSchedule
     case listJobs, beginJob, getJob, cancelJob, claimPart, completePart, heartbeatPart, failPart, releasePart
     case listParticipants, registerParticipant, getParticipant, removeParticipant, readParticipantState
     case writeParticipantState
@@ -45,7 +46,7 @@ enum RouteID: UInt8, CaseIterable {
     case listFaults, setLinkFault, partition, pauseNode, slowDisk, healFaults, healFault
     case doctor, cluster, members, member, leader, transferLeadership, raft, raftLog, raftTransitions
     case livez, livezCheck, readyz, readyzCheck, startupz, startupzCheck, health, metrics
-    case metricsHistory, workMetrics
+    case metricsHistory, clusterMetrics, workMetrics
     case root, help, helpTopic, problems, problem, openAPI, version, info
 }
 

@@ -83,9 +83,10 @@ private struct TimestampReader {
     mutating func offset() -> Int? {
         if skip("Zz") { return 0 }
         let isBehind = skip("-")
-        guard isBehind || skip("+ "), let hours = number(2), skip(":"), let minutes = number(2),
-            hours < 24, minutes < 60
-        else { return nil }
+        guard isBehind || skip("+ "), let hours = number(2) else { return nil }
+        // `date +%z` prints no colon.
+        _ = skip(":")
+        guard let minutes = number(2), hours < 24, minutes < 60 else { return nil }
         return (isBehind ? -1 : 1) * (hours * 60 + minutes)
     }
 }

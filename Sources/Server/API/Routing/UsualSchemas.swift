@@ -59,7 +59,7 @@ extension Parameter {
         case .tag, .check, .note, .reason: .init(.anyText)
         case .service: .init(.text(bytes: 1...63))
         case .status: .init(.pattern("^(passing|warning|critical)(,(passing|warning|critical))*$"))
-        case .move, .final: .init(.boolean)
+        case .move, .final, .passive: .init(.boolean)
         case .enabled: .init(.boolean, .required)
         case .prefix, .start, .end, .cursor, .fence, .lease, .from, .to, .id, .upto, .topic, .algorithm,
             .subject, .exclude, .node, .kind, .kinds, .labels, .user, .ns:

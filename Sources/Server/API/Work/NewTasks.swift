@@ -104,7 +104,10 @@ struct TaskReader {
         case scheduled
 
         var names: [String] {
-            let names = ["kind", "payload", "labels", "priority", "delay_ms", "max_attempts", "timeout_ms"]
+            let names = [
+                "kind", "payload", "labels", "priority", "delay_ms", "max_attempts", "timeout_ms",
+                "time_limit_ms",
+            ]
             return switch self {
             case .single: names + ["run_at", "after", "dedupe"]
             case .listed: names + ["run_at", "after", "dedupe", "name"]
@@ -163,6 +166,7 @@ struct TaskReader {
         case "max_attempts":
             task.maximumAttempts = UInt32(try number(from: 1, to: Int64(Store.Limits.taskAttempts)))
         case "timeout_ms": task.timeout = try number(from: 1, to: maximum)
+        case "time_limit_ms": task.timeLimit = try number(from: 1, to: maximum)
         case "run_at", "delay_ms":
             guard task.start == .after(0) else {
                 throw invalid(name, "is not allowed here: run_at and delay_ms are mutually exclusive")

@@ -29,9 +29,16 @@ extension HTTPAPI {
         return rules
     }
 
-    /// Parses `DELETE /schedules/{schedule}`.
-    func planDeleteSchedule(_ request: RequestContext) throws(Problem) -> Plan {
-        .write(try task(DeleteSchedule(try resourceName("schedule", request)), request))
+    /// Parses the requests that delete, pause, resume and trigger a schedule.
+    func planScheduleChange(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
+        let name: String = try resourceName("schedule", request)
+        let action: any TaskAction =
+            switch route {
+            case .deleteSchedule: DeleteSchedule(name)
+            case .triggerSchedule: TriggerSchedule(name)
+            default: PauseSchedule(name, isPaused: route == .pauseSchedule)
+            }
+        return .write(try task(action, request))
     }
 
     static func problem(_ error: Cron.CronParseError) -> Problem {
@@ -135,6 +142,7 @@ extension HTTPAPI {
             json.endObject()
         }
         json.field("skipped", schedule.skipped)
+        json.field("paused", schedule.isPaused)
         json.name("task")
         json.beginObject()
         json.field("kind", task.kind)
@@ -145,6 +153,7 @@ extension HTTPAPI {
         if case .after(let delay) = task.start, delay > 0 { json.field("delay_ms", delay) }
         json.field("max_attempts", UInt64(task.maximumAttempts))
         json.field("timeout_ms", task.timeout)
+        if let limit = task.timeLimit { json.field("time_limit_ms", limit) }
         json.endObject()
     }
 }

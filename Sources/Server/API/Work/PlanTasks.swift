@@ -106,6 +106,30 @@ extension HTTPAPI {
         .write(try task(RetryTask(try taskID(request)), request))
     }
 
+    /// Parses `POST /tasks/retry`.
+    func planRetryFailedTasks(_ request: RequestContext) throws(Problem) -> Plan {
+        let parameters: Parameters = request.parameters
+        var action: RetryFailedTasks = RetryFailedTasks()
+        // A filter in an ignored body would retry every task.
+        guard request.http.body.isEmpty else {
+            throw Problem(.badRequest, "this request has no body: pass kind and since in the query")
+        }
+        action.kind = try parameters.text(.kind)
+        if let kind = action.kind, !Store.Limits.isValidName(kind) {
+            throw parameters.invalid(
+                .kind, Array(kind.utf8), "must be a name of 1 to \(Store.Limits.nameBytes) bytes")
+        }
+        action.since = try parameters.instant(.since)?.milliseconds ?? 0
+        if let text = try parameters.text(.cursor) {
+            guard let cursor = RetryCursor(text) else {
+                throw parameters.invalid(
+                    .cursor, Array(text.utf8), "must be the 'next' value of the last response")
+            }
+            action.cursor = cursor
+        }
+        return .write(try task(action, request))
+    }
+
     /// Parses `PUT /workers/{worker}`, which registers a worker or renews its registration.
     func planRegisterWorker(_ request: RequestContext) throws(Problem) -> Plan {
         let (name, parameters) = (try resourceName("worker", request), request.parameters)
@@ -114,6 +138,11 @@ extension HTTPAPI {
             worker: name, timeToLive: try milliseconds(.ttl, parameters, from: 1) ?? 30_000,
             capacity: Int(try parameters.number(.capacity, in: 1...maximum) ?? maximum),
             labels: try names(.labels, parameters, maximum: Store.Limits.taskLabels))
+        if try parameters.flag(.passive) {
+            try parameters.reject(.capacity, .labels, .hold, with: .passive)
+            return .write(
+                try task(RegisterPassiveWorker(worker: name, timeToLive: action.timeToLive), request))
+        }
         return .write(try applyingHoldParameter(try task(action, request), request))
     }
 

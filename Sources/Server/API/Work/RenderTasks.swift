@@ -74,6 +74,12 @@ extension HTTPAPI {
         case .released(let id): return respond { Self.write(id, .ready, to: &$0) }
         case .cancelled(let id): return respond { Self.write(id, .cancelled, to: &$0) }
         case .requeued(let id, let state): return respond { Self.write(id, state, to: &$0) }
+        case .requeuedMany(let count, let skipped, let next):
+            return respond { json in
+                json.field("retried", count)
+                json.field("skipped", skipped)
+                if let next { json.field("next", next.description) }
+            }
         case .failed(let id, let retryAfter):
             return respond { json in
                 Self.write(id, retryAfter == nil ? .failed : .waiting, to: &json)
@@ -149,6 +155,7 @@ extension HTTPAPI {
         json.field("token", task.token)
         json.field("deadline", task.deadline.rfc3339)
         json.field("timeout_ms", task.timeout)
+        if let limit = task.timeLimit { json.field("time_limit_ms", limit) }
         json.endObject()
     }
 
@@ -238,7 +245,8 @@ extension HTTPAPI {
     private func write(_ worker: Worker, to json: inout JSONWriter) {
         json.field("worker", worker.name)
         json.field("lease", worker.lease)
-        json.field("capacity", worker.capacity)
+        json.field("capacity", worker.isPassive ? Store.Limits.workerCapacity : worker.capacity)
+        if worker.isPassive { json.field("passive", true) }
         json.field("labels", worker.labels)
         json.field("registered_at", worker.registeredAt.rfc3339)
     }
@@ -251,6 +259,7 @@ extension HTTPAPI {
         json.field("attempts", UInt64(task.attempts))
         json.field("max_attempts", UInt64(task.maximumAttempts))
         json.field("timeout_ms", task.timeout)
+        if let limit = task.timeLimit { json.field("time_limit_ms", limit) }
         if !task.after.isEmpty { json.field("after", task.after.map(\.description)) }
         if let dedupe = task.dedupe { json.field("dedupe", dedupe) }
         json.field("created_at", task.createdAt.rfc3339)

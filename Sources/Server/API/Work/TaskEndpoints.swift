@@ -10,7 +10,7 @@ extension RouteEntry {
             Parameter.freshness + [.state, .kind, .limit, .cursor]),
         route(.addTask, .post, "/tasks", .of(AddTask.self, .some), Parameter.fenced)
             .errors(.badJSON, .invalid, .taskNotFound, .circularDependency),
-        // These two routes must precede `/tasks/{task}`, which would also match them.
+        // These routes must precede `/tasks/{task}`, which would also match them.
         route(.watchTasks, .get, "/tasks/watch", .watch(.tasks), [.subject, .after, .max, .wait])
             .parameter(.wait, .streamDuration)
             .parameter(.after, .streamPosition)
@@ -23,6 +23,11 @@ extension RouteEntry {
             [.worker, .kinds, .max, .wait] + Parameter.fenced
         )
         .parameter(.max, .init(.count(upTo: Store.Limits.taskClaims), default: "1")),
+        route(
+            .retryTasks, .post, "/tasks/retry", .of(RetryFailedTasks.self, .parameter(.kind)),
+            [.kind, .since, .cursor] + Parameter.fenced
+        )
+        .parameter(.since, .init(.instant)),
         route(.getTask, .get, "/tasks/{task}", .read(.tasks, .task), Parameter.freshness + [.wait])
             .errors(.taskNotFound),
         route(.cancelTask, .delete, "/tasks/{task}", .of(CancelTask.self, .task), Parameter.fenced)
@@ -63,7 +68,7 @@ extension RouteEntry {
             .listWorkers, .get, "/workers", .read(.workers, .some), Parameter.freshness + [.limit, .cursor]),
         route(
             .registerWorker, .put, "/workers/{worker}", .of(RegisterWorker.self),
-            [.ttl, .capacity, .labels, .hold, .onDisconnect]
+            [.ttl, .capacity, .labels, .passive, .hold, .onDisconnect]
                 + Parameter.fenced
         )
         .parameter(.ttl, .init(.duration(1...Store.Limits.queueMilliseconds), default: "30s")),
@@ -77,5 +82,16 @@ extension RouteEntry {
             .errors(.scheduleNotFound),
         route(.deleteSchedule, .delete, "/schedules/{schedule}", .of(DeleteSchedule.self), Parameter.fenced)
             .errors(.scheduleNotFound),
+        route(.pauseSchedule, .post, "/schedules/{schedule}/pause", .of(PauseSchedule.self), Parameter.fenced)
+            .errors(.scheduleNotFound),
+        route(
+            .resumeSchedule, .post, "/schedules/{schedule}/resume", .of(PauseSchedule.self), Parameter.fenced
+        )
+        .errors(.scheduleNotFound),
+        route(
+            .triggerSchedule, .post, "/schedules/{schedule}/trigger", .of(TriggerSchedule.self),
+            Parameter.fenced
+        )
+        .errors(.scheduleNotFound),
     ]
 }

@@ -23,6 +23,7 @@ final class MixedWorkload: Workload {
         GET /health?full
         GET /metrics
         GET /metrics/history
+        GET /metrics/cluster
         GET /metrics/work
         GET /ns/orders/metrics
         GET /ns/carts

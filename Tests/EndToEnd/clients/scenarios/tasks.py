@@ -1,5 +1,6 @@
 """Task workers."""
 
+import os
 from typing import Any
 
 from harness import Context, scenario
@@ -27,18 +28,38 @@ def worker_completes_fails_and_releases(test: Context) -> None:
     same(worker.first(3)[2], {"started": task})
     worker.stop()
     same(reaches(test, task, "ready")["attempts"], 0)
+    test.cluster.call("DELETE", f"/tasks/{task}")
+
+
+@scenario(quick=True)
+def worker_is_listed_and_obeys_time_limits(test: Context) -> None:
+    def names() -> list[str]:
+        return [item["worker"] for item in test.cluster.call("GET", "/workers")["items"]]
+
+    task = add(test, 600000, max_attempts=1, timeout_ms=600000, time_limit_ms=1500)
+    worker = test.driver().start("work", kind="nap", worker="limited")
+    eventually("the worker to be listed", lambda: "limited" in names())
+    same(worker.first(2), [{"started": task}, {"cancelled": task}])
+    same(reaches(test, task, "failed")["reason"], "the attempt exceeded its time limit of 1500 ms")
+    reaches(test, add(test, 0), "completed")
+    worker.stop()
+    eventually("the worker to leave the list", lambda: "limited" not in names())
 
 
 @scenario()
 def graceful_restarts_run_each_task_once(test: Context) -> None:
     client = test.driver()
-    tasks = [add(test, number % 3 * 10, max_attempts=1, timeout_ms=600000) for number in range(300)]
+    count = int(os.environ.get("RESTART_TASKS", "300"))
+    tasks = [add(test, number % 3 * 10, max_attempts=1, timeout_ms=600000) for number in range(count)]
     events: list[dict[str, str]] = []
+    restarts = 0
     while len(events) < len(tasks):
         worker = client.start("work", kind="nap", worker="w")
-        worker.first(1)
+        worker.first(min(1 + count // 150, count - len(events)))
         worker.stop()
+        restarts += 1
         events += client.events[worker.id]
+    print(f"{restarts} restarts, {count} tasks")
     same(sorted(event.get("started", "cancelled") for event in events), sorted(tasks))
     same({reaches(test, task, "completed")["attempts"] for task in tasks}, {1})
 

@@ -17,7 +17,9 @@ package struct PutSchedule: TaskAction {
 
     package var permission: RequiredPermission { RequiredPermission(.write, .schedules, name) }
 
-    package var requiredLevel: FormatLevel { plan.zone == nil ? .first : .timeZones }
+    package var requiredLevel: FormatLevel {
+        max(plan.zone == nil ? .first : .timeZones, plan.task.requiredLevel)
+    }
 
     /// Also requires the permission to add the task, because the schedule will add tasks on the caller's
     /// behalf.
@@ -61,5 +63,80 @@ package struct DeleteSchedule: TaskAction {
         state.coordination.remove(schedule)
         state.coordination.armSchedules(at: time)
         return .unscheduled(name)
+    }
+}
+
+/// An action that makes an existing schedule add tasks, or stops that.
+package protocol ScheduleControl: TaskAction {
+    var name: String { get }
+}
+
+extension ScheduleControl {
+    package var permission: RequiredPermission { RequiredPermission(.write, .schedules, name) }
+
+    package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
+        [permission] + (state.schedule(name).map { [AddTask($0.plan.task).permission] } ?? [])
+    }
+
+    fileprivate func schedule(in state: Keyspace) throws(Rejection) -> Schedule {
+        guard let schedule = state.schedule(name) else { throw .task(.scheduleNotFound(name)) }
+        return schedule
+    }
+}
+
+/// Pauses or resumes a schedule. Runs that were due meanwhile are not made up for.
+package struct PauseSchedule: ScheduleControl {
+    package static let code: ActionCode = ActionCode(8, 25)
+    package static let minLevel: FormatLevel = .taskControl
+    package var name: String = ""
+    package var isPaused: Bool = true
+
+    package init() {}
+    package init(_ name: String, isPaused: Bool) {
+        self.name = name
+        self.isPaused = isPaused
+    }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("schedule", &name, .name.required)
+        try f.hidden(&isPaused)
+    }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
+        var schedule: Schedule = try schedule(in: state)
+        schedule.isPaused = isPaused
+        state.coordination.set(schedule)
+        return .scheduled(schedule, isNew: false)
+    }
+}
+
+/// Adds a schedule's task now, even if it is paused. A schedule that skips overlaps returns its unfinished
+/// task instead.
+package struct TriggerSchedule: ScheduleControl {
+    package static let code: ActionCode = ActionCode(8, 26)
+    package static let consumesSpace: Bool = true
+    package static let minLevel: FormatLevel = .taskControl
+    package var name: String = ""
+
+    package init() {}
+    package init(_ name: String) { self.name = name }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("schedule", &name, .name.required)
+    }
+
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> TaskOutcome {
+        var schedule: Schedule = try schedule(in: state)
+        if schedule.plan.skipsOverlap, let last = schedule.last.flatMap({ state.coordination.task($0.task) }),
+            !last.state.isFinal
+        {
+            return .added(last.id, last.state, isNew: false)
+        }
+        let outcome: TaskOutcome = try AddTask(schedule.plan.task).apply(in: &state, for: request)
+        if case .added(let id, _, _) = outcome {
+            schedule.last = Schedule.Added(task: id, time: state.lastTime)
+        }
+        state.coordination.set(schedule)
+        return outcome
     }
 }

@@ -50,6 +50,8 @@ public struct Schedule: Sendable, Equatable {
     public internal(set) var last: Added?
     /// The number of runs that were skipped, because the previous task was unfinished or the store was full.
     public internal(set) var skipped: UInt64 = 0
+    /// Whether due runs are omitted.
+    public internal(set) var isPaused: Bool = false
 }
 
 extension Limits {
@@ -165,6 +167,7 @@ extension Keyspace {
         if isPlanted(.scheduleCatchesUp) { time = due.next }
         guard let next = schedule.plan.next(after: time) else { return coordination.remove(due) }
         schedule.next = next
+        guard !schedule.isPaused else { return coordination.set(schedule) }
         let isBusy = schedule.last.flatMap { coordination.task($0.task) }?.state.isFinal == false
         // Nodes reject client writes when memory is full, but scheduled tasks are added inside the state
         // machine. Check the memory here instead.
@@ -220,11 +223,18 @@ extension SchedulePlan: BinaryCodable {
 }
 
 extension Schedule: BinaryCodable {
+    /// Unless the schedule is paused, the flags are encoded like the Boolean that earlier releases read.
+    private static let lastFlag: UInt8 = 1
+    private static let pausedFlag: UInt8 = 2
+
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         name = try reader.string()
         plan = try SchedulePlan(reading: &reader)
         next = WallTime(milliseconds: try reader.signed())
-        if try reader.bool() {
+        let flags: UInt8 = try reader.byte()
+        guard flags <= Self.lastFlag | Self.pausedFlag else { throw .malformed }
+        isPaused = flags & Self.pausedFlag != 0
+        if flags & Self.lastFlag != 0 {
             last = Added(
                 task: try TaskID(reading: &reader), time: WallTime(milliseconds: try reader.signed()))
         }
@@ -235,7 +245,8 @@ extension Schedule: BinaryCodable {
         writer.string(name)
         plan.encode(into: &writer)
         writer.signed(next.milliseconds)
-        writer.optional(last) { last, writer in
+        writer.byte((last == nil ? 0 : Self.lastFlag) | (isPaused ? Self.pausedFlag : 0))
+        if let last {
             last.task.encode(into: &writer)
             writer.signed(last.time.milliseconds)
         }

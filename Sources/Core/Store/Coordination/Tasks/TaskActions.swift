@@ -6,7 +6,8 @@ enum TaskActions {
     static let all: [any Action.Type] = [
         AddTask.self, AddTaskBatch.self, ClaimTasks.self, HeartbeatTask.self, ReportTaskProgress.self,
         CompleteTask.self, FailTask.self, ReleaseTask.self, CancelTask.self, RegisterWorker.self,
-        RemoveWorker.self, PutSchedule.self, DeleteSchedule.self, RetryTask.self,
+        RemoveWorker.self, PutSchedule.self, DeleteSchedule.self, RetryTask.self, RetryFailedTasks.self,
+        PauseSchedule.self, TriggerSchedule.self, RegisterPassiveWorker.self,
     ]
 }
 
@@ -37,6 +38,7 @@ package struct AddTask: TaskAction {
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&task) }
 
     package var permission: RequiredPermission { RequiredPermission(.write, .tasks, task.kind) }
+    package var requiredLevel: FormatLevel { task.requiredLevel }
 
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         [permission] + dependencyPermissions(in: state, by: authorizer)
@@ -70,6 +72,7 @@ package struct AddTaskBatch: TaskAction {
     package init(_ batch: TaskBatch) { self.batch = batch }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&batch) }
+    package var requiredLevel: FormatLevel { batch.items.lazy.map(\.task.requiredLevel).max() ?? .first }
 
     package var permission: RequiredPermission { RequiredPermission(.write, .tasks, .some) }
 
@@ -124,7 +127,7 @@ package struct ClaimTasks: TaskAction {
         let needs = kinds.isEmpty ? [permission] : kinds.map { permission.scoped(to: $0) }
         // Claiming for a registered worker uses up that worker's capacity, so it also needs a permission on
         // the worker.
-        guard authorizer.checksOwners, state.worker(worker) != nil else { return needs }
+        guard authorizer.checksOwners, state.worker(worker)?.isPassive == false else { return needs }
         return needs + [RequiredPermission(.acquire, .workers, worker)]
     }
 
@@ -179,22 +182,33 @@ package struct RetryTask: TaskAction {
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         guard let task = state.task(id) else { return [permission] }
         return [permission.scoped(toTask: id, in: state)]
-            + AddTask(Self.equivalent(of: task)).dependencyPermissions(in: state, by: authorizer)
+            + AddTask(Self.equivalent(of: task, in: state)).dependencyPermissions(in: state, by: authorizer)
     }
 
     /// Returns a new task that is subject to the same limits and permissions as the retry.
-    private static func equivalent(of task: TaskRecord) -> NewTask {
+    private static func equivalent(of task: TaskRecord, in state: Keyspace) -> NewTask {
         var new = NewTask(kind: task.kind)
         new.labels = task.labels
         // If the task was ever claimed, all its dependencies have completed.
-        if task.lastToken == 0 { new.after = task.after }
+        if task.lastToken == 0 {
+            new.after = task.after.filter {
+                state.coordination.task($0) != nil || !hasCompleted($0, before: task)
+            }
+        }
         return new
+    }
+
+    /// Whether a dependency that is no longer retained must have completed. Had it failed first, it would be
+    /// the cause of the task's failure; had it failed later, it would outlast the task.
+    private static func hasCompleted(_ dependency: TaskID, before task: TaskRecord) -> Bool {
+        let hasWaited: Bool = task.status == .cancelled || task.finishedAt != task.createdAt
+        return task.retryableEntry != 0 && hasWaited && task.status != .failed(.dependency(dependency))
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         guard var task = state.coordination.task(id) else { throw .task(.notFound(id)) }
         guard task.state.isRetryable else { throw .task(.notRetryable(id, task.state)) }
-        let (new, time) = (Self.equivalent(of: task), state.lastTime)
+        let (new, time) = (Self.equivalent(of: task, in: state), state.lastTime)
         var blockers: [TaskID] = []
         for other in new.after {
             let found = state.coordination.task(other)?.state ?? .absent

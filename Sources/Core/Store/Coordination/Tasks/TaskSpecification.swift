@@ -97,7 +97,8 @@ public enum TaskCause: String, SpecifiedCause {
         case .givenUp: "the holder of the current claim reported a final failure, or no attempts remain"
         case .released: "the worker released its claim on the task; this does not count as an attempt"
         case .withdrawn: "the claim request was abandoned before the client received the response"
-        case .timedOut: "the claim timed out on the leader's clock; the task fails if no attempts remain"
+        case .timedOut:
+            "the claim timed out or reached the task's time limit; the task fails if no attempts remain"
         case .workerGone: "the worker's lease ended; the task fails if no attempts remain"
         case .dependencyFailed: "a task that this task depends on failed or was cancelled"
         case .cancelled: "the task was cancelled"

@@ -8,12 +8,16 @@ extension TaskID: BinaryCodable {
 }
 
 extension NewTask: BinaryCodable {
+    /// Set in the tag of `start` if a time limit follows the other fields.
+    private static let timeLimitFlag: UInt8 = 0x10
+
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         kind = try reader.name()
         payload = [UInt8](try reader.sized())
         labels = try reader.names(Limits.taskLabels)
         priority = try reader.byte()
-        switch try reader.byte() {
+        let tag: UInt8 = try reader.byte()
+        switch tag & ~Self.timeLimitFlag {
         case 1: start = .after(try reader.milliseconds(from: 0))
         case 2: start = .at(WallTime(milliseconds: try reader.signed()))
         default: throw .malformed
@@ -22,6 +26,7 @@ extension NewTask: BinaryCodable {
         maximumAttempts = try reader.number32()
         timeout = try reader.milliseconds(from: 1)
         dedupe = try reader.next()
+        if tag & Self.timeLimitFlag != 0 { timeLimit = try reader.milliseconds(from: 1) }
         guard payload.count <= Limits.taskPayloadBytes, 1...Limits.taskAttempts ~= maximumAttempts,
             dedupe.map(Limits.isValidDedupeID) ?? true
         else { throw .malformed }
@@ -33,14 +38,16 @@ extension NewTask: BinaryCodable {
         writer.sized(payload)
         writer.list(labels) { $1.string($0) }
         writer.byte(priority)
+        let flags: UInt8 = timeLimit == nil ? 0 : Self.timeLimitFlag
         switch start {
-        case .after(let milliseconds): writer.tagged(1, milliseconds)
-        case .at(let time): writer.tagged(2, time.milliseconds)
+        case .after(let milliseconds): writer.tagged(1 | flags, milliseconds)
+        case .at(let time): writer.tagged(2 | flags, time.milliseconds)
         }
         writer.list(after) { $0.encode(into: &$1) }
         writer.varint(UInt64(maximumAttempts))
         writer.signed(timeout)
         writer.optional(dedupe) { $1.string($0) }
+        if let timeLimit { writer.signed(timeLimit) }
     }
 }
 
@@ -102,6 +109,10 @@ extension TaskRecord: BinaryCodable {
         lane = try reader.varint()
         lastToken = try reader.varint()
         parts = TaskParts(rawValue: try reader.byte())
+        guard !reader.isAtEnd else { return }
+        timeLimit = try reader.next()
+        limitTimer = try reader.varint()
+        retryableEntry = try reader.varint()
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -121,6 +132,7 @@ extension TaskRecord: BinaryCodable {
         writer.varint(lane)
         writer.varint(lastToken)
         writer.byte(parts.rawValue)
+        if timeLimit != nil || retryableEntry != 0 { writer.values(timeLimit, limitTimer, retryableEntry) }
     }
 }
 
@@ -221,11 +233,13 @@ extension TaskCounts: BinaryCodable {
         tick = try reader.varint()
         tickTimer = try reader.varint()
         dropTimer = try reader.varint()
+        if !reader.isAtEnd { retryableBytes = try reader.varint() }
     }
 
     package func encode(into writer: inout ByteWriter) {
         for index in 0..<TaskState.allCases.count { writer.varint(counts[index]) }
         for number in [finishedBytes, tick, tickTimer, dropTimer] { writer.varint(number) }
+        if retryableBytes > 0 { writer.varint(retryableBytes) }
     }
 }
 
@@ -252,11 +266,12 @@ extension TaskTimer {
         case 62: self = .dependents(try reader.varint(), succeeded: try reader.bool())
         case 63: self = .tick
         case 64: self = .drop
+        case 65: self = .timeLimit(try reader.varint())
         default: throw .malformed
         }
     }
 
-    /// Writes the timer's code, 60 to 64, and its fields.
+    /// Writes the timer's code, 60 to 65, and its fields.
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .claim(let number): writer.tagged(60, number)
@@ -264,6 +279,7 @@ extension TaskTimer {
         case .dependents(let number, let succeeded): writer.tagged(62, number, succeeded)
         case .tick: writer.byte(63)
         case .drop: writer.byte(64)
+        case .timeLimit(let number): writer.tagged(65, number)
         }
     }
 }

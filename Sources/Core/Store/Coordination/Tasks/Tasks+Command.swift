@@ -6,11 +6,9 @@ extension Keyspace {
     /// Returns the stored task that has the same deduplication id as `new`, if any. When authentication is
     /// enabled, only tasks of the same kind match, because the caller may have no permission on other kinds.
     func existingTask(as new: NewTask) -> TaskRecord? {
-        guard let dedupe = new.dedupe,
-            let row = coordination.bytes(.taskDedupe(dedupe, of: new.kind))
-                ?? coordination.bytes(.taskDedupe(dedupe)),
-            let task = coordination.task(TaskID(RowKey(bytes: row).lastNumber))
-        else { return nil }
+        guard let task = coordination.task(deduplicating: new), !coordination.hasExpiredDedupeID(task) else {
+            return nil
+        }
         let isPerKind = access.isEnabled && agreedLevel >= .owners
         return !isPerKind || task.kind.utf8.elementsEqual(new.kind.utf8) ? task : nil
     }

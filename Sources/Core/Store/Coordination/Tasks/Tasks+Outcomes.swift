@@ -6,7 +6,11 @@ extension TaskOutcome: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .added(let id, let state, let isNew): writer.tagged(1, id, state, isNew)
-        case .claimed(let tasks): writer.tagged(2, tasks)
+        case .claimed(let tasks) where tasks.allSatisfy { $0.timeLimit == nil }: writer.tagged(2, tasks)
+        case .claimed(let tasks):
+            writer.tagged(11, tasks)
+            for task in tasks { writer.values(task.timeLimit) }
+        case .requeuedMany(let count, let skipped, let next): writer.tagged(12, count, skipped, next)
         case .extended(let id, let deadline): writer.tagged(3, id, deadline.milliseconds)
         case .completed(let id): writer.tagged(4, id)
         case .failed(let id, let retryAfter): writer.tagged(5, id, retryAfter)
@@ -42,6 +46,13 @@ extension TaskOutcome: BinaryCodable {
         case 8: self = .registered(try Worker(reading: &reader), isNew: try reader.bool())
         case 9: self = .removed(try reader.string(), claims: try reader.count())
         case 10: self = .requeued(try reader.next(), try reader.next())
+        case 11:
+            var tasks: [ClaimedTask] = try reader.next()
+            for index in tasks.indices { tasks[index].timeLimit = try reader.next() }
+            self = .claimed(tasks)
+        case 12:
+            self = .requeuedMany(
+                count: try reader.count(), skipped: try reader.count(), next: try reader.next())
         case 20:
             var tasks: [AddedTask] = []
             for _ in 0..<(try reader.count()) { tasks.append(try AddedTask(reading: &reader)) }

@@ -98,7 +98,13 @@ extension Coordination {
         let (from, token) = (task.state, task.lastToken)
         let worker = leave(task)
         task.status = status
-        if case .claimed(let claim) = status { task.lastToken = claim.token }
+        task.limitTimer = 0
+        if case .claimed(let claim) = status {
+            task.lastToken = claim.token
+            if let limit = task.timeLimit {
+                task.limitTimer = arm(.task(.timeLimit(task.id.number)), milliseconds: limit)
+            }
+        }
         if case .ready = status {
             set(.ready(task))
             wakeWaiters(task.kind)
@@ -136,6 +142,7 @@ extension Coordination {
         case .claimed(var claim):
             if isPlanted(.oldClaimEndsNew) { claim.timer = 0 }
             disarm(claim.timer)
+            if task.limitTimer != 0 { disarm(task.limitTimer) }
             leave(claim.request, task.id)
             if claim.isRegistered {
                 remove(RowKey(.workerClaim, claim.worker, task.id.number))
@@ -167,9 +174,10 @@ extension Coordination {
             id: id, kind: new.kind, labels: new.labels, priority: new.priority,
             maximumAttempts: new.maximumAttempts, timeout: new.timeout, after: new.after,
             dedupe: new.dedupe, createdAt: time, due: WallTime(milliseconds: time.milliseconds + delay),
-            status: .ready, lane: lane)
+            status: .ready, lane: lane, timeLimit: new.timeLimit)
         set(.payload, of: &task, new.payload)
         if let dedupe = new.dedupe {
+            if let old = self.task(deduplicating: new), hasExpiredDedupeID(old) { removeDedupeID(of: old) }
             let row: RowKey =
                 contains(.taskDedupe(dedupe)) ? .taskDedupe(dedupe, of: new.kind) : .taskDedupe(dedupe)
             set(row, bytes: RowKey.task(id).bytes)
@@ -187,7 +195,7 @@ extension Coordination {
             task.status = .failed(.dependency(failedDependency))
             task.finishedAt = time
             enter(&task, .dependencyFailed)
-            recordFinished(of: task)
+            recordFinished(of: &task)
             return task
         }
         if blockers > 0 || delay > 0 {
@@ -206,7 +214,7 @@ extension Coordination {
 
     /// Requeues a failed or cancelled task with all its attempts. `blockers` are its unfinished dependencies.
     mutating func requeue(_ task: inout TaskRecord, after blockers: [TaskID], at time: WallTime) {
-        removeFromFinishedIndex(task)
+        removeFromFinishedIndex(&task)
         task.lane = enterLane(task.kind, task.labels)
         (task.attempts, task.due, task.finishedAt) = (0, time, nil)
         // A completed dependency may still be notifying its dependents, which must not unblock this task.
@@ -251,7 +259,7 @@ extension Coordination {
         for name: String, kinds: [String], maximum: Int, id: RequestID, at time: WallTime
     ) -> [ClaimedTask] {
         let worker = worker(name)
-        let available = min(maximum, worker.map { $0.capacity - claimCount(of: $0.name) } ?? maximum)
+        let available = min(maximum, worker.map(freeCapacity) ?? maximum)
         guard available > 0 else { return [] }
         var heads = lanes(of: kinds, for: worker).compactMap { first(.readyTasks($0))?.key }
         var (claimed, byteCount): ([ClaimedTask], Int) = ([], 0)
@@ -283,7 +291,7 @@ extension Coordination {
 
     func hasTask(for name: String, kinds: [String]) -> Bool {
         let worker = worker(name)
-        if let worker, claimCount(of: name) >= worker.capacity { return false }
+        if let worker, freeCapacity(of: worker) <= 0 { return false }
         return lanes(of: kinds, for: worker).contains { first(.readyTasks($0)) != nil }
     }
 
@@ -317,7 +325,7 @@ extension Coordination {
         return ClaimedTask(
             id: task.id, kind: task.kind, payload: payload, attempt: task.attempts,
             maximumAttempts: task.maximumAttempts, token: claim.token, deadline: claim.deadline,
-            timeout: task.timeout)
+            timeout: task.timeout, timeLimit: task.timeLimit)
     }
 
     /// Restarts a claim's timeout and returns the new deadline.
@@ -383,10 +391,15 @@ extension Coordination {
     /// Returns the number of tasks that a worker has claimed.
     func claimCount(of worker: String) -> Int { count(RowKey(.workerClaim, worker)) }
 
+    private func freeCapacity(of worker: Worker) -> Int {
+        worker.isPassive ? .max : worker.capacity - claimCount(of: worker.name)
+    }
+
     /// Removes a worker, and requeues or fails its tasks. Returns the number of tasks.
     @discardableResult mutating func endWorker(_ name: String, at time: WallTime) -> Int {
-        guard remove(RowKey(.worker, name)) else { return 0 }
-        let claims = keys(RowKey(.workerClaim, name))
+        guard let worker = worker(name) else { return 0 }
+        remove(RowKey(.worker, name))
+        let claims = worker.isPassive ? [] : keys(RowKey(.workerClaim, name))
         for key in claims {
             if isPlanted(.deadWorkerKeepsTasks) { break }
             guard var task = task(TaskID(key.lastNumber)), task.state == .claimed else { continue }
@@ -414,6 +427,12 @@ extension Coordination {
                 return
             }
             guard task.state == .claimed else { return }
+            reclaim(&task, .timedOut, at: time)
+        case .timeLimit(let number):
+            guard var task = task(TaskID(number)), task.state == .claimed, let limit = task.timeLimit else {
+                return
+            }
+            set(.reason, of: &task, Array("the attempt exceeded its time limit of \(limit) ms".utf8))
             reclaim(&task, .timedOut, at: time)
         case .start(let number):
             guard var task = task(TaskID(number)), case .waiting(_, let blockers) = task.status else {

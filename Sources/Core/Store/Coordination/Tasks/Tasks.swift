@@ -56,6 +56,8 @@ public struct NewTask: Sendable, Equatable {
     public var maximumAttempts: UInt32 = 3
     /// How long a claim lasts without a heartbeat, in milliseconds.
     public var timeout: Int64 = 30_000
+    /// How long an attempt may last despite heartbeats, in milliseconds.
+    public var timeLimit: Int64?
     /// The deduplication id. A later task with the same id is not added while this task is retained.
     public var dedupe: String?
 
@@ -64,6 +66,8 @@ public struct NewTask: Sendable, Equatable {
         self.kind = kind
         self.payload = payload
     }
+
+    var requiredLevel: FormatLevel { timeLimit == nil ? .first : .taskControl }
 }
 
 /// A worker's time-limited claim on a task.
@@ -148,6 +152,12 @@ public struct TaskRecord: Sendable, Equatable {
     var lastToken: UInt64 = 0
     /// Which of the task's separately stored fields exist, so that absent fields need no lookup.
     var parts: TaskParts = []
+    /// How long an attempt may last despite heartbeats, in milliseconds.
+    public internal(set) var timeLimit: Int64?
+    /// The timer that ends the current attempt at its time limit, or zero.
+    package internal(set) var limitTimer: UInt64 = 0
+    /// The number of the task's `retryableTask` row, or zero.
+    var retryableEntry: UInt64 = 0
 
     /// The status without its associated data.
     public var state: TaskState {
@@ -174,6 +184,10 @@ public struct Worker: Sendable, Equatable {
     public internal(set) var labels: [String]
     /// The time of the registration, taken from the leader's timestamp on the log entry.
     public let registeredAt: WallTime
+
+    /// Whether the worker is only listed: its registration neither restricts nor ends any claim.
+    public var isPassive: Bool { capacity == Self.passiveCapacity }
+    static let passiveCapacity: Int = 0
 }
 
 /// The result of a task, worker or schedule command.
@@ -194,6 +208,8 @@ public enum TaskOutcome: Sendable, Equatable {
     case cancelled(TaskID)
     /// The task was retried, and is now in this state.
     case requeued(TaskID, TaskState)
+    /// Failed tasks were retried. If more may remain, `next` continues with them.
+    indirect case requeuedMany(count: Int, skipped: Int, next: RetryCursor?)
     /// The worker is registered.
     indirect case registered(Worker, isNew: Bool)
     /// The worker was removed. `claims` is the number of tasks that it had claimed.
@@ -223,6 +239,8 @@ public struct ClaimedTask: Sendable, Equatable {
     public let deadline: WallTime
     /// How long the claim lasts after each heartbeat, in milliseconds.
     public let timeout: Int64
+    /// How long the attempt may last despite heartbeats, in milliseconds.
+    public internal(set) var timeLimit: Int64?
 }
 
 /// The reason that a task command was rejected.
@@ -263,6 +281,8 @@ public struct TaskCounts: Sendable, Equatable {
     var counts: SIMD8<UInt64> = .zero
     /// The total size of finished tasks in bytes.
     public internal(set) var finishedBytes: UInt64 = 0
+    /// The part of `finishedBytes` that belongs to `retryableTask` rows.
+    var retryableBytes: UInt64 = 0
     /// A coarse clock for expiring finished tasks. It is incremented several times per retention period.
     var tick: UInt64 = 0
     /// The timer that next increments `tick`, or zero if there is none.
@@ -286,6 +306,8 @@ public struct TaskCounts: Sendable, Equatable {
 enum TaskTimer: Equatable, Sendable {
     /// A claim times out.
     case claim(UInt64)
+    /// An attempt reaches its time limit.
+    case timeLimit(UInt64)
     /// A task's start time or retry time has come.
     case start(UInt64)
     /// Continues notifying a task's dependents where the previous command stopped.
@@ -331,6 +353,8 @@ extension Limits {
     /// The retention time of finished tasks in milliseconds. They may be kept up to an eighth longer.
     public static let finishedTaskMilliseconds: Int64 = 3_600_000
     static let finishedTaskTicks: UInt64 = 8
+    /// Failed and cancelled tasks are retained for a week.
+    static let retryableTaskTicks: UInt64 = 7 * 24 * finishedTaskTicks
 
     /// Returns the retry delay in milliseconds after this many failed attempts: exponential backoff from one
     /// second to five minutes.

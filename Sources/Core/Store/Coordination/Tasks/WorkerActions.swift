@@ -27,6 +27,10 @@ package struct RegisterWorker: TaskAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         let row = RowKey(.worker, name)
+        if let known = state.worker(name), known.isPassive != (capacity == Worker.passiveCapacity) {
+            guard known.isPassive else { return .registered(known, isNew: false) }
+            _ = try RemoveWorker(worker: name).apply(in: &state, for: .none)
+        }
         if var worker = state.worker(name), state.renewLease(worker.lease, timeToLive: timeToLive) != nil {
             if (worker.capacity, worker.labels) != (capacity, labels) {
                 (worker.capacity, worker.labels) = (capacity, labels)
@@ -46,6 +50,34 @@ package struct RegisterWorker: TaskAction {
         state.coordination.set(row, worker)
         state.coordination.notifications.append(.changed(row))
         return .registered(worker, isNew: true)
+    }
+}
+
+/// Lists a worker without any effect on claims, so that processes can share its name. An ordinary
+/// registration takes precedence.
+package struct RegisterPassiveWorker: TaskAction {
+    package static let code: ActionCode = ActionCode(8, 27)
+    package static let minLevel: FormatLevel = .taskControl
+    package var name: String = ""
+    package var timeToLive: Int64 = 0
+
+    package init() {}
+    package init(worker name: String, timeToLive: Int64) {
+        self.name = name
+        self.timeToLive = timeToLive
+    }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("worker", &name, .name.required)
+        try f("ttl", &timeToLive, .duration(1...Limits.queueMilliseconds).required)
+    }
+
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .workers, name) }
+    package func usesReserve(in state: Keyspace) -> Bool { state.worker(name) == nil }
+
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> TaskOutcome {
+        try RegisterWorker(worker: name, timeToLive: timeToLive, capacity: Worker.passiveCapacity, labels: [])
+            .apply(in: &state, for: request)
     }
 }
 

@@ -193,7 +193,16 @@ final class TasksMatchModel: CoordinationInvariant {
                 "after entry \(index) the store has \(task); expected \(model.tasks[position])")
             switch task.status {
             case .waiting(let timer, _): model.tasks[position].timer = timer
-            case .claimed(let claim): model.tasks[position].timer = claim.timer
+            case .claimed(let claim):
+                model.tasks[position].timer = claim.timer
+                // Heartbeats must not restart the time limit.
+                if model.tasks[position].limitTimer == 0 {
+                    model.tasks[position].limitTimer = task.limitTimer
+                }
+                try require(
+                    task.limitTimer == model.tasks[position].limitTimer
+                        && (task.limitTimer == 0) == (model.tasks[position].new.timeLimit == nil),
+                    "after entry \(index) \(task) has the wrong timer for its time limit")
             default: break
             }
         }

@@ -19,6 +19,8 @@ struct TaskModel {
         var isDelayed = false
         /// The timer for the delay or the claim timeout, or zero until the store reports its number.
         var timer: UInt64 = 0
+        /// The timer for the time limit of the current attempt.
+        var limitTimer: UInt64 = 0
         /// The earliest time at which the task may be claimed, in milliseconds of the wall-clock time
         /// recorded in the log.
         var due: Int64
@@ -94,6 +96,7 @@ struct TaskModel {
     mutating func claim(_ position: Int, token: UInt64, by worker: String, _ request: RequestID) {
         tasks[position].state = .claimed
         tasks[position].attempts += 1
+        tasks[position].limitTimer = 0
         tasks[position].token = token
         tasks[position].worker = worker
         tasks[position].isRegistered = workers[worker] != nil
@@ -169,7 +172,10 @@ struct TaskModel {
     /// Applies expired timers.
     mutating func fire(_ numbers: [UInt64]) {
         for number in numbers where number > 0 {
-            guard let position = tasks.firstIndex(where: { $0.timer == number }) else { continue }
+            let position: Int? = tasks.firstIndex {
+                $0.timer == number || $0.state == .claimed && $0.limitTimer == number
+            }
+            guard let position else { continue }
             tasks[position].timer = 0
             if tasks[position].state == .claimed {
                 requeue(position, .timedOut)

@@ -73,6 +73,7 @@ extension CoordinationClient {
         if random.happens(150_000) { task.dedupe = "t\(random.below(6))" }
         task.maximumAttempts = UInt32(random.number(in: 1...3))
         task.timeout = span()
+        if task.priority > 0 { task.timeLimit = task.timeout * 3 / 2 }
         return task
     }
 

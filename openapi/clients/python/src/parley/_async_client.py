@@ -312,6 +312,7 @@ class AsyncClient:
         after: list[str] | None = None,
         max_attempts: int | None = None,
         claim_timeout: float | None = None,
+        time_limit: float | None = None,
         dedupe: str | None = None,
         fence: Lock | None = None,
     ) -> str:
@@ -324,6 +325,7 @@ class AsyncClient:
             after=after,
             max_attempts=max_attempts,
             timeout_ms=milliseconds(claim_timeout),
+            time_limit_ms=milliseconds(time_limit),
             dedupe=dedupe,
         )
         return str((await self._write("POST", "/tasks", {}, to_json(body), fence=fence))["id"])

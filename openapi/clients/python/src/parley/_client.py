@@ -4,7 +4,6 @@ import asyncio
 import functools
 import inspect
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
 from typing import Concatenate, ParamSpec, Self, TypeVar
 
@@ -13,6 +12,7 @@ from ._errors import ClosedError
 from ._holds import Claim
 from ._loop import LoopThread
 from ._settings import FilePath
+from ._threads import HandlerThreads
 from ._worker import DEFAULT_GRACE
 
 P = ParamSpec("P")
@@ -46,7 +46,7 @@ def _context(
 ) -> Callable[Concatenate["Client", P], AbstractContextManager[T]]:
     @functools.wraps(method)
     def wrapper(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> AbstractContextManager[T]:
-        return self._loop.enter(method(self._client, *args, **kwargs))
+        return self._loop.enter(lambda: method(self._client, *args, **kwargs))
 
     return wrapper
 
@@ -134,7 +134,7 @@ class Client:
         """
         if inspect.iscoroutinefunction(handler):
             raise TypeError("an async handler needs AsyncClient.work")
-        threads = ThreadPoolExecutor(max(concurrency, 1), "parley-task")
+        threads = HandlerThreads(concurrency)
 
         def run_handler(claim: Claim) -> object:
             try:
@@ -145,7 +145,7 @@ class Client:
                 raise RuntimeError(f"the handler raised {error!r}") from error
 
         async def in_thread(claim: Claim) -> object:
-            call = threads.submit(run_handler, claim)
+            call = threads.submit(lambda: run_handler(claim))
             try:
                 return await asyncio.wrap_future(call)
             except asyncio.CancelledError:
@@ -167,4 +167,4 @@ class Client:
         except ClosedError:
             self.close()  # Waits for the reports, which the end of the process would lose.
         finally:
-            threads.shutdown(wait=False)
+            threads.close()

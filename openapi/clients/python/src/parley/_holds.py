@@ -1,6 +1,7 @@
 """Resources that expire unless they are renewed, and their renewal."""
 
 import asyncio
+import math
 import sys
 import threading
 import time
@@ -34,12 +35,15 @@ class Hold:
         self._ttl = ttl
         # When the last successful grant or renewal was sent. The cluster's timer started later.
         self._sent_at = sent_at
+        self._deadline = math.inf
         self._ended = threading.Event()
         self._reason = ""
 
     @property
     def lost(self) -> bool:
         """Whether the resource is no longer held. Reads the clock, so it is correct right after a pause."""
+        if self._deadline <= now():
+            self._end("it reached its time limit")
         if self._remaining <= 0:
             self._end("it could not be renewed in time")
         return self._ended.is_set()
@@ -59,11 +63,11 @@ class Hold:
 
     @property
     def _remaining(self) -> float:
-        return self._sent_at + self._ttl * _TRUSTED_SHARE - now()
+        return min(self._sent_at + self._ttl * _TRUSTED_SHARE, self._deadline) - now()
 
     @property
     def _until_renewal(self) -> float:
-        return self._sent_at + min(self._ttl / 4, _MAX_RENEWAL_INTERVAL) - now()
+        return min(self._sent_at + min(self._ttl / 4, _MAX_RENEWAL_INTERVAL), self._deadline) - now()
 
     def _end(self, reason: str) -> None:
         self._reason = self._reason or reason
@@ -98,6 +102,7 @@ class Claim(Hold):
         self.payload: Any = fields.get("payload")
         self.attempt: int = fields["attempt"]
         self.token: int = fields["token"]
+        self._deadline = now() + fields.get("time_limit_ms", math.inf) / 1000
 
 
 @asynccontextmanager

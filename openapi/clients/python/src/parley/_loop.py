@@ -95,9 +95,11 @@ class LoopThread:
                 yield self.run(step)
 
     @contextmanager
-    def enter(self, context: AbstractAsyncContextManager[T]) -> Generator[T, None, None]:
+    def enter(self, context: Callable[[], AbstractAsyncContextManager[T]]) -> Generator[T, None, None]:
+        """Takes a factory, because a decorator enters a new context for each call."""
+
         async def entered() -> AsyncGenerator[T, None]:
-            async with context as value:
+            async with context() as value:
                 yield value
 
         generator = entered()

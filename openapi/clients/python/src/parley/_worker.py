@@ -4,8 +4,9 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from http import HTTPStatus
 
-from ._encoding import to_json
+from ._encoding import segment, to_json
 from ._errors import APIError, OutcomeUnknownError, ParleyError, UnavailableError
 from ._holds import Claim, now, renewing
 from ._retry import is_transient
@@ -15,6 +16,8 @@ logger = logging.getLogger("parley")
 DEFAULT_GRACE = 5.0
 _MAX_RESULT_BYTES = 128 << 10
 _MAX_REASON_BYTES = 4096
+_LISTING_INTERVAL = 5.0
+_LISTING_TIMEOUT = 1.0
 
 Handler = Callable[[Claim], Awaitable[object]]
 
@@ -26,6 +29,7 @@ class Worker:
         self._transport = transport
         self._query = {"worker": name, "kinds": ",".join(kinds)}
         self._handler = handler
+        self._path = f"/workers/{segment(name)}"
         self._is_stopping = False
         self._running: set[asyncio.Task[None]] = set()
 
@@ -34,13 +38,38 @@ class Worker:
             raise ValueError(f"concurrency must be at least 1, not {concurrency}")
         if not grace >= 0:
             raise ValueError(f"grace must be 0 or more seconds, not {grace}")
+        stopped = asyncio.Event()
+        listing = asyncio.create_task(self._stay_listed(stopped))
         slots = [asyncio.create_task(self._run_slot()) for _ in range(concurrency)]
         try:
             failed, _ = await asyncio.wait(slots, return_when=asyncio.FIRST_COMPLETED)
             # The slots fail for the same reason, such as a missing permission.
             failed.pop().result()
         finally:
-            await self._stop(slots, grace)
+            try:
+                await self._stop(slots, grace)
+            finally:
+                stopped.set()
+                await listing
+
+    async def _stay_listed(self, stopped: asyncio.Event) -> None:
+        """Keeps the worker in `/workers`. No claim depends on that, so failures are only logged."""
+        while not stopped.is_set():
+            if not await self._register("15s"):
+                return
+            with suppress(TimeoutError):
+                await asyncio.wait_for(stopped.wait(), _LISTING_INTERVAL)
+        await self._register("1ms")
+
+    async def _register(self, ttl: str) -> bool:
+        """Returns false after a denial, since each repetition would be an audit record."""
+        request = Request("PUT", self._path, {"passive": True, "ttl": ttl}, is_renewal=True)
+        try:
+            await self._transport.send(request, timeout=_LISTING_TIMEOUT)
+        except ParleyError as error:
+            logger.debug("cannot list the worker: %s", error)
+            return not (isinstance(error, APIError) and error.status == HTTPStatus.FORBIDDEN)
+        return True
 
     async def _stop(self, slots: list[asyncio.Task[None]], grace: float) -> None:
         """Lets the handlers finish, unless the worker is cancelled again."""

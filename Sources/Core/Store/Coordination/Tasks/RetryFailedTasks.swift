@@ -1,0 +1,99 @@
+package import Primitives
+
+/// The part of the failed tasks that a bulk retry has yet to examine.
+public struct RetryCursor: Sendable, Equatable, CustomStringConvertible {
+    var after: UInt64
+    /// Excludes the tasks that fail again, so that the retry ends.
+    let before: UInt64
+
+    /// The cursor as text.
+    public var description: String { "\(after)-\(before)" }
+}
+
+extension RetryCursor: BinaryCodable {
+    package init?(_ text: String) {
+        let parts: [Substring] = text.split(separator: "-")
+        guard parts.count == 2, let after = UInt64(parts[0]), let before = UInt64(parts[1]) else {
+            return nil
+        }
+        self.init(after: after, before: before)
+    }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        self.init(after: try reader.varint(), before: try reader.varint())
+    }
+
+    package func encode(into writer: inout ByteWriter) { writer.values(after, before) }
+}
+
+/// Retries a bounded number of failed tasks, in the order in which they failed. A task therefore follows
+/// the dependency that made it fail.
+package struct RetryFailedTasks: TaskAction {
+    package static let code: ActionCode = ActionCode(8, 24)
+    package static let consumesSpace: Bool = true
+    package static let minLevel: FormatLevel = .taskControl
+    /// The number of tasks that one command examines.
+    static let pageSize: Int = 1_000
+
+    package var kind: String?
+    /// The earliest time of failure, in milliseconds since 1970.
+    package var since: Int64 = 0
+    package var cursor: RetryCursor?
+
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&kind)
+        try f.hidden(&since)
+        try f.hidden(&cursor)
+    }
+
+    package var permission: RequiredPermission {
+        kind.map { RequiredPermission(.write, .tasks, $0) } ?? RequiredPermission(.write, .tasks)
+    }
+
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> TaskOutcome {
+        var next: RetryCursor = cursor ?? RetryCursor(after: 0, before: state.coordination.nextNumber())
+        let page: [TaskRecord] = Self.page(at: next, in: state.coordination)
+        var count: Int = 0
+        var blocked: [TaskID] = []
+        for task in page {
+            if matches(task) {
+                do throws(Rejection) {
+                    _ = try RetryTask(task.id).apply(in: &state, for: request)
+                    count += 1
+                } catch .coordination(.task(.unmetDependency)) {
+                    blocked.append(task.id)
+                } catch {
+                    // A limit is reached. The next page reports it, if this one has changed something.
+                    if count == 0 { throw error }
+                    return .requeuedMany(count: count, skipped: blocked.count, next: next)
+                }
+            }
+            next.after = task.retryableEntry
+        }
+        // Another dependency may have failed after the task did.
+        let unblocked: Int = blocked.count { (try? RetryTask($0).apply(in: &state, for: request)) != nil }
+        return .requeuedMany(
+            count: count + unblocked, skipped: blocked.count - unblocked,
+            next: page.count < Self.pageSize ? nil : next)
+    }
+
+    private func matches(_ task: TaskRecord) -> Bool {
+        task.state == .failed && task.finishedAt?.milliseconds ?? 0 >= since
+            && kind?.utf8.elementsEqual(task.kind.utf8) ?? true
+    }
+
+    private static func page(at cursor: RetryCursor, in rows: Coordination) -> [TaskRecord] {
+        var tasks: [TaskRecord] = []
+        rows.forEach(RowKey(.retryableTask), after: RowKey(.retryableTask, cursor.after)) { key, value in
+            let entry: FinishedTask = Coordination.decode(value)
+            guard key.lastNumber < cursor.before, let task = rows.task(TaskID(entry.task)) else {
+                return false
+            }
+            tasks.append(task)
+            return tasks.count < pageSize
+        }
+        return tasks
+    }
+}
