@@ -39,6 +39,22 @@ check "a stale fence prevents the deletion" reports 4 token delete --prefix a/ -
 same "a prefix is deleted" "deleted 2 keys" "$(parley delete --prefix a/)"
 same "and nothing else" 5 "$(values '' | jq length)"
 
+parley export --prefix c/ | jq '.key |= "p" + .' >"$file"
+printf '{\n"key": "pc/2",\n{\n"key": "pc/3", "value":\n12345678901234567890.10\n}' >>"$file"
+check "a truncated object fails alone, with its line" reports 1 "line $(($(wc -l <"$file") - 4)):" import "$file"
+same "pretty-printed and numeric values are imported unchanged" '["","a","12345678901234567890.10"]' "$(values pc/)"
+check "an item's line is named" reports 1 "(line 3)" import <(printf '[\n{"key":"n","value":1e999},\n{}]')
+same "an array keeps its numbers too" 1e999 "$(parley get n)"
+check "so is the line of a syntax error" reports 1 "(line 2)" txn <(printf '{"then":\n[,]}')
+check "and that of an invalid field" reports 1 "(line 3)" task batch <(printf '{"tasks":[\n{"kind":"a"},\n{"kind":""}]}')
+
+for resource in user role queue 'barrier --parties 2' 'semaphore --permits 2' 'limit --requests 9' 'quota --bytes 9' 'schedule @daily k'; do
+    read -r noun options <<<"$resource"
+    check "$noun create" parley "$noun" create x $options
+    check "does not replace" reports 4 "already exists" "$noun" create x $options
+    check "$noun show" reports 0 '"x"' "$noun" show x
+done
+
 certs=$WORK/certs
 names() { openssl x509 -in "$1" -noout -subject -ext subjectAltName; }
 changed() { { diff -rq "$WORK/old" "$certs" || true; } | grep -oE '\w+\.crt' | sort -u | xargs; }

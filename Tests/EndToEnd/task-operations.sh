@@ -17,6 +17,7 @@ parley task fail "$id" --final --token "$(parley task claim | jq .token)" >/dev/
 same "a retry waits for level 3" upgrade_unfinished "$(code -X POST "$P/tasks/$id/retry")"
 same "also with a fence" upgrade_unfinished "$(code -X POST "$P/tasks/$id/retry?fence=l:1")"
 same "so does a time zone" upgrade_unfinished "$(code -X PUT "$P/schedules/s" --json "$(yearly Asia/Tokyo)")"
+same "and a time limit" upgrade_unfinished "$(code "$P/tasks" --json '{"tasks":[{"kind":"k","time_limit_ms":9}]}')"
 same "UTC needs neither level 3 nor tzdata" 201 "$(status -X PUT "$(url 2)/schedules/s" --json "$(yearly UTC)")"
 end TERM 3
 TZDIR=$WORK start 3
@@ -59,3 +60,9 @@ same "and name only what it may read" "kind=mail queue=mail" \
     "$(get -H "$user" "$P/metrics/work" | grep -oE '(kind|queue)="[^"]*"' | sort -u | xargs)"
 same "as do the counts" mail "$(get -H "$user" "$P/tasks/counts" | jq -r '.items[].kind')"
 same "a reader cannot retry" 403 "$(status -H "$user" -X POST "$P/tasks/$id/retry")"
+same "nor retry in bulk" 403 "$(status -H "$user" -X POST "$P/tasks/retry?kind=mail")"
+export PARLEY_AUTH_TOKEN=${root##* }
+parley task fail "$id" --final --token "$(parley task claim --kinds mail | jq .token)" >/dev/null
+same "a bulk retry includes the dependents" "retried 2 tasks" "$(parley task retry --since 1h)"
+same "a schedule is paused" true "$(parley schedule pause s | jq .paused)"
+same "and triggered" ready "$(parley schedule trigger s | jq -r .state)"

@@ -12,7 +12,13 @@ import Testing
         ("--endpoints=a:1 lock x -- ls --rev", "lock x --endpoints=a:1 -- ls --rev"),
         ("member list", "members"), ("lease delete l-1", "lease revoke l-1"),
         ("task get t-1", "task show t-1"),
-        ("user create ann", "user create ann"), ("--ns", "--ns"), ("kv", "kv"),
+        ("user create ann", "user set --if-absent ann"), ("tasks ls -o json", "task list --json"),
+        ("lease grant 60", "lease grant --ttl 60"),
+        ("endpoint status --cluster -w table", "status"),
+        ("get --prefix --keys-only a", "list --keys --prefix a"),
+        ("get a --prefix --count-only", "count --prefix a"), ("watch a --rev=3", "watch --key a --from=3"),
+        ("--cert=c --key=k snapshot save f", "backup take f --client-cert=c --client-key=k"),
+        ("--ns", "--ns"), ("kv", "kv"),
     ])
     func `the habits of other tools are translated`(typed: String, meant: String) {
         let words = typed.split(separator: " ").map(String.init)

@@ -5,37 +5,78 @@ import ArgumentParser
 enum CommandAliases {
     private static let connectionOptions: Set<Substring> = [
         "--endpoints", "--timeout", "--ns", "--ca", "--client-cert", "--client-key", "--token-file",
+        "--context",
     ]
     private static let commands: [String: String] = [
         "ls": "list", "del": "delete", "rm": "delete", "set": "put", "incr": "increment", "member": "members",
-        "namespace": "ns", "compaction": "compact", "move-leader": "transfer",
+        "namespace": "ns", "namespaces": "ns", "compaction": "compact", "move-leader": "transfer",
+        "election": "elect", "elections": "elect", "health": "status",
     ]
-    /// `create` is no alias of `set`, which would replace an existing resource.
+    private static let phrases: [[String]: [String]] = [
+        ["endpoint", "status"]: ["status"], ["endpoint", "health"]: ["status"],
+        ["endpoint", "hashkv"]: ["verify"], ["alarm", "list"]: ["doctor"],
+        ["snapshot", "save"]: ["backup", "take"], ["snapshot", "status"]: ["backup", "verify"],
+        ["snapshot", "inspect"]: ["backup", "verify"], ["snapshot", "restore"]: ["restore"],
+        ["backup", "save"]: ["backup", "take"], ["lease", "timetolive"]: ["lease", "show"],
+        ["members", "list"]: ["members"], ["members", "ls"]: ["members"],
+        ["catalog", "services"]: ["service", "list"], ["config", "use-context"]: ["context", "use"],
+        ["config", "get-contexts"]: ["context", "list"],
+    ]
     private static let verbs: [(typed: Set<String>, meant: [String])] = [
         (["list", "ls"], ["list", "show"]), (["get", "describe", "info", "status"], ["show"]),
-        (["create", "add"], ["create", "add", "grant", "register"]),
-        (["delete", "del", "remove", "rm"], ["delete", "remove", "revoke", "deregister"]),
+        (["create", "add"], ["create", "add", "grant", "register", "take"]),
+        (["delete", "del", "remove", "rm"], ["delete", "remove", "revoke", "deregister", "cancel", "heal"]),
     ]
-    private static let keyOptions: [String: String] = [
-        "--rev": "--revision", "--keys-only": "--keys", "-recurse": "--prefix",
+    private static let options: [String: String] = [
+        "--cacert": "--ca", "--cert": "--client-cert", "--command-timeout": "--timeout", "-n": "--ns",
+        "--keys-only": "--keys", "-recurse": "--prefix",
     ]
+    private static let jsonOptions: [[String]] = ["-w", "-o", "--write-out", "--output"].flatMap {
+        [[$0, "json"], [$0 + "=json"]]
+    }
+    /// Options that ask for what the command does anyway.
+    private static let defaultOptions: [[String]] = [
+        ["--print-value-only"], ["--cluster"], ["-w", "table"], ["--write-out=table"],
+        ["--write-out", "table"],
+    ]
+    /// Commands whose equivalent behaves differently, so that it is only suggested.
+    private static let advice: [[String]: String] = [
+        ["user", "grant-role"]: "user set NAME --role ROLE…, with all of the user's roles",
+        ["user", "revoke-role"]: "user set NAME --role ROLE…, with the remaining roles",
+        ["user", "passwd"]: "user set NAME --password",
+        ["role", "grant-permission"]: "role set NAME --allow read,write=kv:PREFIX*…, with all permissions",
+        ["role", "revoke-permission"]: "role set NAME --allow …, with the remaining permissions",
+        ["lease", "keep-alive"]: "lease renew ID, or parley lease hold for a new lease",
+        ["lock", "delete"]: "lock break NAME",
+    ]
+
+    static func advice(for arguments: [String]) -> String? {
+        advice[Array(arguments.prefix(2))].map { "use parley \($0)" }
+    }
 
     static func translate(_ arguments: [String], below root: any ParsableCommand.Type) -> [String] {
         var words: [String] = Array(arguments.prefix { $0 != "--" })
         let rest: ArraySlice<String> = arguments.dropFirst(words.count)
+        if words.contains(where: { $0.hasPrefix("--cert") }) { rename(["--key": "--client-key"], in: &words) }
+        rename(options, in: &words)
+        for option in jsonOptions { words.replace(option, with: ["--json"]) }
         let connection: [String] = removeConnectionOptions(from: &words)
         if words == ["version"] { return ["--version"] }
         if words.first == "kv" { words.removeFirst() }
-        guard let first = words.first else { return arguments }
-        words[0] = commands[first] ?? first
-        if ["get", "list", "delete", "count", "watch"].contains(words[0]) { translateKeyOptions(&words) }
-        if words.count > 1, let command = root.allSubcommands.first(where: { $0._commandName == words[0] }) {
-            translateVerb(&words, among: command.allSubcommands.map { $0._commandName })
-        }
+        guard !words.isEmpty else { return arguments }
+        translateCommand(&words, below: root)
+        translateArguments(&words)
         // Of two equal options the later one counts, as it was typed.
         let position: Int = words.firstIndex { $0.hasPrefix("--") } ?? words.count
         words.insert(contentsOf: connection, at: position)
         return words + rest
+    }
+
+    private static func rename(_ names: [String: String], in words: inout [String]) {
+        words = words.map { word in
+            let name: Substring = word.prefix { $0 != "=" }
+            return names[String(name)].map { $0 + word[name.endIndex...] } ?? word
+        }
     }
 
     private static func removeConnectionOptions(from words: inout [String]) -> [String] {
@@ -50,22 +91,40 @@ enum CommandAliases {
         return options
     }
 
-    private static func translateVerb(_ words: inout [String], among names: [String]) {
-        guard !names.contains(words[1]),
+    private static func translateCommand(_ words: inout [String], below root: any ParsableCommand.Type) {
+        let all: [any ParsableCommand.Type] = root.allSubcommands
+        words[0] =
+            commands[words[0]] ?? all.first { $0._commandName + "s" == words[0] }?._commandName ?? words[0]
+        if let phrase = phrases[Array(words.prefix(2))] { return words.replaceSubrange(..<2, with: phrase) }
+        let names: [String] =
+            all.first { $0._commandName == words[0] }?.allSubcommands.map { $0._commandName } ?? []
+        guard words.count > 1, !names.contains(words[1]),
             let meant = verbs.first(where: { $0.typed.contains(words[1]) })?.meant
         else { return }
         if let name = meant.first(where: names.contains) {
             words[1] = name
-        } else if words[0] == "members", meant.contains("list") {
-            words.remove(at: 1)
+        } else if meant.contains("create"), names.contains("set") {
+            words.replaceSubrange(1...1, with: ["set", "--if-absent"])
+        }
+    }
+
+    private static func translateArguments(_ words: inout [String]) {
+        if ["get", "status", "members"].contains(words[0]) {
+            for option in defaultOptions { words.replace(option, with: []) }
+        }
+        switch words[0] {
+        case "get", "list", "delete", "count", "watch": translateKeyOptions(&words)
+        case "lease" where words.count > 2 && words[1] == "grant" && words[2].first?.isNumber == true:
+            words.insert("--ttl", at: 2)
+        case "lease" where words.count > 2 && words[1] == "show": words.replace(["--keys"], with: [])
+        default: break
         }
     }
 
     private static func translateKeyOptions(_ words: inout [String]) {
-        words = words.map { word in
-            let name: Substring = word.prefix { $0 != "=" }
-            return keyOptions[String(name)].map { $0 + word[name.endIndex...] } ?? word
-        }
+        rename(
+            words[0] == "watch" ? ["--rev": "--from", "--prev-kv": "--prev"] : ["--rev": "--revision"],
+            in: &words)
         let hasKey: Bool = words.count > 1 && !words[1].hasPrefix("-")
         guard let flag = words.firstIndex(where: { $0 == "--prefix" || $0.hasPrefix("--prefix=") }) else {
             if hasKey, ["list", "count", "watch"].contains(words[0]) {
@@ -73,11 +132,18 @@ enum CommandAliases {
             }
             return
         }
-        if words[0] == "get" { words[0] = "list" }
+        if words[0] == "get" { words[0] = words.contains("--count-only") ? "count" : "list" }
         // In etcdctl, --prefix takes no value.
-        if hasKey, words[flag] == "--prefix", flag + 1 == words.count || words[flag + 1].hasPrefix("--") {
-            words.insert(words.remove(at: flag), at: 1)
+        if words[flag] == "--prefix", flag + 1 == words.count || words[flag + 1].hasPrefix("--") {
+            let followsFlag: Bool = ["--keys", "--count-only", "--dry-run", "--json"].contains(
+                words[words.count - 2])
+            if hasKey {
+                words.insert(words.remove(at: flag), at: 1)
+            } else if followsFlag {
+                words.insert(words.remove(at: flag), at: words.count - 1)
+            }
         }
+        if words[0] == "count" { words.replace(["--count-only"], with: []) }
     }
 }
 

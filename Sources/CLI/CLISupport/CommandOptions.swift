@@ -50,7 +50,7 @@ package enum RepeatedOptions {
 
     /// Returns the options in `arguments`. Any argument before `--` that starts with two dashes is an option,
     /// because the parser never accepts it as a value.
-    private static func occurrences(in arguments: [String]) -> [(name: String, value: String)] {
+    static func occurrences(in arguments: [String]) -> [(name: String, value: String)] {
         let argv = arguments.prefix { $0 != "--" }
         return argv.indices.filter { argv[$0].hasPrefix("--") }.compactMap { index in
             let word = argv[index].unicodeScalars.dropFirst(2)

@@ -101,7 +101,7 @@ enum TokenFile {
 
 /// Returns an absolute form of `path`. Symbolic links are not resolved, because token rotation may repoint
 /// them.
-func absolutePath(_ path: String) -> String {
+package func absolutePath(_ path: String) -> String {
     guard !path.hasPrefix("/"), let directory = getcwd(nil, 0) else { return path }
     defer { free(directory) }
     return String(rawBytes: Array(UnsafeRawBufferPointer(start: directory, count: strlen(directory))))

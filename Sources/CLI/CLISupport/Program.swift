@@ -33,7 +33,7 @@ package enum Program {
             KnownVariables.warnings(for: Spawn.inheritedEnvironment()) { CommandOption.all(of: node) }
         }
         let code = run(
-            root, arguments, warnings: warnings ?? [],
+            root, arguments, warnings: warnings ?? [], contexts: ContextStore(.process),
             output: { Terminal.write($0, to: STDOUT_FILENO) },
             errors: { Terminal.write($0, to: STDERR_FILENO) })
         exit(code)
@@ -51,6 +51,7 @@ package enum Program {
     /// Parses and runs one command line, and returns the exit code.
     package static func run(
         _ root: any ParsableCommand.Type, _ arguments: [String], warnings: [String] = [],
+        contexts: ContextStore? = nil,
         output: (String) -> Void, errors: (String) -> Void
     ) -> Int32 {
         var arguments: [String] = arguments
@@ -67,6 +68,13 @@ package enum Program {
                 let argument = ownArguments.first(where: { !$0.isValidUTF8 })
             {
                 throw CommandFailure.usage("\"\(Terminal.printable(argument.rawBytes))\" is not UTF-8")
+            }
+            if type(of: command)._commandName != "help", let contexts {
+                for (name, value) in try ContextSelection(Array(ownArguments), .process).variables(
+                    from: contexts)
+                {
+                    if let value { setenv(name, cString(value), 1) } else { unsetenv(name) }
+                }
             }
             // Skip the warnings for a hidden subcommand. Only another `parley` command starts one, and that
             // command has already printed them.
@@ -103,22 +111,37 @@ package enum Program {
         if lines.isEmpty { lines = ["invalid usage"] }
         var message = lines.joined(separator: " ")
         let (command, unknown) = find(arguments, below: root)
+        let lacksChild: Bool = message.contains("no command after --")
         let mayBeCommand =
-            command.configuration.defaultSubcommand == nil || message.contains("nexpected argument")
+            lacksChild || command.configuration.defaultSubcommand == nil
+            || message.contains("nexpected argument")
         if let unknown, mayBeCommand {
             let names = command.allSubcommands.filter { $0.configuration.shouldDisplay }.map {
                 $0._commandName
             }
-            if let suggestion = closestMatch(to: unknown, among: names) {
+            if !lacksChild, let suggestion = closestMatch(to: unknown, among: names) {
                 message = "there is no command '\(unknown)': did you mean \(suggestion)?"
-            } else if command != root, message.contains("'\(unknown)'") {
-                message = "there is no command '\(unknown)'; use one of \(names.joined(separator: ", "))"
+                if command != root { message += " The commands are \(names.joined(separator: ", "))" }
+            } else if command != root, lacksChild || message.contains("'\(unknown)'") {
+                let cause: String =
+                    lacksChild ? "\(message); add one, or" : "there is no command '\(unknown)';"
+                message = "\(cause) use one of \(names.joined(separator: ", "))"
             }
+        }
+        if let advice = CommandAliases.advice(for: arguments) {
+            message = advice
+        } else if arguments.first == "put", arguments.contains(where: looksLikeValue) {
+            message += "; a value that begins with a dash must follow --, as in parley put KEY -- -1"
         }
         let name = find(Array(arguments.prefix(1)), below: root).command
         let path = name == root ? "parley" : "parley \(name._commandName)"
         errors("parley: \(message) (see \(path) --help)\n")
         return ExitStatus.usage.rawValue
+    }
+
+    private static func looksLikeValue(_ argument: String) -> Bool {
+        argument.hasPrefix("---")
+            || argument.hasPrefix("-") && argument.count > 1 && !argument.hasPrefix("--")
     }
 
     /// Returns the command that the arguments select. Also returns the next argument if a subcommand name was

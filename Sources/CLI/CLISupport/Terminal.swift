@@ -154,6 +154,9 @@ package enum Terminal {
             case "\\": result += "\\\\"
             case _ where scalar.value < 32 || (127..<160).contains(scalar.value):
                 result += "\\x" + String(scalar.value + 256, radix: 16).dropFirst()
+            // These would reverse the rest of a table's row.
+            case "\u{202a}"..."\u{202e}", "\u{2066}"..."\u{2069}":
+                result += "\\u" + String(scalar.value, radix: 16)
             default: result.unicodeScalars.append(scalar)
             }
         }

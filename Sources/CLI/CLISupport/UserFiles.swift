@@ -12,6 +12,10 @@ package func openInput(_ path: String) throws(SystemError) -> Descriptor {
     Descriptor(owning: try systemCall("open") { open(cString(path), O_RDONLY | O_CLOEXEC) })
 }
 
+package func lineNumber(at offset: Int, in text: [UInt8]) -> Int {
+    1 + text.prefix(offset).count { $0 == UInt8(ascii: "\n") }
+}
+
 /// A file that only its owner can read.
 package enum PrivateFile {
     private static let maxTokenBytes: Int = 4 << 10

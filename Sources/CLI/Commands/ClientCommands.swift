@@ -34,7 +34,8 @@ package let clientCommands: [CommandGroup] = [
     CommandGroup(
         name: "Access control",
         subcommands: [
-            LoginSubcommand.self, LogoutSubcommand.self, AuthSubcommand.self, UserSubcommand.self,
+            ContextSubcommand.self, LoginSubcommand.self, LogoutSubcommand.self, AuthSubcommand.self,
+            UserSubcommand.self,
             RoleSubcommand.self, TokenSubcommand.self,
             RateLimitSubcommand.self, QuotaSubcommand.self, AuditSubcommand.self,
         ]),

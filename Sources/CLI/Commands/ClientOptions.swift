@@ -27,6 +27,13 @@ package struct ClientOptions: ParsableArguments {
         help: ArgumentHelp("The namespace. Environment: PARLEY_NS. (default: default)", valueName: "name"))
     var namespace: String?
 
+    /// `Program` applies the context before the command runs.
+    @Option(
+        help: ArgumentHelp(
+            "The saved connection to use: see parley context. Environment: PARLEY_CONTEXT.", valueName: "name"
+        ))
+    var context: String?
+
     @OptionGroup var encryption: TLSOptions
 
     @Option(

@@ -182,7 +182,7 @@ extension Table {
         noun: "schedule",
         columns: [
             ("SCHEDULE", "schedule"), ("TIMES", "cron"), ("KIND", "task.kind"), ("NEXT", "next"),
-            ("SKIPPED", "skipped"), ("ZONE", "time_zone"),
+            ("SKIPPED", "skipped"), ("ZONE", "time_zone"), ("PAUSED", "paused"),
         ])
     static let workers = Table(
         noun: "worker",
@@ -240,7 +240,7 @@ extension Table {
         noun: "request",
         columns: [
             ("TIME", "time"), ("USER", "user"), ("FROM", "address"), ("METHOD", "method"), ("ROUTE", "route"),
-            ("NAME", "name"), ("STATUS", "status"), ("PROBLEM", "problem"),
+            ("NAME", "name"), ("PREFIX", "parameters.prefix"), ("STATUS", "status"), ("PROBLEM", "problem"),
         ], state: "status", hasPages: false)
     static let tokens = Table(
         noun: "token",

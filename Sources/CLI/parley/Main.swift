@@ -22,6 +22,9 @@ struct Parley: ParsableCommand {
               parley put config/db host=db1
               curl http://127.0.0.1:7071/kv/config/db
 
+            Resources have the verbs list, show, create and delete. Common forms of etcdctl and consul also \
+            work, such as ls, del and get KEY --prefix.
+
             Exit codes:
               0  success
               1  failure

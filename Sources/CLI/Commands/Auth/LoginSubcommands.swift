@@ -61,8 +61,18 @@ struct LogoutSubcommand: ParsableCommand {
 
     func run() throws {
         var client = try connection.client()
-        _ = try withClientErrors { () throws(ClientError) in
-            try client.sendChecked(ParleyRequest("POST", "/auth/logout", body: []))
+        let loginFile: String? = Environment.process[ContextSelection.loginVariable]
+        do throws(ClientError) {
+            _ = try client.sendChecked(ParleyRequest("POST", "/auth/logout", body: []))
+        } catch {
+            // An expired login must not stay in its context.
+            guard loginFile != nil, case .refused(let problem) = error, problem.status == 401 else {
+                throw CommandFailure(error)
+            }
+        }
+        guard let loginFile else { return }
+        try withSystemErrors("cannot remove \(loginFile)") { () throws(SystemError) in
+            try Files.remove(loginFile)
         }
     }
 }

@@ -4,7 +4,8 @@ import JSON
 import ParleyClient
 import Primitives
 
-struct RateLimitSubcommand: ParsableCommand {
+struct RateLimitSubcommand: ParsableCommand, ListedResource {
+    static let lookup: ResourceLookup = .listed("/auth/limits", field: "user")
     static let configuration = CommandConfiguration(
         commandName: "limit",
         abstract: "Manage per-user rate limits on each node.",
@@ -16,7 +17,8 @@ struct RateLimitSubcommand: ParsableCommand {
             The limits of * apply to each user that has none of its own, and to each unauthenticated \
             address. A request over a limit gets 429 with Retry-After.
             """,
-        subcommands: [List.self, Change.self, Remove.self], defaultSubcommand: List.self)
+        subcommands: [List.self, ShowListed<Self>.self, Change.self, Remove.self],
+        defaultSubcommand: List.self)
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "List the limits.")
@@ -45,9 +47,11 @@ struct RateLimitSubcommand: ParsableCommand {
             help: ArgumentHelp(
                 "The maximum number of blocked requests, such as long polls.", valueName: "number"))
         var waiters: Int?
+        @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
+            try creation.check(user, in: RateLimitSubcommand.lookup, connection)
             let limits = [
                 ("requests_per_s", requests), ("bytes_per_s", bytes?.bytes), ("connections", connections),
                 ("watches", watches), ("waiters", waiters),
@@ -73,7 +77,8 @@ struct RateLimitSubcommand: ParsableCommand {
     }
 }
 
-struct QuotaSubcommand: ParsableCommand {
+struct QuotaSubcommand: ParsableCommand, ListedResource {
+    static let lookup: ResourceLookup = .listed("/auth/quotas", field: "prefix")
     static let configuration = CommandConfiguration(
         commandName: "quota",
         abstract: "Manage storage quotas for key prefixes.",
@@ -85,7 +90,8 @@ struct QuotaSubcommand: ParsableCommand {
             Keys and values count towards a quota; history does not. Writes that would exceed it are \
             rejected. Deletions are always allowed.
             """,
-        subcommands: [List.self, Change.self, Remove.self], defaultSubcommand: List.self)
+        subcommands: [List.self, ShowListed<Self>.self, Change.self, Remove.self],
+        defaultSubcommand: List.self)
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
@@ -104,8 +110,10 @@ struct QuotaSubcommand: ParsableCommand {
         @Argument(help: "The key prefix.") var prefix: String
         @Option(help: ArgumentHelp("The total size of keys and values.", valueName: "size")) var bytes:
             ByteSize
+        @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
+            try creation.check(prefix, in: QuotaSubcommand.lookup, connection)
             let path = ParleyRequest.path("/auth/quotas", prefix)
             try sendAndPrint(ParleyRequest("PUT", path, query: [("max_bytes", "\(bytes.bytes)")]), connection)
         }

@@ -45,9 +45,11 @@ struct UserSubcommand: ParsableCommand {
         var roles: [String] = []
         @Flag(help: "Remove all roles.") var noRoles = false
         @Flag(help: "Set a new password, from a prompt or standard input.") var password = false
+        @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
+            try creation.check(name, in: .item("/auth/users"), connection)
             guard !noRoles || roles.isEmpty else {
                 throw CommandFailure.usage("--role and --no-roles exclude each other")
             }
@@ -112,9 +114,11 @@ struct RoleSubcommand: ParsableCommand {
         var allow: [String] = []
         @Option(help: ArgumentHelp("Permissions to deny, overriding --allow.", valueName: "right,…=resource"))
         var deny: [String] = []
+        @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
+            try creation.check(name, in: .item("/auth/roles"), connection)
             for text in allow + deny where !text.contains("=") {
                 throw CommandFailure.usage("'\(text)' is not of the form read,write=kv:app/*")
             }
@@ -148,7 +152,8 @@ struct RoleSubcommand: ParsableCommand {
     }
 }
 
-struct TokenSubcommand: ParsableCommand {
+struct TokenSubcommand: ParsableCommand, ListedResource {
+    static let lookup: ResourceLookup = .listed("/auth/tokens", field: "id")
     static let configuration = CommandConfiguration(
         commandName: "token",
         abstract: "Manage access tokens.",
@@ -157,7 +162,9 @@ struct TokenSubcommand: ParsableCommand {
               parley token create --user ci --prefix kv:app/ > ci-token
               parley token revoke 5d0c2a91b7e46f38
             """,
-        subcommands: [List.self, Create.self, Revoke.self, MakeAlias.self, EndAlias.self],
+        subcommands: [
+            List.self, ShowListed<Self>.self, Create.self, Revoke.self, MakeAlias.self, EndAlias.self,
+        ],
         defaultSubcommand: List.self)
 
     struct List: ParsableCommand {

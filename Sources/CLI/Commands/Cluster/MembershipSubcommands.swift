@@ -5,7 +5,8 @@ import JSON
 import ParleyClient
 import Primitives
 
-struct Members: ParsableCommand {
+struct Members: ParsableCommand, ListedResource {
+    static let lookup: ResourceLookup = .listed("/members", field: "name")
     static let configuration = CommandConfiguration(
         abstract: "Show or change the cluster's membership.",
         discussion: """
@@ -22,7 +23,8 @@ struct Members: ParsableCommand {
             any change with --wait 0s, exit with 0 while the change is pending.
             """,
         subcommands: [
-            Add.self, Remove.self, DrainMember.self, Promote.self, Demote.self, Move.self, SetMembers.self,
+            Add.self, ShowListed<Self>.self, Remove.self, DrainMember.self, Promote.self, Demote.self,
+            Move.self, SetMembers.self,
             CheckStop.self,
         ])
 

@@ -1,5 +1,6 @@
 package import ArgumentParser
 package import CLISupport
+import Glibc
 import JSON
 package import ParleyClient
 import Platform
@@ -20,6 +21,11 @@ package struct TakeBackup: ParsableCommand {
 
     package func run() throws {
         try Self.rejectTerminal(file)
+        if ["list", "ls", "show", "create", "save", "status"].contains(file) {
+            Terminal.write(
+                "parley: warning: '\(file)' is not a subcommand, so it names the new backup's file\n",
+                to: STDERR_FILENO)
+        }
         var client = try connection.client(waiting: .seconds(60))
         let only = client.endpoints[0].namespace ?? connection.namespace ?? Environment.process["PARLEY_NS"]
         let namespaces = only == nil ? try listNamespaces(&client) : []

@@ -80,9 +80,11 @@ struct BarrierSubcommand: ParsableCommand {
         @Option(help: ArgumentHelp("Delete the barrier after this idle time.", valueName: "time")) var ttl:
             DurationArgument?
         @Flag(help: "Keep the barrier open once all parties have arrived.") var once = false
+        @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
+            try creation.check(barrier, in: .item("/barriers"), connection)
             var query = [("parties", "\(parties)")] + durationQueryItems(("ttl", ttl))
             if once { query.append(("generations", "once")) }
             try sendAndPrint(

@@ -242,8 +242,10 @@ struct SemaphoreSubcommand: LockKindSubcommand {
             commandName: "set", abstract: "Create a semaphore, or change its number of permits.")
         @Argument(help: "The semaphore.") var name: String
         @Option(help: "The number of permits.") var permits: Int
+        @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
+            try creation.check(name, in: .item("/semaphores"), connection)
             try sendAndPrint(
                 ParleyRequest(
                     "PUT", ParleyRequest.path("/semaphores", name), query: [("permits", "\(permits)")]),

@@ -181,9 +181,11 @@ struct QueueSubcommand: ParsableCommand {
         @Option(help: ArgumentHelp("Drop messages older than this.", valueName: "time")) var retention:
             DurationArgument?
         @Option(help: "The delivery order: fifo or priority.") var order: String?
+        @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
+            try creation.check(queue, in: .item("/queues"), connection)
             var json = JSONWriter()
             json.beginObject()
             if let visibility { json.field("visibility_ms", visibility.span.milliseconds) }

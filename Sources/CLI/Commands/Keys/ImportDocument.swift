@@ -15,6 +15,9 @@ struct ImportDocument {
     private static let headBytes = 1_024
 
     private(set) var entries: [Entry] = []
+    /// The line on which each entry begins.
+    private(set) var lines: [Int] = []
+    private var lastOffset: Int = 0
     /// What the import leaves out, although it stores the keys.
     private(set) var warning: String?
 
@@ -42,13 +45,18 @@ struct ImportDocument {
             var reader = try JSONReader(bytes)
             if try reader.peek() == .array {
                 try reader.beginArray()
-                while try reader.nextElement() { add(element: try reader.value()) }
+                while try reader.nextElement() {
+                    try recordLine(at: &reader, in: bytes)
+                    add(element: try reader.raw())
+                }
             } else {
-                isKeysOnly = try readRangeResponse(&reader) == 0 && !entries.isEmpty
+                isKeysOnly = try readRangeResponse(&reader, bytes) == 0 && !entries.isEmpty
             }
             try reader.finish()
         } catch {
-            throw CommandFailure(.failure, "\(name) is not valid JSON: \(error); nothing was imported")
+            let line: Int = lineNumber(at: error.offset, in: bytes)
+            throw CommandFailure(
+                .failure, "\(name) is not valid JSON: line \(line): \(error); nothing was imported")
         }
         // etcd omits empty values, so such a file would erase the values of existing keys.
         guard !isKeysOnly else {
@@ -56,10 +64,19 @@ struct ImportDocument {
         }
     }
 
-    private mutating func add(element: JSONValue) {
+    private mutating func recordLine(at reader: inout JSONReader, in bytes: [UInt8]) throws(JSONError) {
+        _ = try reader.peek()
+        lines.append((lines.last ?? 1) + bytes[lastOffset..<reader.offset].count { $0 == UInt8(ascii: "\n") })
+        lastOffset = reader.offset
+    }
+
+    private mutating func add(element text: [UInt8]) {
         // Only Consul's entries have flags, and their values are in Base64.
-        guard let flags = element["flags"], let members = element.members else {
-            return entries.append(.line(element.serialized()))
+        guard let element = try? JSONValue(parsing: text), let flags = element["flags"],
+            let members = element.members
+        else {
+            // Serializing the element could round its numbers.
+            return entries.append(.line(text.filter { $0 != UInt8(ascii: "\n") }))
         }
         if flags.unsigned != 0 { warning = "some keys have Consul flags, which are not imported" }
         let converted = members.filter { $0.name != "flags" }.map {
@@ -69,7 +86,9 @@ struct ImportDocument {
     }
 
     /// Reads etcd's `RangeResponse`, and returns the number of keys that have a value.
-    private mutating func readRangeResponse(_ reader: inout JSONReader) throws(JSONError) -> Int {
+    private mutating func readRangeResponse(_ reader: inout JSONReader, _ bytes: [UInt8]) throws(JSONError)
+        -> Int
+    {
         var values = 0
         try reader.beginObject()
         while let name = try reader.nextName() {
@@ -77,6 +96,7 @@ struct ImportDocument {
             case "kvs":
                 try reader.beginArray()
                 while try reader.nextElement() {
+                    try recordLine(at: &reader, in: bytes)
                     let pair = try reader.value()
                     if pair["value"] != nil { values += 1 }
                     entries.append(Self.entry(fromEtcd: pair))

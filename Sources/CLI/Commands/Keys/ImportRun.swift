@@ -26,6 +26,8 @@ struct ImportRun {
     private(set) var failed = 0
     private var batch: [UInt8] = []
     private var lineNumbers: [Int] = []
+    /// The first line of each item of a JSON document.
+    private var itemLines: [Int] = []
     /// The bytes processed so far, and the total if known.
     private var (done, total): (Int, Int?) = (0, nil)
     private var progress = ProgressReporter()
@@ -55,20 +57,24 @@ struct ImportRun {
         var status = stat()
         if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG { total = Int(status.st_size) }
         var splitter = LineSplitter(limit: Self.maxLineBytes)
+        var joiner: ObjectJoiner = ObjectJoiner(limit: Self.maxLineBytes)
         var number = 0
         while !chunk.isEmpty {
             for line in splitter.add(chunk) {
                 number += 1
-                try add(line, number)
+                for object in joiner.add(line, number: number) { try add(object.text, object.line) }
             }
             chunk = try readChunk(while: \.isEmpty)
         }
-        try add(splitter.finish(), number + 1)
+        for object in joiner.add(splitter.finish(), number: number + 1) + joiner.finish() {
+            try add(object.text, object.line)
+        }
         try send()
     }
 
     private mutating func add(_ document: ImportDocument) throws(CommandFailure) {
         unit = "item"
+        itemLines = document.lines
         if let warning = document.warning { Terminal.write("parley: \(warning)\n", to: STDERR_FILENO) }
         for (number, entry) in zip(1..., document.entries) {
             switch entry {
@@ -113,7 +119,8 @@ struct ImportRun {
         failed += 1
         guard failed <= Self.maxReportedFailures else { return }
         let rest = failed == Self.maxReportedFailures ? "; further failures are only counted" : ""
-        Terminal.write("parley: \(unit) \(line): \(reason)\(rest)\n", to: STDERR_FILENO)
+        let place: String = itemLines.isEmpty ? "" : " (line \(itemLines[line - 1]))"
+        Terminal.write("parley: \(unit) \(line): \(reason)\(place)\(rest)\n", to: STDERR_FILENO)
     }
 
     // MARK: Sending

@@ -16,7 +16,7 @@ struct Import: ParsableCommand, AcceptsRawBytes {
 
             Each line is a JSON object as export writes it: key and value, or key_b64 and value_b64 for \
             binary data. With ttl_ms or remaining_ms, the key expires after that time unless it is put \
-            again. Empty lines are ignored. The file may also be a JSON array of such objects, or the \
+            again. Objects may span lines. The file may also be a JSON array of such objects, or the \
             output of consul kv export or etcdctl get -w json.
 
             A line that can't be stored is reported with its number, and the import continues; the exit \
@@ -54,6 +54,7 @@ struct Import: ParsableCommand, AcceptsRawBytes {
             let input = try withSystemErrors(context) { () throws(SystemError) in try openInput(file) }
             try run.read(input.number, name)
         }
+        if run.lines == 0 { Terminal.write("parley: warning: \(name) has no keys\n", to: STDERR_FILENO) }
         if connection.json {
             printResponse(
                 Array("{\"lines\":\(run.lines),\"stored\":\(run.stored),\"failed\":\(run.failed)}".utf8))

@@ -99,7 +99,7 @@ struct Get: ParsableCommand, AcceptsRawBytes {
         help: ArgumentHelp(
             "Read the value as of this time, such as 2026-11-22T10:00:00Z.", valueName: "instant"))
     var at: String?
-    @Flag(help: "Print revisions, version and size instead of the value.") var meta = false
+    @Flag(help: "Print revisions, version, size and lease instead of the value.") var meta = false
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func validate() throws {
@@ -125,8 +125,11 @@ struct Get: ParsableCommand, AcceptsRawBytes {
 
     private func printMetadata(_ found: GetResult) {
         var rows = [["key", Terminal.printable(key.rawBytes)]]
-        for name in ["revision", "create_revision", "version", "size"] {
+        for name in ["revision", "create_revision", "version", "size", "remaining_ms"] {
             if let number = found.metadata?.number(name) { rows.append([name, "\(number)"]) }
+        }
+        if let lease = found.metadata?.text("lease") {
+            rows.append(["lease", Terminal.printable(lease.rawBytes)])
         }
         Terminal.write(Terminal.table(rows), to: STDOUT_FILENO)
     }

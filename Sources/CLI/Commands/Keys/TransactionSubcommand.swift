@@ -29,23 +29,11 @@ struct TransactionCommand: ParsableCommand {
 
     func run() throws {
         var client = try connection.client()
-        let body = try readBody()
-        let response = try withClientErrors { () throws(ClientError) in
-            try client.transact(body, isDryRun: dryRun, fences: fences.list)
+        let input: JSONInput = try JSONInput(transaction, limit: Self.limit)
+        let response = try input.namingLine { () throws(ClientError) in
+            try client.transact(input.bytes, isDryRun: dryRun, fences: fences.list)
         }
         printResponse(response.body)
     }
 
-    private func readBody() throws(CommandFailure) -> [UInt8] {
-        let argument = try readJSONArgument(transaction, limit: Self.limit)
-        guard transaction != "-", let first = argument.first(where: { $0 > 32 }), !"{[".utf8.contains(first)
-        else { return argument }
-        let name = Terminal.printable(transaction.rawBytes)
-        let bytes = try withSystemErrors("cannot read the file \(name)") { () throws(SystemError) in
-            let file = try openInput(transaction)
-            return try Terminal.readAll(file.number, limit: Self.limit)
-        }
-        guard let bytes else { throw CommandFailure(.failure, "\(name) holds more than \(Self.limit) bytes") }
-        return try removingByteOrderMark(bytes, name)
-    }
 }

@@ -12,15 +12,16 @@ struct TaskSubcommand: ParsableCommand {
         discussion: """
               parley task add thumb '{"f":"a.png"}' --max-attempts 5
               parley task wait t-7                             # prints its result
-              parley task batch - <tasks.json          # they may depend on each other
+              parley task batch tasks.json             # they may depend on each other
               parley task list --state failed
+              parley task retry --all --since 12h
 
             To run a command for each task, use parley worker. To process tasks manually:
               parley task claim --worker w1 --kinds thumb --wait 1m
               parley task complete t-7 --token 9 done
             """,
         subcommands: [
-            Add.self, Batch.self, List.self, Counts.self, Show.self, Wait.self, Cancel.self, Retry.self,
+            Add.self, Batch.self, List.self, Counts.self, Show.self, Wait.self, Cancel.self, TaskRetry.self,
             Claim.self, Heartbeat.self, Complete.self, Fail.self, Release.self,
         ])
 
@@ -35,6 +36,8 @@ struct TaskSubcommand: ParsableCommand {
             help: ArgumentHelp(
                 "How long a claim lasts without a heartbeat. (default: 30s)", valueName: "time"))
         var claimTime: DurationArgument?
+        @Option(help: ArgumentHelp("Stop and fail an attempt after this time.", valueName: "time"))
+        var timeLimit: DurationArgument?
         @Option(help: ArgumentHelp("Delay the task by this time.", valueName: "time")) var delay:
             DurationArgument?
 
@@ -43,6 +46,7 @@ struct TaskSubcommand: ParsableCommand {
             if let priority { json.field("priority", UInt64(priority)) }
             if let maxAttempts { json.field("max_attempts", maxAttempts) }
             if let claimTime { json.field("timeout_ms", claimTime.span.milliseconds) }
+            if let timeLimit { json.field("time_limit_ms", timeLimit.span.milliseconds) }
             if let delay { json.field("delay_ms", delay.span.milliseconds) }
         }
     }
@@ -97,10 +101,15 @@ struct TaskSubcommand: ParsableCommand {
     struct Batch: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Add several tasks atomically; they may depend on each other by name.")
-        @Argument(help: "The body of POST /tasks; - for standard input.") var tasks: String
+        @Argument(help: "The body of POST /tasks, or its file; - for standard input.") var tasks: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            try sendAndPrint(.json("POST", "/tasks", try readJSONArgument(tasks)), connection)
+            let input: JSONInput = try JSONInput(tasks, limit: 16 << 20)
+            var client: ClusterClient<CurlTransport> = try connection.client()
+            let response: ParleyResponse = try input.namingLine { () throws(ClientError) in
+                try client.sendChecked(.json("POST", "/tasks", input.bytes))
+            }
+            printResponse(response.body)
         }
     }
 
@@ -179,15 +188,6 @@ struct TaskSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/tasks", id)), connection)
-        }
-    }
-
-    struct Retry: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Run a failed or cancelled task again.")
-        @Argument(help: "The task's id.") var id: String
-        @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("POST", ParleyRequest.path("/tasks", id, "/retry")), connection)
         }
     }
 
@@ -273,81 +273,6 @@ struct TaskSubcommand: ParsableCommand {
         @OptionGroup var task: ClaimedTaskArguments
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try sendAndPrint(task.request("/release"), connection) }
-    }
-}
-
-struct ScheduleSubcommand: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "schedule",
-        abstract: "Add tasks on a cron schedule.",
-        discussion: """
-              parley schedule set nightly '30 4 * * *' backup '{"keep":7}' --skip-overlap
-              parley schedule show nightly
-
-            Five fields as in crontab(5): minute, hour, day of month, month, day of week; or \
-            @hourly, @daily, @weekly, @monthly, @yearly.
-
-            Times are in UTC, or in the zone of --time-zone. A time that daylight saving skips runs at the \
-            change, and a repeated one runs once.
-            """,
-        subcommands: [Configure.self, List.self, Show.self, Remove.self])
-
-    struct Configure: ParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Create or update a schedule.")
-        @Argument(help: "The schedule.") var name: String
-        @Argument(help: "The cron expression, such as '*/5 * * * *'.") var cron: String
-        @OptionGroup var work: TaskSubcommand.TaskArguments
-        @OptionGroup var terms: TaskSubcommand.TaskOptions
-        @Flag(help: "Skip a run while the previous task is unfinished.") var skipOverlap = false
-        @Option(help: ArgumentHelp("The time zone, such as Europe/Berlin. (default: UTC)", valueName: "zone"))
-        var timeZone: String?
-        @OptionGroup(title: "Connection") var connection: ClientOptions
-
-        func run() throws {
-            var json = JSONWriter()
-            json.beginObject()
-            json.field("cron", cron)
-            if let timeZone { json.field("time_zone", timeZone) }
-            if skipOverlap { json.field("overlap", "skip") }
-            json.name("task")
-            json.beginObject()
-            try work.write(to: &json)
-            terms.write(to: &json)
-            json.endObject()
-            json.endObject()
-            try sendAndPrint(.json("PUT", ParleyRequest.path("/schedules", name), json.take()), connection)
-        }
-    }
-
-    struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the schedules.")
-        @OptionGroup var page: PageOptions
-        @OptionGroup var output: TableOptions
-        @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try list(ParleyRequest("GET", "/schedules"), as: .schedules, output, connection, page: page)
-        }
-    }
-
-    struct Show: ParsableCommand {
-        static let configuration = CommandConfiguration(
-            abstract: "Show a schedule, its next run and its last task.")
-        @Argument(help: "The schedule.") var name: String
-        @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/schedules", name)), connection)
-        }
-    }
-
-    struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "delete", abstract: "Delete a schedule, but keep the tasks that it added.")
-        @Argument(help: "The schedule.") var name: String
-        @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/schedules", name)), connection)
-        }
     }
 }
 

@@ -146,7 +146,7 @@ struct WorkerSlot: ~Copyable {
         var termination = process.command.poll()
         while termination == nil {
             let stopAt: Instant = process.command.isStopping ? process.command.killAt : control.graceEnd
-            let next: Instant = isLost ? stopAt : min(stopAt, claimState.renewAt)
+            let next: Instant = isLost ? stopAt : min(stopAt, claimState.renewAt, claimState.deadline)
             // Check the command at least once a second, because the main thread, which relays SIGCHLD, may be
             // blocked in a request.
             pause(until: min(next, Clock.now() + .seconds(1)))
@@ -191,12 +191,15 @@ struct WorkerSlot: ~Copyable {
         var renewAt: Instant
         /// The time until which the claim is certain not to have expired.
         var validUntil: Instant
+        /// When the attempt reaches its time limit.
+        let deadline: Instant
         var interval: Instant.TimeAmount {
             min(.milliseconds(Int(task.timeout.milliseconds / 3)), .seconds(10))
         }
 
         init(_ task: TaskClaim, since requestedAt: Instant) {
             self.task = task
+            deadline = task.timeLimit.map { Clock.now() + $0 } ?? .never
             (renewAt, validUntil) = (requestedAt, requestedAt + task.timeout)
             renewAt = requestedAt + interval
         }
@@ -205,13 +208,14 @@ struct WorkerSlot: ~Copyable {
     /// Sends a heartbeat if one is due. Returns the reason if the claim is lost or may be lost.
     private mutating func heartbeatIfDue(_ claimState: inout Claim) -> String? {
         let requestedAt = Clock.now()
+        if requestedAt >= claimState.deadline { return "it reached its time limit" }
         var reason = "no heartbeat reached a node in time"
         // The claim may already have expired, for example while the machine was suspended. Report it as lost
         // at once instead of waiting for the cluster.
         if requestedAt >= claimState.validUntil { return reason }
         if requestedAt >= claimState.renewAt {
             do throws(ClientError) {
-                let end: Instant = min(claimState.validUntil, control.registeredUntil)
+                let end: Instant = min(claimState.validUntil, claimState.deadline, control.registeredUntil)
                 try client.renewing(within: end - requestedAt) { client throws(ClientError) in
                     try client.report(.heartbeat, of: claimState.task, idempotencyKey: "")
                 }

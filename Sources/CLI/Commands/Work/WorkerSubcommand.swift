@@ -4,7 +4,8 @@ import ParleyClient
 import Primitives
 
 /// Runs a command as a worker, or lists the registered workers.
-struct WorkerSubcommand: ParsableCommand {
+struct WorkerSubcommand: ParsableCommand, ListedResource {
+    static let lookup: ResourceLookup = .listed("/workers", field: "worker")
     static let configuration = CommandConfiguration(
         commandName: "worker",
         abstract: "Run a command for each task, or list the workers.",
@@ -14,7 +15,7 @@ struct WorkerSubcommand: ParsableCommand {
               parley worker --idle 0 -- ./job                # exit when no task is ready
               parley worker list
             """,
-        subcommands: [Run.self, Show.self], defaultSubcommand: Run.self)
+        subcommands: [Run.self, ShowListed<Self>.self, Show.self], defaultSubcommand: Run.self)
 
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(

@@ -60,6 +60,12 @@ struct Dev: ParsableCommand {
     var enableFaults = false
 
     @Option(
+        help: ArgumentHelp(
+            "Networks that health checks may reach, such as 127.0.0.0/8; may be repeated.", valueName: "cidr")
+    )
+    var checkNetworks: [String] = []
+
+    @Option(
         help: ArgumentHelp("The minimum level of the nodes' logs. (default: info)", valueName: "level")
     )
     var logLevel: Logger.Level?
@@ -87,6 +93,7 @@ struct Dev: ParsableCommand {
             extra += ["--heartbeat-interval", heartbeatInterval.defaultValueDescription]
         }
         if enableFaults { extra.append("--enable-faults") }
+        extra += checkNetworks.flatMap { ["--check-networks", $0] }
         if let logLevel { extra += ["--log-level", logLevel.rawValue] }
         var plan = try DevPlan(nodes: nodes, port: port, directory: dataDir, extraArguments: extra)
         if etcd { try plan.assign(\.etcdPort, from: etcdPort, option: "--etcd-port") }

@@ -1,0 +1,60 @@
+/// Decides which context a command line uses. The context becomes environment variables, so that it also
+/// reaches `parley-lab` and child commands.
+package struct ContextSelection {
+    private static let variable: String = "PARLEY_CONTEXT"
+    /// Set for `parley logout`: the file to remove.
+    package static let loginVariable: String = "PARLEY_CONTEXT_LOGIN"
+    private static let localCommands: [[String]] = [
+        ["serve"], ["dev"], ["certs"], ["restore"], ["recover"], ["context"], ["guardian"], ["simulate"],
+        ["explore"], ["backup", "verify"],
+    ]
+
+    private let arguments: [String]
+    private let options: [String: String]
+    private let environment: Environment
+
+    init(_ arguments: [String], _ environment: Environment) {
+        self.arguments = arguments
+        self.environment = environment
+        options = Dictionary(RepeatedOptions.occurrences(in: arguments).map { ($0.name, $0.value) }) { $1 }
+    }
+
+    /// Returns the variables to set, or to remove if nil. Options take precedence over a named context, that
+    /// over the variables, and those over the current context.
+    func variables(from store: ContextStore) throws(CommandFailure) -> [String: String?] {
+        guard !arguments.isEmpty, !Self.localCommands.contains(where: { arguments.starts(with: $0) }) else {
+            return [:]
+        }
+        let named: String? = options["context"] ?? environment[Self.variable]
+        // The current context's token must not go to other endpoints.
+        guard named != nil || options["endpoints"] == nil && environment["PARLEY_ENDPOINTS"] == nil,
+            let name = try named == nil ? store.currentName() : named
+        else { return [:] }
+        var context: ClientContext = try store.load(name)
+        var changes: [String: String?] = [Self.variable: nil]
+        if named != nil {
+            for name in [CredentialVariable.token, CredentialVariable.legacy] {
+                changes.updateValue(nil, forKey: name)
+            }
+        }
+        let hasOwnToken: Bool =
+            options["token-file"] != nil || named == nil && environment.credentialVariable != nil
+        context.settings[.tokenFile] = hasOwnToken ? nil : try tokenFile(of: context)
+        if arguments.first == "logout", !hasOwnToken { changes[Self.loginVariable] = context.loginFile }
+        for setting in ClientContext.Setting.allCases
+        where named != nil || environment[setting.variable] == nil {
+            changes.updateValue(
+                options[setting.rawValue] ?? context.settings[setting], forKey: setting.variable)
+        }
+        return changes
+    }
+
+    private func tokenFile(of context: ClientContext) throws(CommandFailure) -> String? {
+        if arguments.starts(with: ["auth", "bootstrap"]) { return context.bootstrapFile }
+        if arguments.first == "login" { return context.loginFile }
+        guard arguments.first != "logout" || context.tokenFile == context.loginFile else {
+            throw CommandFailure(.failure, "the context '\(context.name)' has no login")
+        }
+        return context.tokenFile
+    }
+}
