@@ -6,6 +6,8 @@ Each line of standard input is a word and what belongs to it; each is answered b
   go URL          opens a page
   size WIDTH      as wide as this, and a phone if that is narrow
   downloads DIR   saves downloads in this directory
+  zone NAME       sets the time zone
+  screenshot FILE saves the whole page as a PNG
   insecure        accepts any TLS certificate
   do JS           does it, and tells what it gives as JSON
   until JS        waits until it is true; "not in time" after 15 seconds
@@ -13,6 +15,7 @@ Each line of standard input is a word and what belongs to it; each is answered b
 
 Expressions may use all(selector), text(selector), which is that of all that match, and click(selector).
 """
+import base64
 import json
 import os
 import shutil
@@ -101,6 +104,11 @@ class Browser:
                       mobile=width < 600)
         elif word == "downloads":
             self.call("Browser.setDownloadBehavior", behavior="allow", downloadPath=rest)
+        elif word == "zone":
+            self.call("Emulation.setTimezoneOverride", timezoneId=rest)
+        elif word == "screenshot":
+            with open(rest, "wb") as file:
+                file.write(base64.b64decode(self.call("Page.captureScreenshot", captureBeyondViewport=True)["data"]))
         elif word == "insecure":
             self.call("Security.setIgnoreCertificateErrors", ignore=True)
         elif word == "do":

@@ -4,6 +4,8 @@
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=Tests/EndToEnd/browser.sh
 . "$(dirname "$0")/browser.sh"
+# shellcheck source=Tests/EndToEnd/page-lib.sh
+. "$(dirname "$0")/page-lib.sh"
 mkdir "$WORK/backups" "$WORK/downloads"
 start_all --backup-to "$WORK/backups"
 wait_ready
@@ -34,15 +36,7 @@ within 20 get -o /dev/null "$PROXY/readyz" 2>/dev/null
 api() { get ${TOKEN:+--oauth2-bearer "$TOKEN"} -H 'Accept: application/json' -X "$1" "$(url 1)$2" "${@:3}"; }
 send() { api "$@" >/dev/null; }
 field() { api GET "$1" | jq -cr "$2"; }
-sees() { check "$1" page until "$2"; }
 view() { page go "$PROXY/ui/#$1"; page until "all('main')[0].dataset.view === '${1%%/*}' && text('h1')"; }
-# press LABEL [ROW]: waits for the button, and clicks it.
-press() { page until "all('main ${2:+[data-key=\"$2\"]} button').find((b) => b.textContent.startsWith('$1')).click() ?? true"; }
-# fill SELECTOR TEXT [EVENT]
-fill() { page until "Object.assign(all('$1')[0], { value: '$2' }).dispatchEvent(new Event('${3:-input}'))"; }
-submit() { page until "all('${1:-dialog form}')[0].requestSubmit() ?? true"; }
-confirm() { submit; page until '!text("dialog")'; }
-dismiss() { page until 'click("dialog [type=button]")'; page until '!text("dialog")'; }
 
 # The console is served by a follower, whose replica can lag behind an action.
 send POST '/leader/transfer?to=n2&wait=10s'
@@ -143,11 +137,13 @@ sees "services are filtered by tag" 'text("tbody th").trim() === "api"'
 fill '[type=search]' ''
 press Critical
 sees "and by status" 'text("tbody th").trim() === "web"'
-press web
-sees "a failing instance comes first, with its check's output" '/disk full.*\[fd00::7\]:80/.test(text(".more"))'
+page until 'click("[data-key=web] a")'
+sees "a failing instance comes first, with its check's output" '/disk full.*\[fd00::7\]:80/s.test(text(".instance"))'
 press "Start maintenance" a
 confirm
+view services
 sees "a service without a healthy instance is down" 'text("tbody th .badge") === "down"'
+view services/web
 press "End maintenance" a
 confirm
 press Deregister b

@@ -64,18 +64,20 @@ sees "who holds what" '["deploy", "alice", "scheduler", "w1", "gpu", "0 of 3", "
 page do 'click("#list-locks-part .open")'
 sees "and who waits for it" 'text("#list-locks-part .more").includes("bob")'
 view work
-sees "what is to be done" '["0 of 4", "nightly", "shards", "w7"].every((word) => text("tbody").includes(word))'
+sees "what is to be done" '["0 of 4", "shards", "w7"].every((word) => text("tbody").includes(word))'
+view schedules
+sees "schedules are listed" 'text("tbody").includes("nightly")'
 view tasks
 sees "tasks are listed and counted" 'text("tbody").includes("thumb") && /Ready[1-9]/.test(text(".tile"))'
-page do 'click("#list-tasks-part .open")'
-sees "a payload stays text" 'text(".more").includes("<b>bold</b>") && !document.querySelector(".more b")'
+page do 'click("#list-tasks-part tbody a")'
+sees "a payload stays text" 'text("dl").includes("<b>bold</b>") && !document.querySelector("dl b")'
 view queues
 sees "queues are listed" 'text("#list-queues-part tbody").includes("mail")'
 page do 'click("#list-queues-part .open")'
 sees "a message stays text" 'text(".more").includes("<script>") && !document.querySelector("main img")'
 view services
-page until 'click("#list-services-part .open")'
-sees "a service has its instances, and a tag stays text" '/10.0.0.7:80passing<script>/.test(text(".more")) && !document.querySelector("main img")'
+page until 'click("#list-services-part tbody a")'
+sees "a service has its instances, and a tag stays text" '/10.0.0.7:80passing<script>/.test(text(".instance")) && !document.querySelector("main img")'
 view messages
 sees "messages, states and events" '["ann", "ben", "in inbox", "n2", "v42"].every((word) => text("main").includes(word))'
 view algorithms/lock

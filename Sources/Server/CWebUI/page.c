@@ -35,6 +35,9 @@ static const unsigned char cluster_js[] = {
 static const unsigned char coordination_js[] = {
 #embed "page/coordination.js"
 };
+static const unsigned char detail_js[] = {
+#embed "page/detail.js"
+};
 static const unsigned char diagram_js[] = {
 #embed "page/diagram.js"
 };
@@ -110,11 +113,23 @@ static const unsigned char queues_js[] = {
 static const unsigned char roles_js[] = {
 #embed "page/roles.js"
 };
+static const unsigned char samples_js[] = {
+#embed "page/samples.js"
+};
+static const unsigned char schedule_js[] = {
+#embed "page/schedule.js"
+};
+static const unsigned char schedules_js[] = {
+#embed "page/schedules.js"
+};
 static const unsigned char scope_js[] = {
 #embed "page/scope.js"
 };
 static const unsigned char search_js[] = {
 #embed "page/search.js"
+};
+static const unsigned char service_js[] = {
+#embed "page/service.js"
 };
 static const unsigned char services_js[] = {
 #embed "page/services.js"
@@ -128,6 +143,12 @@ static const unsigned char strip_js[] = {
 static const unsigned char table_js[] = {
 #embed "page/table.js"
 };
+static const unsigned char task_js[] = {
+#embed "page/task.js"
+};
+static const unsigned char task_actions_js[] = {
+#embed "page/task-actions.js"
+};
 static const unsigned char tasks_js[] = {
 #embed "page/tasks.js"
 };
@@ -139,6 +160,9 @@ static const unsigned char tree_js[] = {
 };
 static const unsigned char users_js[] = {
 #embed "page/users.js"
+};
+static const unsigned char values_js[] = {
+#embed "page/values.js"
 };
 static const unsigned char views_js[] = {
 #embed "page/views.js"
@@ -173,6 +197,7 @@ static const struct parley_page_file files[] = {
     FILE("chart.js", chart_js),
     FILE("cluster.js", cluster_js),
     FILE("coordination.js", coordination_js),
+    FILE("detail.js", detail_js),
     FILE("diagram.js", diagram_js),
     FILE("dialog.js", dialog_js),
     FILE("difference.js", difference_js),
@@ -198,16 +223,23 @@ static const struct parley_page_file files[] = {
     FILE("placement.js", placement_js),
     FILE("queues.js", queues_js),
     FILE("roles.js", roles_js),
+    FILE("samples.js", samples_js),
+    FILE("schedule.js", schedule_js),
+    FILE("schedules.js", schedules_js),
     FILE("scope.js", scope_js),
     FILE("search.js", search_js),
+    FILE("service.js", service_js),
     FILE("services.js", services_js),
     FILE("steps.js", steps_js),
     FILE("strip.js", strip_js),
     FILE("table.js", table_js),
+    FILE("task.js", task_js),
+    FILE("task-actions.js", task_actions_js),
     FILE("tasks.js", tasks_js),
     FILE("tokens.js", tokens_js),
     FILE("tree.js", tree_js),
     FILE("users.js", users_js),
+    FILE("values.js", values_js),
     FILE("views.js", views_js),
     FILE("widgets.js", widgets_js),
     FILE("words.js", words_js),

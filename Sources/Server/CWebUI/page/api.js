@@ -4,6 +4,7 @@ import { baseURL, isInNamespace, isValidSelection, selected } from "./scope.js";
 
 const tokenName = "parley-token";
 const allowances = new Map();
+const sources = new WeakMap();
 
 /// The node refused a request, or did not answer (code "no_answer").
 export class Refusal extends Error {
@@ -118,10 +119,15 @@ export async function send(path, { method = "GET", headers = {}, body, signal = 
 /// Sends a request and gives the JSON that is answered.
 export async function ask(path, options) {
     const response = await send(path, options);
-    const answer = response.status === 204 ? null : await response.json();
+    const text = response.status === 204 ? "null" : await response.text();
+    const answer = JSON.parse(text);
+    if (answer instanceof Object) sources.set(answer, text);
     if (options?.method && answer?.revision && !isInNamespace(path)) session.least = answer.revision;
     return answer;
 }
+
+/// The text of a response that `ask` has parsed. Users' JSON is taken from it: parsing rounds numbers.
+export const sourceOf = (answer) => sources.get(answer);
 
 /// Sends a JSON document.
 export const tell = (method, path, document) =>

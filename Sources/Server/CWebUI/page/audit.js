@@ -13,6 +13,26 @@ const outcomes = [
     ["denied", "Denied requests"],
 ];
 
+/**
+ * What a request applied to, including the prefix or range of a deletion.
+ * @param {Record<string, any>} record
+ */
+function resource(record) {
+    const { items = [], parameters = {}, ranges = [] } = record;
+    const lines = [
+        textOf(record, "name") ?? items.join(", "),
+        ...Object.entries(parameters).map(([name, value]) => `${name}=${value}`),
+        ...ranges.map(describeRange),
+    ];
+    return lines.map((line) => line && h("div.long", line));
+}
+
+/** @param {Record<string, string>} range */
+function describeRange(range) {
+    const end = textOf(range, "end");
+    return `keys from "${textOf(range, "start")}" to ${end === undefined ? "the end" : `before "${end}"`}`;
+}
+
 const records = new List({
     kind: "cluster",
     path: "/audit",
@@ -51,7 +71,7 @@ const records = new List({
             ({ method, route, namespace }) =>
                 h("code.long", `${method} `, namespace && `/ns/${namespace}`, route),
         ],
-        ["Resource", (record) => textOf(record, "name") ?? record.items?.join(", ")],
+        ["Resource", resource],
         [
             "Result",
             ({ status, problem, more }) => [

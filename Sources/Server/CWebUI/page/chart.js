@@ -66,7 +66,7 @@ export function chart([title, format, lines], { interval_ms: interval, times_ms:
             "svg.plot",
             { height, role: "img", "aria-label": title, onpointermove: track, onpointerleave: track },
             grid,
-            s("text", { y: height + 16 }, moment(end - duration)),
+            s("text", { y: height + 16 }, moment(end - duration, { zone: false })),
             s("text.end", { x: "100%", y: height + 16 }, moment(end)),
             s("svg", { viewBox: `0 0 100 ${height}`, preserveAspectRatio: "none" }, paths),
             pointer !== null && s("line.axis", { x1: `${x(shown)}%`, x2: `${x(shown)}%`, y2: height }),

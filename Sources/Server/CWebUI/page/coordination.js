@@ -129,7 +129,7 @@ const barriers = new List({
         ["Barrier", named],
         ["Arrived", (barrier) => `${count(barrier.arrived)} of ${count(barrier.parties)}`],
         ["Generation", (barrier) => barrier.generation],
-        ["State", (barrier) => (barrier.broken ? "broken" : "open")],
+        ["State", (barrier) => (barrier.broken ? "broken" : barrier.open ? "released" : "waiting")],
     ],
     async more({ name }) {
         const barrier = await look(`/barriers/${encodeURIComponent(name)}`);

@@ -1,8 +1,8 @@
-// Indents and highlights JSON. It works on the text, because parsing would round large numbers.
+// Formats and splits JSON as text, because parsing would round large numbers.
 
 import { h } from "./html.js";
 
-const tokens = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g;
+const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g;
 const maxIndentation = 20;
 
 /** Returns null unless the text is a JSON object or array. @param {string} text */
@@ -24,4 +24,39 @@ export function formatJSON(text) {
     const code = h("span.json");
     text.match(tokens).forEach((token, index, all) => code.append(format(token, all[index + 1])));
     return code;
+}
+
+/**
+ * Returns the unparsed text of each member of a JSON object.
+ * @type {(text: string) => Record<string, string>}
+ */
+export function rawMembers(text) {
+    const members = Object.create(null);
+    let [depth, name, start] = [0, null, 0];
+    for (const { 0: token, index } of text.matchAll(tokens)) {
+        if (depth === 1) {
+            if (name === null) name = JSON.parse(token);
+            else if (token === ":") start = index + 1;
+            else if (token === "," || token === "}") {
+                members[name] = text.slice(start, index).trim();
+                name = null;
+            }
+        }
+        if (token === "{" || token === "[") depth += 1;
+        if (token === "}" || token === "]") depth -= 1;
+    }
+    return members;
+}
+
+/**
+ * Returns why a value of a JSON content type is invalid, or null.
+ * @type {(text: string, type?: string) => ?string}
+ */
+export function syntaxError(text, type) {
+    try {
+        if (/[/+]json\s*(;|$)/i.test(type ?? "")) JSON.parse(text);
+        return null;
+    } catch (error) {
+        return error.message;
+    }
 }

@@ -4,7 +4,8 @@ import { ask, look, may, Refusal, tell } from "./api.js";
 import { bytesOf, bytesOfPath, dump, readable, textOf } from "./bytes.js";
 import { difference } from "./difference.js";
 import { h } from "./html.js";
-import { formatJSON } from "./json.js";
+import { formatJSON, syntaxError } from "./json.js";
+import { downloadButton } from "./values.js";
 import { count, moment, size, span } from "./words.js";
 
 const longestShown = 64 << 10;
@@ -186,6 +187,7 @@ function value(redraw) {
             ),
         item && h("pre", { id: "value", tabindex: 0, "aria-label": "Value" }, (!isRaw && formatted) || shown),
         text?.length > longestShown && h("p.hint", "The value is truncated, and too long to edit here."),
+        item && (text === undefined || text.length > longestShown) && downloadButton(item, "value"),
         mayWrite &&
             h(
                 "div.bar",
@@ -207,7 +209,10 @@ function editor(redraw) {
     const isChanged = (item?.revision ?? null) !== edit.revision;
     const submit = (event) => {
         event.preventDefault();
-        save(event.target.elements.value.value, edit.revision, redraw);
+        const { value } = event.target.elements.value;
+        edit.warning = event.submitter?.name !== "anyway" && syntaxError(value, item?.content_type);
+        if (edit.warning) redraw();
+        else save(value, edit.revision, redraw);
     };
     return h(
         "form",
@@ -223,9 +228,12 @@ function editor(redraw) {
                 { role: "status" },
                 "Another client has changed this key. Saving will show the conflict.",
             ),
+        edit.warning &&
+            h("p.problem", { role: "alert" }, `Not saved: this is not valid JSON. ${edit.warning}`),
         h(
             "div.bar",
             h("button.main", "Save"),
+            edit.warning && h("button.danger", { name: "anyway" }, "Save anyway"),
             h("button", { type: "button", onclick: () => stop(redraw) }, "Cancel"),
         ),
     );

@@ -10,12 +10,15 @@ import { count, moment } from "./words.js";
 
 export const isNamespaced = true;
 
+const changesShown = 50;
+
 let place = null;
 let current = "";
 /// The changes that are shown, and the revision since when.
 let changes = null;
 let since = null;
 let problem = null;
+let createProblem = null;
 
 export async function open(main, path) {
     place = main;
@@ -23,6 +26,7 @@ export async function open(main, path) {
     // The previous key's buttons would act on the new one.
     if (path !== current) main.querySelector("[aria-labelledby=key]")?.remove();
     current = path;
+    createProblem = null;
     chooseKey(path || null);
     reveal(path);
     await refresh(true);
@@ -46,13 +50,19 @@ async function loadChanges() {
     problem = null;
     if (isTreeMerged()) return;
     const from = since ?? Math.max(1, treeRevision() - 20);
-    const diff = (from) => look("/diff", { from, keys: true, limit: 50 });
+    const diff = (from, to) => look("/diff", { from, to, keys: true, limit: 500 });
     try {
-        changes = await diff(from).catch((refusal) => {
+        let found = await diff(from).catch((refusal) => {
             // After a compaction or a restore, the history is shorter than the default range.
             if (since !== null || refusal.code !== "compacted") throw refusal;
             return diff(refusal.problem.compact_revision);
         });
+        // The server sorts by key, so a partial result can lack the newest changes.
+        while (since === null && found.next && found.to - found.from > 1) {
+            found = await diff(Math.ceil((found.from + found.to) / 2), found.to);
+        }
+        found.items.sort((a, b) => b.revision - a.revision);
+        changes = found;
     } catch (refusal) {
         if (refusal.status === 401) throw refusal;
         problem = refusal.message;
@@ -73,7 +83,7 @@ function draw() {
                 keySearch(draw),
                 searchResults(current) || tree(current, draw),
             ),
-            current ? drawKey(draw) : h("div", { "data-key": "overview" }, latest(), newKey()),
+            current ? drawKey(draw) : h("div", { "data-key": "overview" }, newKey(), latest()),
         ),
     );
 }
@@ -90,7 +100,6 @@ function latest() {
             { "aria-labelledby": "changes" },
             h("h2", { id: "changes" }, "Recent changes"),
             h("p.empty.cross-shard", "Not available: shards have no common revision. Select a single shard."),
-            problem && h("p.problem", { role: "alert" }, problem),
         );
     }
     return h(
@@ -109,7 +118,7 @@ function latest() {
                 ? h("p.empty", "No changes.")
                 : h(
                       "ul.plain",
-                      changes.items.map((item) =>
+                      changes.items.slice(0, changesShown).map((item) =>
                           h(
                               "li",
                               h(
@@ -120,7 +129,7 @@ function latest() {
                               ` ${words[item.type]} at ${moment(item.time)}, revision ${count(item.revision)}`,
                           ),
                       ),
-                      changes.next && h("li", "and more"),
+                      (changes.next || changes.items.length > changesShown) && h("li", "and more"),
                   )),
     );
 }
@@ -134,7 +143,7 @@ function newKey() {
             await write(path, value.value, null);
             location.hash = `#keys/${path}`;
         } catch (refusal) {
-            problem = refusal.status === 412 ? `Key ${name.value} already exists.` : refusal.message;
+            createProblem = refusal.status === 412 ? `Key ${name.value} already exists.` : refusal.message;
             draw();
         }
     };
@@ -148,6 +157,7 @@ function newKey() {
             h("input", { name: "name", required: true, placeholder: "config/db", autocomplete: "off" }),
         ),
         h("label", "Value", h("textarea", { name: "value", rows: 3, spellcheck: "false" })),
+        createProblem && h("p.problem", { role: "alert" }, createProblem),
         h("button", "Create"),
     );
 }

@@ -5,7 +5,7 @@ import { h, show } from "./html.js";
 import { live, rest, wake } from "./live.js";
 import { namespaceSelector, refreshCatalogue } from "./namespaces.js";
 import { selected } from "./scope.js";
-import { isPermitted, loadView, navigation, views } from "./views.js";
+import { detailModules, isPermitted, loadView, navigation, views } from "./views.js";
 import { count, span } from "./words.js";
 
 const place = (name) => document.getElementById(name);
@@ -36,10 +36,12 @@ async function openView() {
     const { name, rest } = address();
     const [title, kind] = views[name];
     const main = place("main");
-    if (main.dataset.view !== name) {
+    const detail = detailModules[name] ? rest : "";
+    if (main.dataset.view !== name || detail || main.dataset.detail) {
         view?.close?.();
         view = null;
         main.dataset.view = name;
+        main.dataset.detail = detail;
         main.replaceChildren();
     }
     refreshError = null;
@@ -48,11 +50,11 @@ async function openView() {
         return show(main, h("p.empty", `Permission denied: you need read permission on "${kind}".`));
     }
     try {
-        const next = await loadView(name);
+        const next = await loadView(name, detail);
         if (turn !== opening || place("signin")) return;
         view = next;
         frame();
-        document.title = `${title}${showsNamespace(next) ? ` – ${selected}` : ""} – Parley`;
+        document.title = `${next.title ?? title}${showsNamespace(next) ? ` – ${selected}` : ""} – Parley`;
         await next.open(main, rest);
     } catch (refusal) {
         if (turn === opening && refusal.status !== 401) complain(refusal);
@@ -245,6 +247,7 @@ document.querySelector(".skip").onclick = (event) => {
     place("main").focus();
 };
 addEventListener("hashchange", () => {
+    document.querySelector("dialog:has(a)")?.close();
     if (!place("signin")) openView();
 });
 document.addEventListener("visibilitychange", () => {

@@ -1,11 +1,12 @@
 // Who can be written to, what is on its way to them, and the news.
 
-import { ask, look, path, send, session } from "./api.js";
-import { textOf } from "./bytes.js";
+import { ask, look, path, send, session, sourceOf } from "./api.js";
 import { h } from "./html.js";
+import { rawMembers } from "./json.js";
 import { List, viewOf } from "./lists.js";
 import { nodeURL } from "./scope.js";
 import { smallTable } from "./table.js";
+import { excerpt } from "./values.js";
 import { count, moment, span } from "./words.js";
 
 const shown = 50;
@@ -73,6 +74,7 @@ const onTheWay = part(
     (snapshot, again) => {
         const messages = Object.values(snapshot.channels).flat();
         const states = Object.entries(snapshot.states);
+        const raw = rawMembers(rawMembers(sourceOf(snapshot)).states);
         return [
             h(
                 "p",
@@ -96,7 +98,7 @@ const onTheWay = part(
                     message.id,
                     message.from,
                     message.to,
-                    String(textOf(message, "body")).slice(0, 300),
+                    excerpt(message, "body"),
                     message.in_inbox ? "in inbox" : "in flight",
                 ],
                 "No messages are in flight.",
@@ -105,7 +107,7 @@ const onTheWay = part(
             smallTable(
                 ["Participant", "Home node", "State"],
                 states.slice(0, shown),
-                ([name, { home, state }]) => [name, home, h("code", JSON.stringify(state).slice(0, 500))],
+                ([name, { home }]) => [name, home, h("code", excerpt(rawMembers(raw[name]), "state"))],
                 "No participant has a state.",
             ),
         ];
@@ -159,7 +161,7 @@ const events = part(
               )
             : smallTable(["Topic", "Body", "From", "Time"], events, (event) => [
                   event.topic,
-                  String(textOf(event, "body")).slice(0, 300),
+                  excerpt(event, "body"),
                   event.origin,
                   moment(event.hlc.split("/")[0]),
               ]),

@@ -1,11 +1,11 @@
 // Queues, their next messages, and the retry of dead letters.
 
 import { ask, look, path, route, tell } from "./api.js";
-import { textOf } from "./bytes.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./html.js";
 import { List, viewOf } from "./lists.js";
 import { facts, smallTable } from "./table.js";
+import { excerpt } from "./values.js";
 import { badge, searchBox, tile } from "./widgets.js";
 import { count, moment, span } from "./words.js";
 
@@ -70,7 +70,7 @@ const queues = new List({
         const [queue, { items }] = await Promise.all([look(base), look(`${base}/peek`, { limit: 10 })]);
         const cells = (item) => [
             item.id,
-            textOf(item, "body").slice(0, 300),
+            excerpt(item, "body"),
             item.attempt,
             moment(item.enqueued_at),
         ];

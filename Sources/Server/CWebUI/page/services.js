@@ -1,60 +1,29 @@
-// Services, their instances and the results of their health checks.
+// The list of services, with their instances counted by status.
 
-import { ask, look, path, route } from "./api.js";
-import { actionButton } from "./dialog.js";
+import { look } from "./api.js";
+import { detailLink } from "./detail.js";
 import { h } from "./html.js";
 import { List, viewOf } from "./lists.js";
-import { wideTable } from "./table.js";
 import { badge, searchBox, tile } from "./widgets.js";
 import { count } from "./words.js";
 
-const maxShown = 100;
-const labels = { critical: "Critical", warning: "Warning", passing: "Passing" };
-const tones = { critical: "bad", warning: "warn", passing: "good" };
-const statuses = Object.keys(labels);
+export const labels = { critical: "Critical", warning: "Warning", passing: "Passing" };
+export const tones = { critical: "bad", warning: "warn", passing: "good" };
+export const statuses = Object.keys(labels);
+export const maxTags = 3;
 
-/** @param {{service: string, id: string, node: string, maintenance?: string}} instance */
-function actions({ service, id, node, maintenance }) {
-    const change = (method, rest = "") =>
-        ask(path(route(`services/${service}`, id) + rest, { node }), { method });
-    return [
-        maintenance === undefined
-            ? actionButton("Start maintenance", {
-                  title: `Start the maintenance of ${id}?`,
-                  text: "It counts as critical until the maintenance ends.",
-                  run: () => change("PUT", "/maintenance"),
-              })
-            : actionButton("End maintenance", {
-                  title: `End the maintenance of ${id}?`,
-                  text: "Its checks decide its status again.",
-                  run: () => change("DELETE", "/maintenance"),
-              }),
-        actionButton("Deregister", {
-            title: `Deregister ${id}?`,
-            text: "If its process is still running, it may register again.",
-            isDestructive: true,
-            run: () => change("DELETE"),
-        }),
-    ];
-}
+/** @param {string[]} tags */
+export const tagList = (tags) => tags.length > 0 && h("div.tags", ...tags.map((tag) => h("code", tag)));
 
-/** @type {(instance: object, mayChange: boolean) => Element} */
-function row(instance, mayChange) {
-    const { id, node, address, port, status, maintenance, tags, meta, checks } = instance;
-    const cells = [
-        node ? `${id} on ${node}` : id,
-        `${address.includes(":") ? `[${address}]` : address}:${port}`,
-        maintenance === undefined ? badge(status, tones[status]) : [badge("maintenance"), " ", maintenance],
-        [...tags, ...Object.entries(meta).map((entry) => entry.join("="))].join(", "),
-        checks.map((check) => h("div", `${check.type}: ${check.status} `, h("small", check.output))),
-    ];
-    return h(
-        "tr",
-        { "data-key": node ? `${id}\n${node}` : id },
-        cells.map((cell) => h("td", cell)),
-        h("td.actions", mayChange && actions(instance)),
-    );
-}
+/** @param {{name: string, critical: number, instances: number}} service */
+const nameCell = ({ name, critical, instances }) =>
+    h("div.long", detailLink("services", name), " ", critical === instances && badge("down", "bad"));
+
+/** @param {{tags: string[]}} service */
+const tagsCell = ({ tags }) => [
+    tagList(tags.slice(0, maxTags)),
+    tags.length > maxTags && h("small", `and ${count(tags.length - maxTags)} more`),
+];
 
 const services = new List({
     kind: "services",
@@ -81,24 +50,10 @@ const services = new List({
         services.pageNote(),
     ],
     columns: [
-        ["Service", (each) => [each.name, " ", each.critical === each.instances && badge("down", "bad")]],
+        ["Service", nameCell],
         ...statuses.map((name) => [labels[name], (each) => count(each[name])]),
-        ["Tags", ({ tags }) => tags.join(", ").slice(0, 200)],
+        ["Tags", tagsCell],
     ],
-    async more({ name, mayChange }) {
-        const { instances } = await look(route("services", name));
-        instances.sort((a, b) => statuses.indexOf(a.status) - statuses.indexOf(b.status));
-        return () => [
-            wideTable(
-                "title",
-                ["Instance", "Address", "Status", "Tags and metadata", "Checks", ""],
-                instances.slice(0, maxShown).map((instance) => row(instance, mayChange)),
-            ),
-            instances.length > maxShown && h("small", `${maxShown} of ${count(instances.length)} instances.`),
-        ];
-    },
-    permission: "write",
-    resource: ({ name }) => name.toLowerCase(),
 });
 
 export default viewOf("Services", [services], { isNamespaced: true });

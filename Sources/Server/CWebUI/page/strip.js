@@ -49,7 +49,7 @@ export function strip(steps, here, others, { start, end, at, width, pick }) {
             }),
         ]),
         at && s("line.at", { x1: place(at), x2: place(at), y1: 0, y2: height - 16 }),
-        s("text.tick", { x: nameWidth, y: height - 2 }, moment(start)),
+        s("text.tick", { x: nameWidth, y: height - 2 }, moment(start, { zone: false })),
         s("text.tick.end", { x: width, y: height - 2 }, moment(end)),
     );
 }

@@ -1,12 +1,11 @@
 // Tasks by state and kind, with failures first.
 
-import { ask, look, remove, route } from "./api.js";
+import { look, may, route } from "./api.js";
 import { textOf } from "./bytes.js";
-import { actionButton } from "./dialog.js";
+import { detailLink } from "./detail.js";
 import { h } from "./html.js";
-import { formatJSON } from "./json.js";
 import { List, viewOf } from "./lists.js";
-import { facts } from "./table.js";
+import { bulkRetryButton, taskActions } from "./task-actions.js";
 import { badge, dropdown, tile } from "./widgets.js";
 import { count, moment, words } from "./words.js";
 
@@ -15,13 +14,22 @@ const maxKinds = 1000;
 /** For one page. A request scans at most 10,000 tasks, and may find none. */
 const maxRequests = 20;
 
+/** Python names the cause at the end of a traceback, and most others at its start. @param {string} reason */
+function summarize(reason) {
+    const lines = reason.trim().split("\n");
+    const shorten = (line) => (line.length > 200 ? `${line.slice(0, 100)} … ${line.slice(-100)}` : line);
+    if (lines.length <= 2) return lines.map(shorten).join("\n");
+    const cause = lines.slice(1).findLast((line) => /^\S/.test(line)) ?? "";
+    return `${shorten(lines[0])} …\n${shorten(cause)}`;
+}
+
 /** The list omits the reason, so it is read once for each failure. @param {Record<string, any>} task */
 async function addFailure(task) {
     const known = tasks.answer?.items.find(
         (old) => old.id === task.id && old.finished_at === task.finished_at,
     );
     const details = known?.failure ? task : await look(route("tasks", task.id)).catch(() => task);
-    task.failure = known?.failure || textOf(details, "reason")?.slice(0, 120) || words(task.cause);
+    task.failure = known?.failure || summarize(textOf(details, "reason") ?? "") || words(task.cause);
 }
 
 /** The server lists tasks by age, so each state is read in turn. @param {{index?: number, cursor?: string}} start */
@@ -49,12 +57,34 @@ async function fetchPage({ index = 0, cursor } = {}) {
         if (!cursor) index = nextState(index + 1);
     }
     await Promise.all(items.filter((task) => task.state === "failed").map(addFailure));
-    return { kinds, totals, items, next: index >= 0 && { index, cursor } };
+    const hasFailures = totals[states.indexOf("failed")] > 0 || kinds.next;
+    const mayRetry = hasFailures && (await may("write", kind ? `tasks:${kind}` : "tasks"));
+    return { kinds, totals, items, mayRetry, next: index >= 0 && { index, cursor } };
 }
 
-/** @param {string} [text] */
-const block = (text) =>
-    text && h("pre", text.length > 8192 ? `${text.slice(0, 8192)}…` : (formatJSON(text) ?? text));
+/** @param {SubmitEvent} event */
+function openTask(event) {
+    event.preventDefault();
+    const id = event.target.elements.task.value.trim().toLowerCase();
+    location.hash = `#tasks/${encodeURIComponent(/^\d+$/.test(id) ? `t-${id}` : id)}`;
+}
+
+/** Apart from the list, because it also serves users who may read only some kinds. */
+const search = {
+    load() {},
+    draw: () =>
+        h(
+            "form.bar",
+            { role: "search", onsubmit: openTask },
+            h("input", {
+                name: "task",
+                "aria-label": "Task ID",
+                placeholder: "Task ID, as in t-123",
+                required: true,
+            }),
+            h("button", "Find"),
+        ),
+};
 
 const tasks = new List({
     kind: "tasks",
@@ -80,49 +110,21 @@ const tasks = new List({
         return [
             dropdown("Kind", [...options].sort(), kind, (kind) => update({ kind })),
             next && h("small", `Counts cover the first ${maxKinds} kinds.`),
+            this.answer.mayRetry && bulkRetryButton(kind),
         ];
     },
     columns: [
-        ["Task", ({ id }) => id],
-        ["Kind", ({ kind }) => kind],
+        ["Task", ({ id }) => detailLink("tasks", id)],
+        ["Kind", ({ kind }) => kind && h("div.long", kind)],
         ["State", ({ state }) => badge(state)],
         ["Attempts", (task) => `${task.attempts} of ${task.max_attempts}`],
-        ["Worker", ({ worker }) => worker],
-        ["Created", (task) => moment(task.created_at)],
-        ["Failure", ({ failure }) => failure && h("div.long", failure)],
+        ["Worker", ({ worker }) => worker && h("div.long", worker)],
+        ["Created", (task) => h("div.long", moment(task.created_at))],
+        ["Failure", ({ failure }) => failure && h("div.long.failure", failure)],
     ],
-    async more({ id }) {
-        const task = await look(route("tasks", id));
-        return () =>
-            facts([
-                ["Cause", words(task.cause)],
-                ["Reason", block(textOf(task, "reason"))],
-                ["Payload", block(JSON.stringify(task.payload))],
-                ["Depends on", task.after?.join(", ")],
-                ["Labels", task.labels?.join(", ")],
-                ["Deadline", task.deadline && moment(task.deadline)],
-                ["Progress", block(textOf(task, "progress"))],
-                ["Result", block(textOf(task, "result"))],
-                ["Finished", task.finished_at && moment(task.finished_at)],
-            ]);
-    },
     permission: "write",
     resource: ({ kind }) => kind,
-    actions: ({ id, kind, state }) =>
-        state === "failed" || state === "cancelled"
-            ? actionButton("Retry", {
-                  title: `Retry task ${id} (${kind})?`,
-                  text: "It runs again with the same ID and payload.",
-                  run: () => ask(`${route("tasks", id)}/retry`, { method: "POST" }),
-              })
-            : state !== "completed" &&
-              actionButton("Cancel", {
-                  title: `Cancel task ${id} (${kind})?`,
-                  text: "Tasks that depend on it fail.",
-                  submitLabel: "Cancel task",
-                  isDestructive: true,
-                  run: () => remove("tasks", id),
-              }),
+    actions: taskActions,
 });
 
-export default viewOf("Tasks", [tasks], { isNamespaced: true });
+export default viewOf("Tasks", [search, tasks], { isNamespaced: true });

@@ -20,6 +20,7 @@ const sections = {
         services: ["Services"],
         coordination: ["Locks and leases"],
         tasks: ["Tasks"],
+        schedules: ["Schedules"],
         queues: ["Queues"],
         work: ["Jobs and workers"],
         messages: ["Messages"],
@@ -38,6 +39,8 @@ const sections = {
 };
 /** Modules that are not named after their view. */
 const modules = { namespaces: "namespace-list", faults: "fault-mode" };
+/** The modules for single resources, as in #tasks/t-7. Each exports a function from a name to a view. */
+export const detailModules = { tasks: "task", services: "service", schedules: "schedule" };
 
 /** @type {Record<string, [title: string, kind?: string]>} */
 export const views = Object.assign({}, ...Object.values(sections));
@@ -45,15 +48,25 @@ export const views = Object.assign({}, ...Object.values(sections));
 /** @param {string} name */
 export const isPermitted = (name) => !views[name][1] || session.sees(views[name][1]);
 
-/** @param {string} name */
-export async function loadView(name) {
-    const module = await import(`./${modules[name] ?? name}.js`).catch(() => {
+/** A name that was typed into the address bar can have a bare "%". @param {string} text */
+function decodeName(text) {
+    try {
+        return decodeURIComponent(text);
+    } catch {
+        return text;
+    }
+}
+
+/** @type {(name: string, detail: string) => Promise<object>} */
+export async function loadView(name, detail) {
+    const file = detail ? detailModules[name] : (modules[name] ?? name);
+    const module = await import(`./${file}.js`).catch(() => {
         throw new Refusal(
             { code: "no_answer", detail: "This view could not be loaded. Reload the page." },
             0,
         );
     });
-    return module.default ?? module;
+    return detail ? module.default(decodeName(detail)) : (module.default ?? module);
 }
 
 /** @param {string} current */

@@ -33,14 +33,23 @@ export function size(bytes) {
 
 const pad = (number, digits = 2) => String(number).padStart(digits, "0");
 
+/// The browser's time zone at a date, as in UTC+5:30.
+function zoneAt(date) {
+    const offset = -date.getTimezoneOffset();
+    if (offset === 0) return "UTC";
+    const [hours, minutes] = [Math.floor(Math.abs(offset) / 60), Math.abs(offset) % 60];
+    return `UTC${offset > 0 ? "+" : "-"}${hours}${minutes ? `:${pad(minutes)}` : ""}`;
+}
+
 /// The time of day, on the clock of whoever looks; with the date if it is not today's.
-export function moment(time, { exact = false } = {}) {
+export function moment(time, { exact = false, zone = true } = {}) {
     if (!time) return "–";
     const date = new Date(time);
     const clock = `${pad(date.getHours())}:${pad(date.getMinutes())}:${pad(date.getSeconds())}`;
     const day = `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())}`;
     const isToday = date.toDateString() === new Date().toDateString();
-    return (isToday ? "" : `${day} `) + clock + (exact ? `.${pad(date.getMilliseconds(), 3)}` : "");
+    const fraction = exact ? `.${pad(date.getMilliseconds(), 3)}` : "";
+    return (isToday ? "" : `${day} `) + clock + fraction + (zone ? ` ${zoneAt(date)}` : "");
 }
 
 /// A state or a cause by its name in the API, as words.

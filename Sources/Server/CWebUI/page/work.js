@@ -1,16 +1,15 @@
 // Work: what is to be done, who does it, and what came of it.
 
-import { look, remove } from "./api.js";
-import { textOf } from "./bytes.js";
+import { look, remove, sourceOf } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./html.js";
+import { rawMembers } from "./json.js";
 import { List, viewOf } from "./lists.js";
 import { facts, smallTable } from "./table.js";
+import { valueBlock } from "./values.js";
 import { badge } from "./widgets.js";
 import { count, moment } from "./words.js";
 
-const json = (value) =>
-    value === undefined || value === null ? null : h("code", JSON.stringify(value).slice(0, 2000));
 const at = (kind, name, parameters) => look(`/${kind}/${encodeURIComponent(name)}`, parameters);
 
 const jobs = new List({
@@ -36,30 +35,17 @@ const jobs = new List({
         }),
     async more({ id }) {
         const job = await at("jobs", id);
+        const raw = rawMembers(sourceOf(job));
+        const json = (name) => (job[name] === null ? null : valueBlock(raw, name));
         return () =>
             facts([
-                ["Result", json(job.result)],
-                ["Partial result", json(job.partial)],
+                ["Result", json("result")],
+                ["Partial result", json("partial")],
                 ["Quorum", `${count(job.quorum)} parts`],
-                ["Reason", textOf(job, "reason")],
+                ["Reason", valueBlock(job, "reason")],
                 ["Finished", job.finished_at && moment(job.finished_at)],
             ]);
     },
-});
-
-const schedules = new List({
-    kind: "schedules",
-    title: "Schedules",
-    id: (schedule) => schedule.schedule,
-    hint: `curl -X PUT $P/schedules/nightly --json '{"cron":"0 3 * * *","task":{"kind":"backup"}}'`,
-    columns: [
-        ["Schedule", (schedule) => schedule.schedule],
-        ["Cron", (schedule) => schedule.cron],
-        ["Time zone", (schedule) => schedule.time_zone ?? "UTC"],
-        ["Next run", (schedule) => moment(schedule.next)],
-        ["Task kind", (schedule) => schedule.task.kind],
-        ["Skipped", (schedule) => count(schedule.skipped)],
-    ],
 });
 
 const groups = new List({
@@ -114,4 +100,4 @@ const workers = new List({
     ],
 });
 
-export default viewOf("Jobs and workers", [jobs, schedules, groups, workers], { isNamespaced: true });
+export default viewOf("Jobs and workers", [jobs, groups, workers], { isNamespaced: true });

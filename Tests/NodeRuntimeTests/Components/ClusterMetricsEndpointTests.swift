@@ -1,0 +1,42 @@
+import API
+import HTTP
+import NodeCore
+import PeerTransport
+import Primitives
+import Testing
+
+@testable import ReplicaRuntime
+@testable import RootRuntime
+
+@Suite struct ClusterMetricsEndpointTests {
+    @Test(arguments: [
+        (200, #"{"times_ms":[7]}"#, #""history":{"times_ms":[7]}"#),
+        (404, "peers use POST /peer/messages", #""missing":"unsupported""#),
+        (200, "<html>", #""missing":"unreachable"},"#),
+    ])
+    func `clients share one query, which outlasts old and silent peers`(
+        _ status: Int, _ body: String, _ expected: String
+    ) throws {
+        let harness = try ComponentHarness(members: 3)
+        let endpoint = ClusterMetricsEndpoint(
+            services: harness.services, validator: PeerValidator(services: harness.services),
+            history: { MetricsHistory() })
+        endpoint.register(with: harness.scheduler)
+        let handles = try (0..<3).map { _ in try harness.request(.get, "/metrics/cluster").1 }
+        for handle in handles.prefix(2) { endpoint.serve(RequestTraits(), on: handle) }
+        harness.scheduler.requestClosed(handles[1])
+
+        let query = try #require(harness.peers.requests.first)
+        let report = PeerReport.responded(
+            peer: query.peer, batch: query.batch, status: status, body: Array(body.utf8))
+        #expect(endpoint.handleReport(report))
+        #expect(harness.transport.responses.isEmpty)
+
+        harness.environment.now = harness.scheduler.nextDeadline
+        harness.scheduler.run(.wake)
+        endpoint.serve(RequestTraits(), on: handles[2])
+        #expect(handles.map { harness.transport.text(of: $0).contains(expected) } == [true, false, true])
+        #expect(harness.peers.requests.count == 2)
+        #expect(harness.scheduler.nextDeadline == .never)
+    }
+}
