@@ -8,7 +8,6 @@ NODES=1
 start_secured --log-level info
 authority=$PARLEY_CA
 unset PARLEY_CA
-export XDG_CONFIG_HOME=$WORK/config
 parley() { "$PARLEY_BIN" "$@"; }
 user() { parley "$@" auth show | jq -r .user; }
 

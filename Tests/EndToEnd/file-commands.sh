@@ -48,6 +48,8 @@ same "an array keeps its numbers too" 1e999 "$(parley get n)"
 check "so is the line of a syntax error" reports 1 "(line 2)" txn <(printf '{"then":\n[,]}')
 check "and that of an invalid field" reports 1 "(line 3)" task batch <(printf '{"tasks":[\n{"kind":"a"},\n{"kind":""}]}')
 
+PARLEY_AUTH_TOKEN=$(parley auth bootstrap)
+export PARLEY_AUTH_TOKEN
 for resource in user role queue 'barrier --parties 2' 'semaphore --permits 2' 'limit --requests 9' 'quota --bytes 9' 'schedule @daily k'; do
     read -r noun options <<<"$resource"
     check "$noun create" parley "$noun" create x $options

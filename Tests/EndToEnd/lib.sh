@@ -5,6 +5,8 @@ set -euo pipefail
 PARLEY_BIN=${PARLEY_BIN:-$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)/.build/release/parley}
 PORT=${PORT:-17071}
 WORK=$(mktemp -d "${TMPDIR:-/tmp}/parley-e2e.XXXXXX")
+# The developer's current context must not send commands to a real cluster.
+export XDG_CONFIG_HOME=$WORK/config
 NODES="1 2 3"
 declare -A PID=()
 
