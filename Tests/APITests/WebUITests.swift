@@ -13,7 +13,7 @@ import Testing
         try FileManager.default.contentsOfDirectory(atPath: directory.path()).sorted()
     }
 
-    @Test func `UI files are served as in the repository and total under 250 kB`() throws {
+    @Test func `UI files are served without indentation and total under 200 kB`() throws {
         var size = 0
         for name in try Self.names() {
             let response = try #require(immediate(.get, "/ui/\(name)"))
@@ -22,7 +22,7 @@ import Testing
             #expect(isSame, "\(name)")
             size += response.body.count
         }
-        #expect(size > 50_000 && size < 250_000)
+        #expect(size > 50_000 && size < 200_000)
     }
 
     @Test func `UI files have a same-origin content security policy and no HTML injection sinks`() throws {

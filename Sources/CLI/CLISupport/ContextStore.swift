@@ -79,16 +79,14 @@ package struct ContextStore {
         do throws(JSONError) {
             json = try JSONValue(parsing: bytes)
         } catch {
-            throw .usage(
-                "\(context.settingsFile) is not valid JSON: line \(lineNumber(at: error.offset, in: bytes)): \(error)"
-            )
+            let line: Int = lineNumber(at: error.offset, in: bytes)
+            throw .usage("\(context.settingsFile) is not valid JSON: line \(line): \(error)")
         }
         for member in json.members ?? [] {
             guard let setting = ClientContext.Setting(rawValue: member.name), let text = member.value.string
             else {
-                throw .usage(
-                    "\(context.settingsFile): '\(Terminal.printable(member.name.rawBytes))' is unknown or not a string"
-                )
+                let field: String = Terminal.printable(member.name.rawBytes)
+                throw .usage("\(context.settingsFile): '\(field)' is unknown or not a string")
             }
             context.settings[setting] = text.isEmpty ? nil : text
         }

@@ -37,7 +37,8 @@ with Cluster(memory_mib=1024, has_tls=True) as cluster, ThreadPoolExecutor(1000)
     cluster.client.require("GET", "/ns/big/kv?count", None, quiet)
 
     def start(*arguments):
-        return pool.submit(repeat, Client(cluster.native[0], cluster.tls, timeout=8), *arguments)
+        source = "127.0.0.2" if quiet in arguments else "127.0.0.1"
+        return pool.submit(repeat, Client(cluster.native[0], cluster.tls, source, timeout=8), *arguments)
 
     for connections in map(int, sys.argv[1:]):
         loads = {

@@ -2,6 +2,7 @@ import ArgumentParser
 import CLISupport
 import Glibc
 import JSON
+import ParleyClient
 import Primitives
 
 struct ContextSubcommand: ParsableCommand {

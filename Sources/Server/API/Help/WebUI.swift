@@ -20,12 +20,20 @@ enum WebUI {
             // Safe: the C arrays are constant and have these sizes, and the names are NUL-terminated.
             let file = unsafe parley_page_files()[index]
             let name = unsafe String(cString: file.name)
-            let body = unsafe Array(UnsafeBufferPointer(start: file.bytes, count: Int(file.count)))
+            var body = unsafe Array(UnsafeBufferPointer(start: file.bytes, count: Int(file.count)))
+            if name.hasSuffix(".js") || name.hasSuffix(".css") { body = removingIndentation(body) }
             let tag = "\"" + String(fnv1a(body), radix: 16) + "\""
             files[name] = File(type: type(of: name), body: body, tag: tag)
         }
         return files
     }()
+
+    /// Saves a seventh of the size. Line numbers stay, and no string in these files spans lines.
+    private static func removingIndentation(_ text: [UInt8]) -> [UInt8] {
+        let newline: UInt8 = UInt8(ascii: "\n")
+        let lines: [ArraySlice<UInt8>] = text.split(separator: newline, omittingEmptySubsequences: false)
+        return Array(lines.map { $0.drop { $0 == UInt8(ascii: " ") } }.joined(separator: [newline]))
+    }
 
     private static func type(of name: String) -> StaticString {
         switch name.split(separator: ".").last {
