@@ -18,7 +18,11 @@ import Testing
         for name in try Self.names() {
             let response = try #require(immediate(.get, "/ui/\(name)"))
             #expect(response.status == 200, "\(name) is not in page.c")
-            let isSame = try response.body == Array(Data(contentsOf: Self.directory.appending(path: name)))
+            var text = try String(contentsOf: Self.directory.appending(path: name), encoding: .utf8)
+            if name.hasSuffix(".js") || name.hasSuffix(".css") {
+                text = text.replacingOccurrences(of: "\n +", with: "\n", options: .regularExpression)
+            }
+            let isSame = response.body == Array(text.utf8)
             #expect(isSame, "\(name)")
             size += response.body.count
         }

@@ -27,6 +27,7 @@ check "a second logout revokes nothing" exits_with 1 parley logout
 same "the first administrator's token has survived" root "$(user)"
 parley context use down
 same "a named context overrides the variables" root "$(PARLEY_ENDPOINTS=$(url 9) PARLEY_AUTH_TOKEN=x user --context prod)"
+same "and reaches a child command" root "$(parley --context prod lock l -- "$PARLEY_BIN" auth show | jq -r .user)"
 check "an unknown context is an error" exits_with 2 parley get k --context prd
 check "and so is a path" exits_with 2 parley context delete ../contexts/prod
 parley context delete prod

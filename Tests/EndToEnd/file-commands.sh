@@ -57,6 +57,14 @@ for resource in user role queue 'barrier --parties 2' 'semaphore --permits 2' 'l
     check "$noun show" reports 0 '"x"' "$noun" show x
 done
 
+parley role grant-permission x readwrite app/ --prefix >/dev/null
+parley role grant-permission x read app/ --prefix=true >/dev/null
+same "a grant replaces that of its prefix" '[["read","watch"]]' "$(parley role show x | jq -c '[.grants[].actions]')"
+for change in 'grant-role x admin' 'grant-role x x' 'revoke-role x admin'; do parley user $change >/dev/null; done
+same "roles are granted and revoked one by one" '["x"]' "$(parley user show x | jq -c .roles)"
+lease=$(parley lease grant 2)
+check "a lease is kept alive" exits_with 124 timeout 3 "$PARLEY_BIN" lease keep-alive "$lease" --endpoints "$P"
+
 certs=$WORK/certs
 names() { openssl x509 -in "$1" -noout -subject -ext subjectAltName; }
 changed() { { diff -rq "$WORK/old" "$certs" || true; } | grep -oE '\w+\.crt' | sort -u | xargs; }

@@ -43,6 +43,12 @@ for i in $NODES; do
     upload "$i" &
     uploaders+=($!)
 done
+# The pause leaves a follower beyond the leader's entry cache.
+sleep 5
+follower=$(($(leader) % 3 + 1))
+signal STOP "$follower"
+sleep 2
+signal CONT "$follower"
 wait "${uploaders[@]}"
 check "the uploads filled the queues" grep -q overloaded "$WORK"/uploads*
 for i in $NODES; do check "the hold through n$i has survived them" is_held "$i"; done

@@ -40,6 +40,28 @@ import Workers
         }
     }
 
+    @Test func `a read overtakes only writes that it does not depend on`() throws {
+        var manager = LogManager(log: try newLog(in: directory, on: PosixDisk()))
+        func write(_ index: UInt64) -> LogCommand {
+            .persist(Persist(sequence: index, hardState: nil, entries: [entry(index)]))
+        }
+        func read(_ index: UInt64) -> LogCommand {
+            .read(
+                Replicate(
+                    to: NodeID(2), term: Term(1), previous: .origin,
+                    range: LogIndex(index)..<LogIndex(index + 1), commit: .zero, maxBytes: 100))
+        }
+        var reports: [LogReport] = []
+        _ = try manager.write([write(1)], at: .zero, into: &reports)
+        _ = try manager.finish(at: .zero, into: &reports)
+        for (commands, early) in [([write(2), read(1), read(2)], 1), ([write(1), read(1)], 0)] {
+            var rest = commands
+            reports = []
+            try manager.readAhead(of: &rest, into: &reports)
+            #expect(reports.count == early && rest.count == commands.count - early)
+        }
+    }
+
     @Test func `persisted batches are reported in order with their attached messages`() throws {
         let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         for sequence in 1...100 as ClosedRange<UInt64> {

@@ -23,9 +23,16 @@ enum CommandAliases {
         ["config", "get-contexts"]: ["context", "list"],
     ]
     private static let verbs: [(typed: Set<String>, meant: [String])] = [
-        (["list", "ls"], ["list", "show"]), (["get", "describe", "info", "status"], ["show"]),
+        (["list", "ls"], ["list", "show"]),
+        (["get", "describe", "info", "status", "stats", "inspect"], ["show"]),
+        (["submit", "enqueue", "push", "put", "publish"], ["send", "add"]),
+        (["pop", "dequeue", "consume"], ["receive"]), (["run"], ["trigger"]), (["update", "edit"], ["set"]),
         (["create", "add"], ["create", "add", "grant", "register", "take"]),
         (["delete", "del", "remove", "rm"], ["delete", "remove", "revoke", "deregister", "cancel", "heal"]),
+    ]
+    private static let lockVerbs: [String] = [
+        "unlock", "free", "clear", "reset", "revoke", "cancel", "drop", "take", "hold", "holder", "owner",
+        "observe",
     ]
     private static let options: [String: String] = [
         "--cacert": "--ca", "--cert": "--client-cert", "--command-timeout": "--timeout", "-n": "--ns",
@@ -41,12 +48,8 @@ enum CommandAliases {
     ]
     /// Commands whose equivalent behaves differently, so that it is only suggested.
     private static let advice: [[String]: String] = [
-        ["user", "grant-role"]: "user set NAME --role ROLE…, with all of the user's roles",
-        ["user", "revoke-role"]: "user set NAME --role ROLE…, with the remaining roles",
         ["user", "passwd"]: "user set NAME --password",
-        ["role", "grant-permission"]: "role set NAME --allow read,write=kv:PREFIX*…, with all permissions",
         ["role", "revoke-permission"]: "role set NAME --allow …, with the remaining permissions",
-        ["lease", "keep-alive"]: "lease renew ID, or parley lease hold for a new lease",
         ["lock", "delete"]: "lock break NAME",
     ]
 
@@ -55,10 +58,12 @@ enum CommandAliases {
     }
 
     static func translate(_ arguments: [String], below root: any ParsableCommand.Type) -> [String] {
+        let arguments: [String] = separatingChild(arguments, below: root)
         var words: [String] = Array(arguments.prefix { $0 != "--" })
         let rest: ArraySlice<String> = arguments.dropFirst(words.count)
         if words.contains(where: { $0.hasPrefix("--cert") }) { rename(["--key": "--client-key"], in: &words) }
         rename(options, in: &words)
+        words.replace(["--prefix=true"], with: ["--prefix"])
         for option in jsonOptions { words.replace(option, with: ["--json"]) }
         let connection: [String] = removeConnectionOptions(from: &words)
         if words == ["version"] { return ["--version"] }
@@ -70,6 +75,28 @@ enum CommandAliases {
         let position: Int = words.firstIndex { $0.hasPrefix("--") } ?? words.count
         words.insert(contentsOf: connection, at: position)
         return words + rest
+    }
+
+    /// Translates `lock NAME COMMAND…` and `elect NAME VALUE`, unless the name may be a mistaken verb.
+    private static func separatingChild(_ arguments: [String], below root: any ParsableCommand.Type)
+        -> [String]
+    {
+        var words: [String] = arguments
+        let connection: [String] = removeConnectionOptions(from: &words)
+        guard words.count > 2, ["lock", "elect"].contains(words[0]), !words[1].hasPrefix("-"),
+            !words[2].hasPrefix("-"), !words.contains(where: { $0.hasPrefix("--") }),
+            let command = root.allSubcommands.first(where: { $0._commandName == words[0] })
+        else { return arguments }
+        let reserved: [String] =
+            command.allSubcommands.map { $0._commandName } + verbs.flatMap(\.typed) + lockVerbs
+        guard !reserved.contains(words[1]),
+            closestMatch(to: words[1], among: command.allSubcommands.map { $0._commandName }) == nil
+        else { return arguments }
+        if words[0] == "lock" { return connection + words[..<2] + ["--"] + words[2...] }
+        guard words.count == 3 else { return arguments }
+        return connection + words[..<2] + [
+            "--value", words[2], "--", "sh", "-c", "echo elected; exec sleep infinity",
+        ]
     }
 
     private static func rename(_ names: [String: String], in words: inout [String]) {
@@ -117,6 +144,10 @@ enum CommandAliases {
         case "lease" where words.count > 2 && words[1] == "grant" && words[2].first?.isNumber == true:
             words.insert("--ttl", at: 2)
         case "lease" where words.count > 2 && words[1] == "show": words.replace(["--keys"], with: [])
+        case "task":
+            rename(
+                ["--queue": words.contains("claim") ? "--kinds" : "--kind", "--status": "--state"], in: &words
+            )
         default: break
         }
     }

@@ -5,7 +5,7 @@ import Primitives
 /// The `PARLEY_*` variables that Parley recognizes. A node's variables are derived from its options.
 package enum KnownVariables {
     /// Settings of client commands.
-    private static let client = [
+    static let client = [
         "PARLEY_ENDPOINTS", "PARLEY_NS", "PARLEY_TIMEOUT", "PARLEY_TOKEN", "PARLEY_AUTH_TOKEN",
         "PARLEY_TOKEN_FILE",
         "PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY", "PARLEY_CONTEXT",

@@ -85,11 +85,14 @@ package enum Spawn {
         return access(target, X_OK) == 0 ? target : link
     }
 
-    /// The environment that this process was started with.
+    /// The environment that this process was started with, and the settings of its context.
     package static func inheritedEnvironment() -> [String] {
         guard let file = try? Files.open("/proc/self/environ", .read) else { return [] }
         let bytes = (try? Terminal.readAll(file.number, limit: 8 << 20)) ?? []
-        return bytes.split(separator: 0).map { String(rawBytes: Array($0)) }
+        let lines: [String] = bytes.split(separator: 0).map { String(rawBytes: Array($0)) }
+        let names: [String] = KnownVariables.client
+        return lines.filter { !names.contains(String($0.prefix { $0 != "=" })) }
+            + names.compactMap { name in Environment.process.verbatim(name).map { "\(name)=\($0)" } }
     }
 }
 

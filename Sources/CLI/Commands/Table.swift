@@ -171,7 +171,7 @@ extension Table {
         noun: "task",
         columns: [
             ("TASK", "id"), ("STATE", "state"), ("KIND", "kind"), ("ATTEMPTS", "attempts"),
-            ("WORKER", "worker"), ("ADDED", "created_at"), ("FINISHED", "finished_at"),
+            ("WORKER", "worker"), ("ADDED", "created_at"), ("FINISHED", "finished_at"), ("CAUSE", "cause"),
         ])
     static let taskCounts = Table(
         noun: "kind",

@@ -30,7 +30,7 @@ extension Raft {
         /// The minimum time between two leadership transfers that this node starts because its network link
         /// is saturated.
         public var saturationCooldown: Instant.TimeAmount = .seconds(300)
-        /// The maximum number of payload bytes in flight to one peer.
+        /// The maximum number of payload bytes in flight to one peer. It doubles while the disk is slow.
         public var maxBytesInFlight = 8 << 20
         /// The maximum number of appends in flight to one peer.
         public var maxAppendsInFlight = 64

@@ -74,6 +74,30 @@ public struct LogManager<D: Disk>: ~Copyable {
         return isSpareReady ? .never : spareAt
     }
 
+    /// Executes and removes the reads that need none of the writes, so that a lagging follower does not wait
+    /// for another sync.
+    public mutating func readAhead(of commands: inout [LogCommand], into reports: inout [LogReport])
+        throws(WALError)
+    {
+        guard batch.isEmpty, backlog.isEmpty else { return }
+        var index: Int = 0
+        while index < commands.count {
+            switch commands[index] {
+            case .read(let replicate):
+                guard replicate.range.upperBound <= log.terms.lastIndex.next else { return }
+                reports.append(.read(replicate, try entries(replicate.range, maxBytes: replicate.maxBytes)))
+                commands.remove(at: index)
+                continue
+            case .persist(let persist):
+                let replacesEntries: Bool =
+                    persist.entries.first.map { $0.index <= log.terms.lastIndex } ?? false
+                if replacesEntries || persist.resetTo != nil { return }
+            case .inspect, .compact, .resize, .stop: break
+            }
+            index += 1
+        }
+    }
+
     /// Writes all entries and hard states in `commands` and in the backlog, and syncs once. Returns false if
     /// `stop` arrives while the disk is full.
     ///

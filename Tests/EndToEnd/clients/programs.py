@@ -50,6 +50,10 @@ class Program:
         yield
         os.killpg(self._process.pid, signal.SIGCONT)
 
+    def terminate(self) -> None:
+        self._process.terminate()
+        eventually("the exit after SIGTERM", lambda: self._process.poll() is not None)
+
     def kill(self) -> None:
         if self._process.poll() is None:
             with suppress(ProcessLookupError):

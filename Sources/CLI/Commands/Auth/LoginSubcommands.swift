@@ -178,4 +178,5 @@ func saveToken(_ response: ParleyResponse, _ file: String?, _ connection: Client
     try withSystemErrors("can't write \(file)") { () throws(SystemError) in
         try PrivateFile.replaceToken(with: token, in: file)
     }
+    if Terminal.isInteractive { Terminal.line("the token is in \(Terminal.printable(file.rawBytes))") }
 }

@@ -14,7 +14,8 @@ struct UserSubcommand: ParsableCommand {
               parley user list
               parley user remove alice
             """,
-        subcommands: [List.self, Show.self, Change.self, Remove.self], defaultSubcommand: List.self)
+        subcommands: [List.self, Show.self, Change.self, GrantRole.self, RevokeRole.self, Remove.self],
+        defaultSubcommand: List.self)
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "List the users.")
@@ -85,7 +86,8 @@ struct RoleSubcommand: ParsableCommand {
             The permissions are read, write, watch, acquire and admin. A deny rule overrides an allow \
             rule. The role admin is built in.
             """,
-        subcommands: [List.self, Show.self, Change.self, Remove.self], defaultSubcommand: List.self)
+        subcommands: [List.self, Show.self, Change.self, GrantPermission.self, Remove.self],
+        defaultSubcommand: List.self)
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "List the roles.")

@@ -39,7 +39,8 @@ struct LeaseCommands: ParsableCommand {
             or the outcome is unknown.
             """,
         subcommands: [
-            LeaseGrant.self, LeaseRenew.self, LeaseRevoke.self, LeaseList.self, LeaseShow.self,
+            LeaseGrant.self, LeaseRenew.self, LeaseKeepAlive.self, LeaseRevoke.self, LeaseList.self,
+            LeaseShow.self,
             LeaseHold.self,
         ])
 }

@@ -11,7 +11,9 @@ struct TaskRetry: ParsableCommand {
 
     @Argument(help: "The task's id.") var id: String?
     @Flag(help: "Retry all failed tasks.") var all: Bool = false
-    @Option(help: "Retry the failed tasks of this kind.") var kind: String?
+    @Option(
+        name: [.long, .customLong("kinds")],
+        help: ArgumentHelp("Retry the failed tasks of these kinds.", valueName: "kind,…")) var kind: String?
     @Option(
         help: ArgumentHelp(
             "Retry the tasks that failed since this timestamp, or within a duration such as 12h.",
@@ -41,10 +43,12 @@ struct TaskRetry: ParsableCommand {
         var retried: Int = 0
         var skipped: Int = 0
         var cursor: String?
+        var kinds: [String] =
+            kind?.split(separator: ",", omittingEmptySubsequences: false).map(String.init) ?? []
         repeat {
             var request: ParleyRequest = ParleyRequest(
                 "POST", "/tasks/retry",
-                query: queryItems(("kind", kind), ("since", start), ("cursor", cursor)))
+                query: queryItems(("kind", kinds.first), ("since", start), ("cursor", cursor)))
             request.headers = [("Idempotency-Key", "retry-\(UInt64.random(in: 0 ... .max))")]
             request.isIdempotent = true
             do throws(ClientError) {
@@ -57,7 +61,8 @@ struct TaskRetry: ParsableCommand {
                 if retried > 0 { failure.message += " (after retrying \(formatCount(retried, "task")))" }
                 throw failure
             }
-        } while cursor != nil
+            if cursor == nil { kinds = Array(kinds.dropFirst()) }
+        } while cursor != nil || !kinds.isEmpty
         if connection.json { return Terminal.line(#"{"retried":\#(retried),"skipped":\#(skipped)}"#) }
         let rest: String = skipped == 0 ? "" : "; skipped \(skipped) with a failed or cancelled dependency"
         Terminal.line("retried \(formatCount(retried, "task"))\(rest)")

@@ -101,7 +101,8 @@ struct TaskSubcommand: ParsableCommand {
     struct Batch: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Add several tasks atomically; they may depend on each other by name.")
-        @Argument(help: "The body of POST /tasks, or its file; - for standard input.") var tasks: String
+        @Argument(help: "{\"tasks\":[…]} as in POST /tasks, or its file; - for standard input.") var tasks:
+            String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             let input: JSONInput = try JSONInput(tasks, limit: 16 << 20)

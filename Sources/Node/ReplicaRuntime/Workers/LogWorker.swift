@@ -46,6 +46,8 @@ struct LogWorker<D: Disk & Sendable>: ~Copyable, PoolWorker {
     private mutating func write() throws(WALError) -> Instant? {
         inbox.drain(into: &batch)
         defer { batch.removeAll(keepingCapacity: true) }
+        try manager.readAhead(of: &batch, into: &pendingReports)
+        report(duration: .zero)
         let start = Clock.now()
         guard try manager.write(batch, at: start, into: &pendingReports) else { return nil }
         if let delay = injectedDelay?.current, delay > .zero, !batch.isEmpty {

@@ -245,8 +245,7 @@ extension HTTPAPI {
     private func write(_ worker: Worker, to json: inout JSONWriter) {
         json.field("worker", worker.name)
         json.field("lease", worker.lease)
-        json.field("capacity", worker.isPassive ? Store.Limits.workerCapacity : worker.capacity)
-        if worker.isPassive { json.field("passive", true) }
+        if worker.isPassive { json.field("passive", true) } else { json.field("capacity", worker.capacity) }
         json.field("labels", worker.labels)
         json.field("registered_at", worker.registeredAt.rfc3339)
     }

@@ -99,3 +99,14 @@ def example_completes_each_task_once(test: Context) -> None:
     results = [cluster.call("GET", f"/tasks/{task}")["result"] for task in tasks]
     same(results, [str(number**2) for number in range(len(tasks))])
     same(Counter(task for program in programs for task in program.printed("working")), Counter(tasks))
+
+
+@scenario(needs="worker")
+def worker_example_stops_cleanly(test: Context) -> None:
+    task = {"kind": "square", "payload": 2, "max_attempts": 1}
+    test.cluster.call("POST", "/tasks", {"tasks": [task] * 1000})
+    worker = test.example("worker", "w")
+    eventually("a task to start", lambda: worker.printed("working"))
+    worker.terminate()
+    (counts,) = test.cluster.call("GET", "/tasks/counts")["items"]
+    same((counts["claimed"], counts["failed"]), (0, 0))

@@ -266,12 +266,12 @@ extension TaskTimer {
         case 62: self = .dependents(try reader.varint(), succeeded: try reader.bool())
         case 63: self = .tick
         case 64: self = .drop
-        case 65: self = .timeLimit(try reader.varint())
+        case 66: self = .timeLimit(try reader.varint())
         default: throw .malformed
         }
     }
 
-    /// Writes the timer's code, 60 to 65, and its fields.
+    /// Writes the timer's code and its fields. 65 is the schedules' timer.
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .claim(let number): writer.tagged(60, number)
@@ -279,7 +279,7 @@ extension TaskTimer {
         case .dependents(let number, let succeeded): writer.tagged(62, number, succeeded)
         case .tick: writer.byte(63)
         case .drop: writer.byte(64)
-        case .timeLimit(let number): writer.tagged(65, number)
+        case .timeLimit(let number): writer.tagged(66, number)
         }
     }
 }

@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Sequ
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, suppress
 from typing import Concatenate, ParamSpec, Self, TypeVar
 
+from . import _sigterm
 from ._async_client import AsyncClient
 from ._errors import ClosedError
 from ._holds import Claim
@@ -161,9 +162,9 @@ class Client:
                 raise
 
         try:
-            self._loop.run(
-                lambda: self._client.work(kinds, in_thread, name=name, concurrency=concurrency, grace=grace)
-            )
+            work = functools.partial(self._client.work, name=name, concurrency=concurrency, grace=grace)
+            with _sigterm.handling():
+                self._loop.run(lambda: work(kinds, in_thread))
         except ClosedError:
             self.close()  # Waits for the reports, which the end of the process would lose.
         finally:

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from http import HTTPStatus
 
+from . import _sigterm
 from ._encoding import segment, to_json
 from ._errors import APIError, OutcomeUnknownError, ParleyError, UnavailableError
 from ._holds import Claim, now, renewing
@@ -38,13 +39,22 @@ class Worker:
             raise ValueError(f"concurrency must be at least 1, not {concurrency}")
         if not grace >= 0:
             raise ValueError(f"grace must be 0 or more seconds, not {grace}")
+        loop = asyncio.get_running_loop()
+        terminated: asyncio.Future[None] = loop.create_future()
+        with _sigterm.handling(), _sigterm.delaying(lambda: loop.call_soon_threadsafe(terminated.cancel)):
+            await self._run_until(terminated, concurrency, grace)
+        # Other workers are still stopping, and the last one ends the process.
+        await loop.create_future()
+
+    async def _run_until(self, terminated: asyncio.Future[None], concurrency: int, grace: float) -> None:
         stopped = asyncio.Event()
         listing = asyncio.create_task(self._stay_listed(stopped))
         slots = [asyncio.create_task(self._run_slot()) for _ in range(concurrency)]
         try:
-            failed, _ = await asyncio.wait(slots, return_when=asyncio.FIRST_COMPLETED)
+            failed, _ = await asyncio.wait([terminated, *slots], return_when=asyncio.FIRST_COMPLETED)
             # The slots fail for the same reason, such as a missing permission.
-            failed.pop().result()
+            if not terminated.done():
+                failed.pop().result()
         finally:
             try:
                 await self._stop(slots, grace)

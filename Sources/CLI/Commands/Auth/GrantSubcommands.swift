@@ -1,0 +1,79 @@
+// Commands that change one entry of a user's roles or a role's permissions.
+
+import ArgumentParser
+import CLISupport
+import JSON
+import ParleyClient
+
+private let concurrencyNote: String = "Reads the list and writes it back, so run one change of it at a time."
+
+struct GrantRole: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        abstract: "Give a user one more role.", discussion: concurrencyNote)
+    @Argument(help: "The user.") var user: String
+    @Argument(help: "The role.") var role: String
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        try change("roles", at: ParleyRequest.path("/auth/users", user), connection) {
+            $0.filter { $0.string != role } + [.string(role)]
+        }
+    }
+}
+
+struct RevokeRole: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        abstract: "Remove one of a user's roles.", discussion: concurrencyNote)
+    @Argument(help: "The user.") var user: String
+    @Argument(help: "The role.") var role: String
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        try change("roles", at: ParleyRequest.path("/auth/users", user), connection) { roles in
+            guard roles.contains(.string(role)) else {
+                throw CommandFailure(.notFound, "the user does not have that role")
+            }
+            return roles.filter { $0.string != role }
+        }
+    }
+}
+
+struct GrantPermission: ParsableCommand {
+    enum Access: String, CaseIterable, ExpressibleByArgument { case read, write, readwrite }
+
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        abstract: "Set a role's access to a key or prefix.", discussion: concurrencyNote)
+    @Argument(help: "The role.") var role: String
+    @Argument(help: "The access; reading includes watching.") var access: Access
+    @Argument(help: "The key, in the default namespace.") var key: String
+    @Flag(help: "Include all keys that begin with it.") var prefix: Bool = false
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        guard !key.contains("*"), !key.hasPrefix("kv:"), prefix || !key.isEmpty,
+            try connection.client().endpoints[0].namespace == nil
+        else {
+            throw ValidationError("for patterns, other resources and namespaces, use role set --allow")
+        }
+        let resource: String = "kv:\(key)\(prefix ? "*" : "")"
+        let actions: [String] =
+            (access == .write ? [] : ["read", "watch"]) + (access == .read ? [] : ["write"])
+        let grant: JSONValue = .object([
+            .init("resource", .string(resource)), .init("actions", .array(actions.map { .string($0) })),
+        ])
+        try change("grants", at: ParleyRequest.path("/auth/roles", role), connection) {
+            $0.filter { $0.text("resource") != resource || $0["deny"] != nil } + [grant]
+        }
+    }
+}
+
+private func change(
+    _ field: String, at path: String, _ connection: ClientOptions, _ edit: ([JSONValue]) throws -> [JSONValue]
+) throws {
+    var client: ClusterClient<CurlTransport> = try connection.client()
+    let old: JSONValue = try withClientErrors { () throws(ClientError) in
+        try client.sendChecked(ParleyRequest("GET", path)).json()
+    }
+    let new: JSONValue = .object([.init(field, .array(try edit(old.items(field) ?? [])))])
+    try sendAndPrint(.json("PUT", path, new.serialized()), connection)
+}
