@@ -24,6 +24,7 @@ check "other endpoints do not get the token" exits_with 1 parley get k --endpoin
 check "nor do those in a variable" exits_with 1 env PARLEY_ENDPOINTS="$(url 1)" "$PARLEY_BIN" get k --ca "$authority"
 parley logout
 check "a second logout revokes nothing" exits_with 1 parley logout
+parley lock l -- "$PARLEY_BIN" login ann <<<'a long password' >/dev/null
 same "the first administrator's token has survived" root "$(user)"
 parley context use down
 same "a named context overrides the variables" root "$(PARLEY_ENDPOINTS=$(url 9) PARLEY_AUTH_TOKEN=x user --context prod)"

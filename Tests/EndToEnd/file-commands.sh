@@ -43,6 +43,7 @@ parley export --prefix c/ | jq '.key |= "p" + .' >"$file"
 printf '{\n"key": "pc/2",\n{\n"key": "pc/3", "value":\n12345678901234567890.10\n}' >>"$file"
 check "a truncated object fails alone, with its line" reports 1 "line $(($(wc -l <"$file") - 4)):" import "$file"
 same "pretty-printed and numeric values are imported unchanged" '["","a","12345678901234567890.10"]' "$(values pc/)"
+check "a nested object is no record" reports 1 "0 of 1 line" import <(jq -n '{key: "t", value: [{key: "u", value: "v"}]}')
 check "an item's line is named" reports 1 "(line 3)" import <(printf '[\n{"key":"n","value":1e999},\n{}]')
 same "an array keeps its numbers too" 1e999 "$(parley get n)"
 check "so is the line of a syntax error" reports 1 "(line 2)" txn <(printf '{"then":\n[,]}')

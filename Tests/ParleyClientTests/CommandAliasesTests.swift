@@ -18,7 +18,8 @@ import Testing
         ("get --prefix --keys-only a", "list --keys --prefix a"),
         ("get a --prefix --count-only", "count --prefix a"), ("watch a --rev=3", "watch --key a --from=3"),
         ("--cert=c --key=k snapshot save f", "backup take f --client-cert=c --client-key=k"),
-        ("--ns", "--ns"), ("lock deploy echo -n hi", "lock deploy -- echo -n hi"),
+        ("--ns", "--ns"), ("--ns a lock status -- false", "lock status --ns a -- false"),
+        ("kv put k @f", "put k --file=f"), ("lock deploy echo -n hi", "lock deploy -- echo -n hi"),
         ("lock unlock reboot", "lock unlock reboot"), ("lock relase reboot", "lock relase reboot"),
         ("kv", "kv"),
     ])

@@ -76,6 +76,14 @@ import Testing
         #expect(first.count == RetryFailedTasks.pageSize && second.count == 1 && second.next == nil)
     }
 
+    @Test mutating func `a bulk retry includes a task whose second dependency failed after it`() throws {
+        let dependencies = [store.add(), store.add()]
+        let last = store.add { $0.after = dependencies }
+        try fail()
+        try fail()
+        #expect(retry().count == 3 && store.state(last) == .waiting)
+    }
+
     @Test mutating func `a failed task frees its deduplication id after an hour`() throws {
         let old = store.add { $0.dedupe = "d" }
         try fail()
@@ -129,5 +137,7 @@ import Testing
         store.task(passive)
         store.advance(2_000)
         #expect(store.keyspace.worker("w")?.labels == ["gpu"])
+        store.task(RemoveWorker(worker: "w"))
+        #expect(store.state(id) == .claimed)
     }
 }

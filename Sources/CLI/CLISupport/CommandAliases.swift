@@ -1,4 +1,5 @@
 import ArgumentParser
+import Primitives
 
 /// Translates the habits of etcdctl, consul and kubectl. It only sees command lines that do not parse, so it
 /// can't change the meaning of one that does.
@@ -67,9 +68,12 @@ enum CommandAliases {
         for option in jsonOptions { words.replace(option, with: ["--json"]) }
         let connection: [String] = removeConnectionOptions(from: &words)
         if words == ["version"] { return ["--version"] }
+        if words.starts(with: ["kv", "put"]), words.count > 3, words[3].hasPrefix("@") {
+            words[3] = "--file=" + words[3].dropFirst()
+        }
         if words.first == "kv" { words.removeFirst() }
         guard !words.isEmpty else { return arguments }
-        translateCommand(&words, below: root)
+        translateCommand(&words, hasChild: !rest.isEmpty, below: root)
         translateArguments(&words)
         // Of two equal options the later one counts, as it was typed.
         let position: Int = words.firstIndex { $0.hasPrefix("--") } ?? words.count
@@ -118,13 +122,17 @@ enum CommandAliases {
         return options
     }
 
-    private static func translateCommand(_ words: inout [String], below root: any ParsableCommand.Type) {
+    private static func translateCommand(
+        _ words: inout [String], hasChild: Bool, below root: any ParsableCommand.Type
+    ) {
         let all: [any ParsableCommand.Type] = root.allSubcommands
         words[0] =
             commands[words[0]] ?? all.first { $0._commandName + "s" == words[0] }?._commandName ?? words[0]
         if let phrase = phrases[Array(words.prefix(2))] { return words.replaceSubrange(..<2, with: phrase) }
         let names: [String] =
             all.first { $0._commandName == words[0] }?.allSubcommands.map { $0._commandName } ?? []
+        // In `lock status -- COMMAND`, status is the name of a lock.
+        if hasChild, names.contains("run") { return }
         guard words.count > 1, !names.contains(words[1]),
             let meant = verbs.first(where: { $0.typed.contains(words[1]) })?.meant
         else { return }

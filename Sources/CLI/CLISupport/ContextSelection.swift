@@ -4,6 +4,8 @@ package struct ContextSelection {
     private static let variable: String = "PARLEY_CONTEXT"
     /// Set for `parley logout`: the file to remove.
     package static let loginVariable: String = "PARLEY_CONTEXT_LOGIN"
+    /// Set for child commands: the context's token file, which they must neither replace nor revoke.
+    private static let borrowedVariable: String = "PARLEY_CONTEXT_TOKEN"
     private static let localCommands: [[String]] = [
         ["serve"], ["dev"], ["certs"], ["restore"], ["recover"], ["context"], ["guardian"], ["simulate"],
         ["explore"], ["backup", "verify"],
@@ -29,7 +31,7 @@ package struct ContextSelection {
         // The current context's token must not go to other endpoints.
         guard named != nil || options["endpoints"] == nil && environment["PARLEY_ENDPOINTS"] == nil,
             let name = try named == nil ? store.currentName() : named
-        else { return [:] }
+        else { return protectingBorrowedToken }
         var context: ClientContext = try store.load(name)
         var changes: [String: String?] = [Self.variable: nil]
         if named != nil {
@@ -40,6 +42,7 @@ package struct ContextSelection {
         let hasOwnToken: Bool =
             options["token-file"] != nil || named == nil && environment.credentialVariable != nil
         context.settings[.tokenFile] = hasOwnToken ? nil : try tokenFile(of: context)
+        changes.updateValue(context.settings[.tokenFile], forKey: Self.borrowedVariable)
         if arguments.first == "logout", !hasOwnToken { changes[Self.loginVariable] = context.loginFile }
         for setting in ClientContext.Setting.allCases
         where named != nil || environment[setting.variable] == nil {
@@ -47,6 +50,13 @@ package struct ContextSelection {
                 options[setting.rawValue] ?? context.settings[setting], forKey: setting.variable)
         }
         return changes
+    }
+
+    private var protectingBorrowedToken: [String: String?] {
+        guard ["login", "logout"].contains(arguments[0]), let file = environment[Self.borrowedVariable],
+            file == environment[CredentialVariable.file]
+        else { return [:] }
+        return [CredentialVariable.file: nil]
     }
 
     private func tokenFile(of context: ClientContext) throws(CommandFailure) -> String? {

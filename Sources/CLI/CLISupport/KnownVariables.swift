@@ -8,7 +8,7 @@ package enum KnownVariables {
     static let client = [
         "PARLEY_ENDPOINTS", "PARLEY_NS", "PARLEY_TIMEOUT", "PARLEY_TOKEN", "PARLEY_AUTH_TOKEN",
         "PARLEY_TOKEN_FILE",
-        "PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY", "PARLEY_CONTEXT",
+        "PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY", "PARLEY_CONTEXT", "PARLEY_CONTEXT_TOKEN",
     ]
 
     /// Variables that Parley sets for its child commands, or that Parley's tests set.

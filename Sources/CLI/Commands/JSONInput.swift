@@ -43,7 +43,8 @@ struct JSONInput {
     private func offset(of problem: Problem) -> Int? {
         guard let json = try? JSONValue(parsing: problem.body) else { return nil }
         return json.number("offset").map { Int(clamping: $0) }
-            ?? json.items("errors")?.first?.text("field").flatMap(offset(ofField:))
+            ?? (json.items("errors")?.first?.text("field") ?? json.text("parameter")).flatMap(
+                offset(ofField:))
     }
 
     /// Finds a path such as `tasks[3].kind`, or the part of it that exists.

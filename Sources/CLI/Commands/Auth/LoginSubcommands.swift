@@ -18,7 +18,7 @@ struct LoginSubcommand: ParsableCommand {
               export PARLEY_AUTH_TOKEN=$(parley login alice)
 
             Prompts for the password, or reads it from standard input. Writes the token to the file, which \
-            only its owner can read, or prints it.
+            only its owner can read, or to the context in use. With neither, prints it.
             """)
     @Argument(help: "The user.") var user: String
     @Option(help: ArgumentHelp("The token's lifetime. (default: 12h)", valueName: "time"))
@@ -178,5 +178,7 @@ func saveToken(_ response: ParleyResponse, _ file: String?, _ connection: Client
     try withSystemErrors("can't write \(file)") { () throws(SystemError) in
         try PrivateFile.replaceToken(with: token, in: file)
     }
-    if Terminal.isInteractive { Terminal.line("the token is in \(Terminal.printable(file.rawBytes))") }
+    if isatty(STDERR_FILENO) == 1 {
+        Terminal.write("the token is in \(Terminal.printable(file.rawBytes))\n", to: STDERR_FILENO)
+    }
 }

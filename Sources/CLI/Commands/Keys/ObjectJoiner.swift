@@ -15,7 +15,9 @@ struct ObjectJoiner {
     /// Returns the objects that this line ends.
     mutating func add(_ line: [UInt8], number: Int) -> [Object] {
         let space: UInt8 = UInt8(ascii: " ")
-        let ended: [Object] = line.first { $0 > space } == UInt8(ascii: "{") ? finish() : []
+        let isNested: Bool =
+            depth > 1 || line.firstIndex { $0 > space } != pending?.text.firstIndex { $0 > space }
+        let ended: [Object] = !isNested && line.first { $0 > space } == UInt8(ascii: "{") ? finish() : []
         // Most files have one object per line, and need no scan.
         if pending == nil, line.last(where: { $0 > space }) == UInt8(ascii: "}") {
             return ended + [Object(text: line, line: number)]
@@ -41,8 +43,9 @@ struct ObjectJoiner {
             case _ where isEscaped: isEscaped = false
             case "\\": isEscaped = true
             case "\"": isInString.toggle()
-            case "{" where !isInString: depth += 1
-            case "}" where !isInString: depth -= 1
+            case _ where isInString: break
+            case "{", "[": depth += 1
+            case "}", "]": depth -= 1
             default: break
             }
         }

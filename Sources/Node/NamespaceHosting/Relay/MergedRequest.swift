@@ -23,7 +23,10 @@ final class MergedRequest: RelayedWork {
     /// The call that waits for the fan-out limit.
     private var deferred: MergeStep?
     /// Until the first call, the request can be rejected without any effect.
-    private var unsent: (request: Request, deadline: Instant)?
+    private var unsent: Request?
+    private let deadline: Instant
+    private var hasWaited: Bool = false
+    private var hasUnavailableShard: Bool = false
     /// The weakest consistency and the greatest lag of the shards' responses.
     private var consistency: String?, lag: Int?
 
@@ -37,7 +40,8 @@ final class MergedRequest: RelayedWork {
         let api: HTTPAPI = service.services.responder.api
         let waits: Bool = merger.isEndless || api.isWatch(request) || api.isLongLived(request)
         limitedOwner = waits ? nil : shards.first.map { service.client.owner(of: handle, in: $0.name) }
-        unsent = (request, service.now + api.timeout(of: request))
+        unsent = request
+        deadline = service.now + api.timeout(of: request)
     }
 
     func resume() {
@@ -54,11 +58,18 @@ final class MergedRequest: RelayedWork {
     /// Returns whether the next step may follow at once.
     private func perform(_ step: MergeStep) -> Bool {
         switch step {
+        case .request(_, let shard) where hasWaited && hasUnavailableShard && deadline <= service.now:
+            // In an outage, each further round of calls would take the whole timeout again.
+            if let owner = limitedOwner { service.fanOut.release(0, of: owner, withdrawing: writer.handle) }
+            merger.fail(
+                Problem(.namespaceUnavailable, "unavailable shards have used up the timeout"), from: shard)
+            return true
         case .request(let request, let shard):
             if let owner = limitedOwner,
                 !service.fanOut.acquire(for: writer.handle, of: owner, hasBegun: unsent == nil)
             {
                 deferred = step
+                hasWaited = true
                 return false
             }
             unsent = nil
@@ -94,8 +105,10 @@ final class MergedRequest: RelayedWork {
             }
             merger.receive(head: head, body: body, isLast: isLast, from: shard)
             unacknowledged[shard] += body.count
+            if head?.status ?? 0 >= 500 { hasUnavailableShard = true }
             if isLast { release(1) }
         case .failed(let problem):
+            hasUnavailableShard = true
             merger.fail(problem, from: shard)
             release(1)
         }
@@ -128,11 +141,11 @@ final class MergedRequest: RelayedWork {
     }
 
     func checkTimeouts() {
-        guard deferred != nil, let unsent, unsent.deadline <= service.now else { return }
+        guard deferred != nil, let unsent, deadline <= service.now else { return }
         end()
         let problem: Problem = Problem(
             .overloaded, "the request waited too long behind this client's other requests that span shards")
-        service.reject(unsent.request, problem, on: writer.handle)
+        service.reject(unsent, problem, on: writer.handle)
     }
     func clientClosed() { end() }
 

@@ -5,6 +5,7 @@ import HTTP
 import HTTPServer
 import JSON
 import NodeServices
+import NodeSettings
 import PeerAuthentication
 import PeerTransport
 import Primitives
@@ -35,7 +36,8 @@ final class RelayCall {
     private var handler: ((Event) -> Void)?
     /// Whether the response's head may wait for an event, and whether the call may last indefinitely.
     private let waits: Bool, isLongLived: Bool
-    private let startedAt: Instant, retryUntil: Instant, deadline: Instant
+    private let startedAt: Instant, deadline: Instant
+    private var retryUntil: Instant
     /// The current transfer. Between two rounds of attempts it has no node.
     private var number: UInt64 = 0
     private(set) var node: NodeID?
@@ -170,6 +172,10 @@ final class RelayCall {
         }
         if case .failure(let error)? = report.end, head != nil || !hasHead {
             if !error.reached, let node { client.recordConnectFailure(of: node) }
+            // This node is only busy, for example with TLS handshakes.
+            if !error.reached, node == client.memberList.localID, !waits {
+                retryUntil = startedAt + (deadline - startedAt - Self.grace)
+            }
             return fail(error.reason, mayHaveExecuted: error.reached, isRunning: false)
         }
         let isLast = if case .success? = report.end { true } else { false }

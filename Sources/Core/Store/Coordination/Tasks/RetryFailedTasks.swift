@@ -34,6 +34,7 @@ package struct RetryFailedTasks: TaskAction {
     package static let minLevel: FormatLevel = .taskControl
     /// The number of tasks that one command examines.
     static let pageSize: Int = 1_000
+    private static let maxDepth: Int = 16
 
     package var kind: String?
     /// The earliest time of failure, in milliseconds since 1970.
@@ -56,31 +57,39 @@ package struct RetryFailedTasks: TaskAction {
         var next: RetryCursor = cursor ?? RetryCursor(after: 0, before: state.coordination.nextNumber())
         let page: [TaskRecord] = Self.page(at: next, in: state.coordination)
         var count: Int = 0
-        var blocked: [TaskID] = []
+        var skipped: Int = 0
         for task in page {
-            if matches(task) {
+            // A second dependency may have failed after the task did, and then goes first.
+            var stack: [TaskID] = isSelected(task.id, before: next.before, in: state) ? [task.id] : []
+            while let id = stack.last {
+                guard count < Self.pageSize else {
+                    return .requeuedMany(count: count, skipped: skipped, next: next)
+                }
                 do throws(Rejection) {
-                    _ = try RetryTask(task.id).apply(in: &state, for: request)
+                    _ = try RetryTask(id).apply(in: &state, for: request)
+                    stack.removeLast()
                     count += 1
-                } catch .coordination(.task(.unmetDependency)) {
-                    blocked.append(task.id)
+                } catch .coordination(.task(.unmetDependency(_, let dependency, _))) {
+                    guard stack.count < Self.maxDepth, isSelected(dependency, before: next.before, in: state)
+                    else {
+                        skipped += 1
+                        break
+                    }
+                    stack.append(dependency)
                 } catch {
                     // A limit is reached. The next page reports it, if this one has changed something.
                     if count == 0 { throw error }
-                    return .requeuedMany(count: count, skipped: blocked.count, next: next)
+                    return .requeuedMany(count: count, skipped: skipped, next: next)
                 }
             }
             next.after = task.retryableEntry
         }
-        // Another dependency may have failed after the task did.
-        let unblocked: Int = blocked.count { (try? RetryTask($0).apply(in: &state, for: request)) != nil }
-        return .requeuedMany(
-            count: count + unblocked, skipped: blocked.count - unblocked,
-            next: page.count < Self.pageSize ? nil : next)
+        return .requeuedMany(count: count, skipped: skipped, next: page.count < Self.pageSize ? nil : next)
     }
 
-    private func matches(_ task: TaskRecord) -> Bool {
-        task.state == .failed && task.finishedAt?.milliseconds ?? 0 >= since
+    private func isSelected(_ id: TaskID, before end: UInt64, in state: Keyspace) -> Bool {
+        guard let task = state.coordination.task(id), task.retryableEntry < end else { return false }
+        return task.state == .failed && task.finishedAt?.milliseconds ?? 0 >= since
             && kind?.utf8.elementsEqual(task.kind.utf8) ?? true
     }
 

@@ -399,7 +399,9 @@ extension Coordination {
     @discardableResult mutating func endWorker(_ name: String, at time: WallTime) -> Int {
         guard let worker = worker(name) else { return 0 }
         remove(RowKey(.worker, name))
-        let claims = worker.isPassive ? [] : keys(RowKey(.workerClaim, name))
+        // A later registration of the name must not end a passive worker's claims either.
+        if worker.isPassive { for key in keys(RowKey(.workerClaim, name)) { remove(key) } }
+        let claims = keys(RowKey(.workerClaim, name))
         for key in claims {
             if isPlanted(.deadWorkerKeepsTasks) { break }
             guard var task = task(TaskID(key.lastNumber)), task.state == .claimed else { continue }

@@ -148,7 +148,7 @@ class Worker:
             body = result if isinstance(result, bytes) else to_json(result)
             if len(body) > _MAX_RESULT_BYTES:
                 raise ValueError(f"the result has {len(body)} bytes; the limit is {_MAX_RESULT_BYTES}")
-        except (Exception, asyncio.CancelledError) as error:
+        except (Exception, SystemExit, asyncio.CancelledError) as error:
             # Only a cancellation of the worker itself stops it, and the handler may have converted that.
             if _is_cancelling():
                 raise asyncio.CancelledError from error
