@@ -29,7 +29,14 @@ tls: {secretName: "123"}
 auth: {secretName: "true"}
 backup: {claimName: backups, keep: 100000}
 restore: {claimName: old, args: ["a $(PARLEY_NAME): b.parley"]}
-etcd: {enabled: true}
+hosts: 2
+etcd: {enabled: true, namespaces: {k8s: 2380}}
+consul: {enabled: true, namespaces: {team: 8501}, datacenter: "1"}
+dns: {enabled: true, domains: [consul, parley], publish: ["*"], clusterIP: 198.51.100.53}
+zoneFrom: topologyLabel
+serviceAccount: {create: true, annotations: {role: backup}}
+podLabels: {team: "1"}
+topologySpreadConstraints: [{maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule}]
 networkPolicy: {clients: [{namespaceSelector: {matchLabels: {team: a}}}]}
 serviceMonitor: {enabled: true, labels: {release: prometheus}, clientSecretName: prometheus}
 extraEnv: [{name: PARLEY_LOG_FORMAT, value: json}]
@@ -66,6 +73,40 @@ same "the NetworkPolicy admits the nodes and both hooks" "true true true" \
 same "both hooks have their annotations" "false false" "$(field Job .spec.template.metadata.annotations.inject | xargs)"
 same "only the pre-upgrade hook starts without the two Secrets" "parley-scale-down parley-scale-down" \
     "$(jq 'select(.spec.template.spec.volumes[]?.secret.optional) | .metadata.name' "$WORK/objects.json" | xargs)"
+pod() { field StatefulSet ".spec.template.spec | $1"; }
+same "the nodes listen on all ports" ":7070 :2379,k8s=:2380 :8500,team=:8501 :8600" \
+    "$(pod '.containers[0].env[] | select(.name | startswith("PARLEY_LISTEN")) | .value' | xargs)"
+same "each port has a Service" "$(pod '.containers[0].ports[].name' | sort -u)" "$(field Service '.spec.ports[].targetPort' | sort -u)"
+same "and admits clients" "[2379,2380,7070,8500,8501,8600,8600]" "$(field NetworkPolicy '[.spec.ingress[1].ports[].port] | sort')"
+same "DNS stays reachable without a quorum" true "$(field Service 'select(.metadata.name == "parley-dns").spec.publishNotReadyAddresses')"
+same "hosts are pods, but no founders" "11 9" \
+    "$(field StatefulSet .spec.replicas) $(field ConfigMap '.data.PARLEY_CLUSTER | split(",") | length')"
+same "the spread selects the nodes" "$(field StatefulSet .spec.selector)" "$(pod '.topologySpreadConstraints[0].labelSelector')"
+same "the nodes use the new account" "parley parley" "$(field ServiceAccount .metadata.name) $(pod .serviceAccountName)"
+same "the pre-upgrade hook does not need it" "parley null" "$(field Job .spec.template.spec.serviceAccountName | xargs)"
+same "all pods have the labels" "1 1 1" "$(jq '.spec.template.metadata.labels.team // empty' "$WORK/objects.json" | xargs)"
+digest=sha256:$(printf '0%.0s' {1..64})
+check "a digest, an existing account and zones by machine are valid" \
+    is_valid --set "image.digest=$digest,serviceAccount.name=own,zoneFrom=nodeName"
+same "and apply" "parley@$digest own spec.nodeName" "$(pod '.containers[0].image, .serviceAccountName,
+    (.containers[0].env[] | select(.name == "PARLEY_ZONE").valueFrom.fieldRef.fieldPath)' | xargs)"
+check "the values of an older release are enough" \
+    is_valid --set hosts=null,consul=null,dns=null,serviceAccount=null,podLabels=null,image.digest=null,fullnameOverride=null
+
+mkdir -p "$WORK/parent/charts"
+cp -r "$CHART" "$WORK/parent/charts/parley"
+cat >"$WORK/parent/Chart.yaml" <<'END'
+apiVersion: v2
+name: parent
+version: 1.0.0
+dependencies:
+  - {name: parley, version: "*", condition: parley.enabled}
+  - {name: parley, version: "*", alias: locks}
+END
+CHART=$WORK/parent RELEASE=shop check "a parent chart can include it twice" \
+    is_valid --set global.team=a,parley.enabled=true,locks.fullnameOverride=locks
+same "as two clusters" "locks shop" "$(field StatefulSet '.spec.selector.matchLabels["app.kubernetes.io/instance"]' | sort | xargs)"
+
 check "an empty list of clients is valid" is_valid --set-json 'networkPolicy.clients=[]'
 same "and leaves only the rule for peers" 1 "$(field NetworkPolicy '.spec.ingress | length')"
 check "one claim can serve backups and a restore" is_valid --set 'backup.claimName=a,restore.claimName=a,restore.args={b}'
@@ -78,6 +119,16 @@ while read -r values message; do
 done <<'END'
 replicas=0 replicas
 replicas=three replicas
+hosts=-1 hosts
+image.digest=latest digest
+zoneFrom=rack zoneFrom
+etcd.namespaces.K8S=2380 K8S
+etcd.namespaces.a=80 minimum
+etcd.namespaces.a=7070 used twice
+etcd.namespaces.a=8500,consul.enabled=true used twice
+consul.datacenter=DC datacenter
+podLabels.app\.kubernetes\.io/name=a must not set
+serviceAccount.annotations.a=b needs serviceAccount.create
 replicaCount=5 replicaCount
 minReadySeconds=-1 minReadySeconds
 hookPodAnnotations.inject=false hookPodAnnotations

@@ -2,11 +2,18 @@
 
 # The number of voters. Change it with `helm upgrade`, which removes surplus members before their pods stop.
 replicas: 3
+# Further pods, which hold replicas of namespaces but do not vote in the namespace `default`.
+hosts: 0
+
+# Replaces the name of the objects, for example in a subchart. Fixed after installation.
+fullnameOverride: ""
 
 image:
   repository: parley
   # Defaults to the chart's appVersion.
   tag: ""
+  # Such as sha256:0123…; replaces the tag.
+  digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -53,6 +60,35 @@ restore:
 etcd:
   # Also serves the etcd API, on port 2379.
   enabled: false
+  # Further ports, by the Parley namespace that they serve, such as {k8s: 2380}.
+  namespaces: {}
+
+consul:
+  # Also serves the Consul API, on port 8500.
+  enabled: false
+  namespaces: {}
+  # Empty for dc1.
+  datacenter: ""
+
+dns:
+  # Also serves DNS, on port 53 of the Service NAME-dns.
+  enabled: false
+  # As --dns-domain and --dns-publish.
+  domains: []
+  publish: []
+  # A fixed address for that Service, to which the cluster's DNS can forward.
+  clusterIP: ""
+
+# The source of each node's --zone: `nodeName`, or `topologyLabel` for the pod's label topology.kubernetes.io/zone.
+# Kubernetes sets that label with the feature PodTopologyLabelsAdmission. A zone has at most 63 characters.
+zoneFrom: ""
+
+# Parley does not call the Kubernetes API, so the account's token is not mounted.
+serviceAccount:
+  create: false
+  # An existing account, or the name of the new one.
+  name: ""
+  annotations: {}
 
 networkPolicy:
   enabled: true
@@ -81,6 +117,8 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
+# Also for the pods of the chart's Jobs.
+podLabels: {}
 podAnnotations: {}
 # For the pods of the chart's Jobs, such as {linkerd.io/inject: disabled}. An injected sidecar can keep a Job from finishing.
 hookPodAnnotations: {}
@@ -96,3 +134,5 @@ nodeSelector: {}
 tolerations: []
 # Replaces the default, which prefers a different machine and zone for each pod.
 affinity: {}
+# A constraint without a labelSelector applies to this release's nodes.
+topologySpreadConstraints: []

@@ -3,11 +3,22 @@
 
 max_replicas=9 # as in values.schema.json
 
-# PARLEY_JOIN lists the pods before this upgrade, including pending ones. DNS finds pods that the ConfigMap omits.
+# The ConfigMap describes the pods before this upgrade, including pending ones.
+IFS=, read -ra previous <<<"${PARLEY_JOIN:-}"
+old_voters=${#previous[@]}
+old_pods=${POD_COUNT:-$old_voters}
+
+for ((pod = 0; pod < old_pods && pod < REPLICAS; pod++)); do
+    if (((pod < old_voters) != (pod < VOTERS))); then
+        echo "$STATEFUL_SET-$pod cannot change between voter and host: change replicas while hosts is 0" >&2
+        exit 1
+    fi
+done
+
+# DNS finds pods that the ConfigMap omits.
 is_decrease() {
-    local previous ordinal
-    IFS=, read -ra previous <<<"${PARLEY_JOIN:-}"
-    ((${#previous[@]} <= REPLICAS)) || return 0
+    local ordinal
+    ((old_pods <= REPLICAS)) || return 0
     for ((ordinal = REPLICAS; ordinal < max_replicas; ordinal++)); do
         if getent hosts "$STATEFUL_SET-$ordinal.$PEER_DOMAIN" >/dev/null; then return 0; fi
     done

@@ -32,6 +32,13 @@ local_history_id() {
     wait "$node"
 }
 
+# PARLEY_CLUSTER lists the voters. A new host has nothing to do until they serve, and needs them to log in.
+if [[ ,$PARLEY_CLUSTER != *",$PARLEY_NAME="* ]] && ((${PARLEY_NAME##*-} < ${POD_COUNT:-0})); then
+    export PARLEY_AS=host
+    unset RESTORE_DIR
+    has_data || is_serving 20 || true
+fi
+
 if is_serving 2; then
     log_in 5s || echo "cannot log in as root: starting without a token, which only a new member needs" >&2
     # Volumes outlive a scale-down, but a removed member can join again only with an empty directory.

@@ -1,11 +1,11 @@
 {{- define "parley.name" -}}
-{{ contains "parley" .Release.Name | ternary .Release.Name (print .Release.Name "-parley") }}
+{{ .Values.fullnameOverride | default (contains "parley" .Release.Name | ternary .Release.Name (print .Release.Name "-parley")) }}
 {{- end }}
 
 {{/* Selects the nodes and the pods of the hooks. */}}
 {{- define "parley.releaseSelector" -}}
 app.kubernetes.io/name: parley
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/instance: {{ .Values.fullnameOverride | default .Release.Name | quote }}
 {{- end }}
 
 {{- define "parley.serverSelector" -}}
@@ -17,6 +17,29 @@ app.kubernetes.io/component: server
 {{ include "parley.releaseSelector" . }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
+{{- end }}
+
+{{- define "parley.podCount" -}}
+{{ add .Values.replicas (.Values.hosts | default 0) }}
+{{- end }}
+
+{{/* Empty for the default account. With --reuse-values, the values that an older chart lacked are missing. */}}
+{{- define "parley.serviceAccount" -}}
+{{- with .Values.serviceAccount }}{{ .name | default (.create | default false | ternary (include "parley.name" $) "") }}{{ end }}
+{{- end }}
+
+{{/* The etcd and Consul ports, as a YAML list. */}}
+{{- define "parley.apiPorts" -}}
+{{- range $api, $default := dict "etcd" 2379 "consul" 8500 }}
+{{- with get $.Values $api }}
+{{- if .enabled }}
+- {api: {{ $api }}, name: {{ $api }}, port: {{ $default }}, listen: ":{{ $default }}"}
+{{- end }}
+{{- range $namespace, $port := .namespaces }}
+- {api: {{ $api }}, name: {{ $api }}-{{ $port }}, port: {{ $port }}, listen: "{{ $namespace }}=:{{ $port }}"}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "parley.scheme" -}}
@@ -36,7 +59,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{ include "parley.scheme" (first .) }}://{{ last . }}.{{ include "parley.peerDomain" (first .) }}:7070
 {{- end }}
 
-{{/* NAME=URL of every pod, as --cluster takes them. */}}
+{{/* NAME=URL of every voter, as --cluster takes them. */}}
 {{- define "parley.members" -}}
 {{- range $ordinal := until (int .Values.replicas) }}
 {{- $pod := printf "%s-%d" (include "parley.name" $) $ordinal }}

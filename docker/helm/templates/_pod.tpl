@@ -19,7 +19,8 @@ release's ConfigMaps are updated. Kubernetes turns $$ back into $.
 {{- $root := first . }}
 {{- $image := $root.Values.image }}
 {{- $script := print ($root.Files.Get "scripts/common.sh") "\n" ($root.Files.Get (printf "scripts/%s.sh" (last .))) -}}
-image: {{ printf "%s:%s" $image.repository ($image.tag | default $root.Chart.AppVersion) | quote }}
+{{- $version := empty $image.digest | ternary (print ":" ($image.tag | default $root.Chart.AppVersion)) (print "@" $image.digest) -}}
+image: {{ print $image.repository $version | quote }}
 imagePullPolicy: {{ $image.pullPolicy }}
 command:
   - bash

@@ -1,4 +1,4 @@
-# Outside the pod template, so that scaling restarts no pod. Listing every pod means that a new cluster bootstraps
+# Outside the pod template, so that scaling restarts no pod. Listing every voter means that a new cluster bootstraps
 # only if all volumes are empty.
 apiVersion: v1
 kind: ConfigMap
@@ -7,5 +7,6 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "parley.labels" . | nindent 4 }}
 data:
+  POD_COUNT: {{ include "parley.podCount" . | quote }}
   PARLEY_CLUSTER: {{ include "parley.members" . | quote }}
   PARLEY_JOIN: {{ include "parley.endpoints" . | quote }}

@@ -21,11 +21,20 @@ spec:
     metadata:
       labels: {{- include "parley.releaseSelector" $ | nindent 8 }}
         app.kubernetes.io/component: {{ $script }}
+        {{- with $.Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- with $.Values.hookPodAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       {{- include "parley.podSettings" $ | nindent 6 }}
+      {{- /* A pre-upgrade hook may run before the chart has created its account. */}}
+      {{- if not (and ($.Values.serviceAccount).create (eq $script "scale-down")) }}
+      {{- with include "parley.serviceAccount" $ }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      {{- end }}
       restartPolicy: Never
       containers:
         - name: {{ $script }}
@@ -39,7 +48,8 @@ spec:
             - {name: PARLEY_TIMEOUT, value: 30s}
             - {name: STATEFUL_SET, value: {{ include "parley.name" $ }}}
             - {name: PEER_DOMAIN, value: {{ include "parley.peerDomain" $ }}}
-            - {name: REPLICAS, value: {{ $.Values.replicas | quote }}}
+            - {name: REPLICAS, value: {{ include "parley.podCount" $ | quote }}}
+            - {name: VOTERS, value: {{ $.Values.replicas | quote }}}
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 128Mi}

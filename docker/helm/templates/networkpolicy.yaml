@@ -21,8 +21,12 @@ spec:
     - from: {{- toYaml . | nindent 8 }}
       ports:
         - {port: 7070, protocol: TCP}
-        {{- if $.Values.etcd.enabled }}
-        - {port: 2379, protocol: TCP}
+        {{- range include "parley.apiPorts" $ | fromYamlArray }}
+        - {port: {{ .port }}, protocol: TCP}
+        {{- end }}
+        {{- if ($.Values.dns).enabled }}
+        - {port: 8600, protocol: TCP}
+        - {port: 8600, protocol: UDP}
         {{- end }}
     {{- end }}
 {{- end }}

@@ -8,8 +8,8 @@ spec:
   selector: {{- include "parley.serverSelector" . | nindent 4 }}
   ports:
     - {name: api, port: 7070, targetPort: api}
-    {{- if .Values.etcd.enabled }}
-    - {name: etcd, port: 2379, targetPort: etcd}
+    {{- range include "parley.apiPorts" $ | fromYamlArray }}
+    - {name: {{ .name }}, port: {{ .port }}, targetPort: {{ .name }}}
     {{- end }}
 ---
 apiVersion: v1
@@ -27,3 +27,22 @@ spec:
   ports:
     - {name: api, port: 7070, targetPort: api}
     - {name: gossip, port: 7070, targetPort: gossip, protocol: UDP}
+{{- if (.Values.dns).enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "parley.name" . }}-dns
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "parley.labels" . | nindent 4 }}
+spec:
+  {{- with .Values.dns.clusterIP }}
+  clusterIP: {{ quote . }}
+  {{- end }}
+  # Without a quorum no pod is ready, but each still answers with the last known instances.
+  publishNotReadyAddresses: true
+  selector: {{- include "parley.serverSelector" . | nindent 4 }}
+  ports:
+    - {name: dns, port: 53, targetPort: dns, protocol: UDP}
+    - {name: dns-tcp, port: 53, targetPort: dns-tcp}
+{{- end }}

@@ -8,7 +8,8 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "parley.labels" . | nindent 4 }}
 spec:
-  replicas: {{ .Values.replicas }}
+  # Voters and hosts share the StatefulSet, so that a rolling update stops one node at a time.
+  replicas: {{ include "parley.podCount" . }}
   minReadySeconds: {{ .Values.minReadySeconds }}
   serviceName: {{ include "parley.name" . }}-peers
   # No pod is ready without a quorum, so pods cannot wait for each other.
@@ -18,11 +19,27 @@ spec:
   template:
     metadata:
       labels: {{- include "parley.serverSelector" . | nindent 8 }}
+        {{- with $.Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       {{- include "parley.podSettings" . | nindent 6 }}
+      {{- with include "parley.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- range . }}
+        - {{- toYaml . | nindent 10 }}
+          {{- if not (hasKey . "labelSelector") }}
+          labelSelector:
+            matchLabels: {{- include "parley.serverSelector" $ | nindent 14 }}
+          {{- end }}
+        {{- end }}
+      {{- end }}
       affinity:
         {{- with .Values.affinity }}
         {{- toYaml . | nindent 8 }}
@@ -66,8 +83,32 @@ spec:
             {{- if .Values.auth.secretName }}
             - {name: PARLEY_TOKEN_FILE, value: /var/lib/parley/data/recovery-token}
             {{- end }}
-            {{- if .Values.etcd.enabled }}
-            - {name: PARLEY_LISTEN_ETCD, value: ":2379"}
+            {{- range $api := list "etcd" "consul" }}
+            {{- $addresses := list }}
+            {{- range include "parley.apiPorts" $ | fromYamlArray }}
+            {{- if eq .api $api }}{{ $addresses = append $addresses .listen }}{{ end }}
+            {{- end }}
+            {{- with $addresses }}
+            - {name: PARLEY_LISTEN_{{ upper $api }}, value: {{ join "," . | quote }}}
+            {{- end }}
+            {{- end }}
+            {{- with (.Values.consul).datacenter }}
+            - {name: PARLEY_CONSUL_DATACENTER, value: {{ quote . }}}
+            {{- end }}
+            {{- if (.Values.dns).enabled }}
+            - {name: PARLEY_LISTEN_DNS, value: ":8600"}
+            {{- with .Values.dns.domains }}
+            - {name: PARLEY_DNS_DOMAIN, value: {{ join "," . | quote }}}
+            {{- end }}
+            {{- with .Values.dns.publish }}
+            - {name: PARLEY_DNS_PUBLISH, value: {{ join "," . | quote }}}
+            {{- end }}
+            {{- end }}
+            {{- with .Values.zoneFrom }}
+            - name: PARLEY_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: {{ eq . "nodeName" | ternary "spec.nodeName" "metadata.labels['topology.kubernetes.io/zone']" }}
             {{- end }}
             {{- if or .Values.backup.url .Values.backup.claimName }}
             - {name: PARLEY_BACKUP_TO, value: {{ .Values.backup.url | default "/mnt/backups" | quote }}}
@@ -83,8 +124,12 @@ spec:
           ports:
             - {name: api, containerPort: 7070}
             - {name: gossip, containerPort: 7070, protocol: UDP}
-            {{- if .Values.etcd.enabled }}
-            - {name: etcd, containerPort: 2379}
+            {{- range include "parley.apiPorts" $ | fromYamlArray }}
+            - {name: {{ .name }}, containerPort: {{ .port }}}
+            {{- end }}
+            {{- if (.Values.dns).enabled }}
+            - {name: dns, containerPort: 8600, protocol: UDP}
+            - {name: dns-tcp, containerPort: 8600}
             {{- end }}
           # Not /startupz: it needs a leader, so it would restart pods during a loss of quorum.
           startupProbe:

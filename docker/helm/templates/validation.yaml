@@ -1,7 +1,7 @@
 {{- /* Rules that values.schema.json cannot express with a clear message. */}}
 {{- $name := include "parley.name" . }}
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,50}$" $name) }}
-{{- fail (printf "choose another release name: %q must start with a letter, and have no dots and at most 51 characters" $name) }}
+{{- fail (printf "choose another release name or fullnameOverride: %q must start with a letter, and have no dots and at most 51 characters" $name) }}
 {{- end }}
 {{- if and .Values.backup.url .Values.backup.claimName }}
 {{- fail "set either backup.url or backup.claimName, not both" }}
@@ -19,6 +19,21 @@
 {{- if not (or .Values.auth.secretName .Values.serviceMonitor.clientSecretName) }}
 {{- fail "with TLS but without authentication, Prometheus needs a certificate: set serviceMonitor.clientSecretName" }}
 {{- end }}
+{{- end }}
+{{- $ports := (.Values.dns).enabled | default false | ternary (list 7070 8600) (list 7070) }}
+{{- range include "parley.apiPorts" $ | fromYamlArray }}
+{{- if has (int .port) $ports }}
+{{- fail (printf "port %v is used twice: check etcd.namespaces and consul.namespaces" .port) }}
+{{- end }}
+{{- $ports = append $ports (int .port) }}
+{{- end }}
+{{- range $label, $_ := include "parley.serverSelector" . | fromYaml }}
+{{- if hasKey ($.Values.podLabels | default dict) $label }}
+{{- fail (printf "podLabels must not set %s, by which the chart selects its pods" $label) }}
+{{- end }}
+{{- end }}
+{{- if and (.Values.serviceAccount).annotations (not (.Values.serviceAccount).create) }}
+{{- fail "serviceAccount.annotations needs serviceAccount.create" }}
 {{- end }}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members") }}
 {{- $old := splitList "," .data.PARLEY_JOIN | first }}
