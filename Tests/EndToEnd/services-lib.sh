@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Helpers for the tests of the service registry. Requests go to the base URL in AT, with the token in TOKEN if it is set.
 # shellcheck source=Tests/EndToEnd/lib.sh
-. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+declare -F start >/dev/null || . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 AT=$(url 1)
 TARGET=127.0.0.1:$((PORT + 8))
 

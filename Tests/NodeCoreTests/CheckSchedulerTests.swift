@@ -22,9 +22,9 @@ import Testing
             [check], of: InstanceKey(service: "s", id: id), at: time(seconds), isInherited: isInherited)
     }
 
-    private mutating func verdicts(at seconds: Int, probing result: HealthStatus? = nil) -> [String] {
-        for check in scheduler.advance(to: time(seconds)) {
-            scheduler.recordProbe(check.version, result, output: "")
+    private mutating func verdicts(at seconds: Int, probing result: ProbeResult.Kind = .aborted) -> [String] {
+        for due in scheduler.advance(to: time(seconds)) {
+            scheduler.recordProbe(due.check.version, ProbeResult(result, ""))
         }
         return scheduler.takeVerdicts(limit: 10).map { $0.status?.word ?? "remove" }
     }
@@ -44,7 +44,7 @@ import Testing
         track(1, .tcp, .passing)
         for seconds in stride(from: 0, to: 100, by: 10) {
             let due = scheduler.advance(to: time(seconds))
-            scheduler.recordBlockedProbe(1, output: "blocked")
+            scheduler.recordProbe(1, .blocked)
             #expect(due.count == 1 && !scheduler.hasVerdicts)
         }
     }
@@ -57,7 +57,7 @@ import Testing
 
     @Test mutating func `only failures in a row reach the threshold`() {
         track(1, .http, .passing)
-        for (round, result) in [HealthStatus.critical, .passing, .critical, nil].enumerated() {
+        for (round, result) in [ProbeResult.Kind.critical, .passing, .critical, .aborted].enumerated() {
             #expect(verdicts(at: 10 * round, probing: result) == [])
         }
         #expect(verdicts(at: 40, probing: .critical) == ["critical"])
@@ -78,6 +78,13 @@ import Testing
         #expect(verdicts(at: 50) == ["remove"])
     }
 
+    @Test mutating func `a probed instance is removed only after a confirmed failure`() {
+        track(1, .tcp, .critical)
+        #expect(verdicts(at: 30, probing: .aborted) == [])
+        #expect(verdicts(at: 40, probing: .unreachable) == [])
+        #expect(verdicts(at: 50, probing: .critical) == ["remove"])
+    }
+
     @Test mutating func `a repeated registration keeps the count of probes`() {
         track(1, .http, .passing)
         #expect(verdicts(at: 0, probing: .critical) == [])
@@ -90,7 +97,7 @@ import Testing
         #expect(scheduler.advance(to: time(0)).count == 2)
         #expect(scheduler.deadline == time(30) && scheduler.oldestProbe == time(0))
         track(9, .tcp, .passing, at: 1)
-        #expect(scheduler.advance(to: time(1)).map(\.version) == [9])
+        #expect(scheduler.advance(to: time(1)).map(\.check.version) == [9])
     }
 
     @Test mutating func `timers survive the cleanup of replaced checks`() {

@@ -147,7 +147,7 @@ private func registration(
 
     @Test mutating func `invalid registrations change nothing`() {
         let invalid = [
-            registration("a.b"), registration("-a"), registration("web", "a\0b"),
+            registration("a..b"), registration("-a"), registration("web", "a\0b"),
             registration { $0.address = "host:80" }, registration { $0.tags = ["a\0"] },
             registration { $0.checks += $0.checks }, registration { $0.checks[0].definition.interval = 0 },
             registration { $0.checks[0].definition.headers = [NamedValue("A", "b\r\nC: d")] },
@@ -165,6 +165,7 @@ private func registration(
             (.tcp, "[::1]:80", "::1"),
             (.http, "ftp://a", nil), (.http, "http://u@a", nil), (.http, "http://a/ b", nil),
             (.http, "http://", nil), (.tcp, "a", nil), (.tcp, "a:0", nil), (.tcp, "a:80/x", nil),
+            (.grpc, "a:80/x.Y", "a"), (.grpc, "a/x", nil), (.grpc, "a:80?x", nil), (.http, "http://a:", nil),
         ]
         for (kind, target, host) in cases {
             let check = CheckDefinition { ($0.kind, $0.target) = (kind, target) }

@@ -245,7 +245,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "NodeServices": [
         "Glibc": ["AuditFile.swift"],
         "Synchronization": ["AuditFile.swift", "ConnectionAdmission.swift", "InjectedDiskDelay.swift"],
-        "Curl": ["ProbeThread.swift", "SharedServices.swift"],
+        "Curl": ["ProbeProtocols.swift", "ProbeThread.swift", "SharedServices.swift"],
     ],
     "ReplicaRuntime": ["Synchronization": ["DigestJob.swift"]],
     "NodeRuntime": ["Curl": ["RunNode.swift"]],

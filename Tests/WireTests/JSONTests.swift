@@ -24,7 +24,7 @@ struct JSONViewTests {
     {
         let batch = envelope([sample.message])
         switch sample.message {
-        case .inbox, .forwardRejected, .digest, .quiesce, .wake, .checkHeartbeats:
+        case .inbox, .forwardRejected, .digest, .quiesce, .wake, .checkHeartbeats, .probe:
             let error = #expect(throws: WireError.self) { try Envelope(json: text(batch)) }
             #expect(error?.description.contains("not accepted as JSON") == true)
         case .consensus, .forward, .transfer: #expect(try Envelope(json: text(batch)) == batch)

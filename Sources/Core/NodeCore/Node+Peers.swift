@@ -76,6 +76,8 @@ extension Node {
                 receiveQuiesce(from: envelope.from, now, wall)
             } else if case .checkHeartbeats(let versions) = message {
                 receiveCheckHeartbeats(versions)
+            } else if case .probe(let bytes) = message {
+                receiveProbeMessage(bytes, from: envelope.from)
             } else {
                 step(.received(message, from: envelope.from), now, wall)
             }

@@ -58,7 +58,8 @@ extension Node {
                 case .heartbeat: if !envelope.messages.contains(.quiesce) { replica.wake(at: now) }
                 default: wake(at: now, wall: wall)
                 }
-            case .forward, .forwardRejected, .transfer, .inbox, .checkHeartbeats: wake(at: now, wall: wall)
+            case .forward, .forwardRejected, .transfer, .inbox, .checkHeartbeats, .probe:
+                wake(at: now, wall: wall)
             }
         }
     }

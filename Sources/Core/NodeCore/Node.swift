@@ -49,6 +49,8 @@ public struct Node: Sendable {
     var activity = Activity()
     /// The versions of the TTL checks whose heartbeats this leader has received but not handled.
     var checkHeartbeats: [UInt64] = []
+    /// The requests for probes, and the results, that this node has received but not handled.
+    var probeMessages: [(message: ProbeMessage, sender: NodeID)] = []
 
     /// Tracks the peers whose data comes from a different bootstrap or restore.
     var historyGuard = HistoryGuard()
@@ -177,6 +179,9 @@ public struct Node: Sendable {
         let dropped = links[index].enqueue(message, at: now)
         if !dropped.isEmpty { step(.undelivered(dropped), now, wall) }
     }
+
+    /// Writes the commit index to disk at the end of this turn.
+    package mutating func persistCommit() { replica.persistCommit() }
 
     /// Returns the index of a peer's link in ``links``, or nil.
     public func linkIndex(_ peer: NodeID) -> Int? { links.firstIndex { $0.id == peer } }

@@ -61,6 +61,16 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let namespaceLimits = FormatLevel(4)
     /// Adds time limits to tasks, a longer retention and bulk retry of failed tasks, and paused schedules.
     public static let taskControl = FormatLevel(4)
+    /// Adds the renewal of login tokens.
+    public static let tokenRenewal: FormatLevel = FormatLevel(4)
+    /// Adds etcd transactions with more than 1,024 operations.
+    public static let largeTransactions: FormatLevel = FormatLevel(4)
+    /// Adds probes by followers, gRPC checks, and the bodies, redirects and TLS options of checks.
+    public static let extendedProbes: FormatLevel = FormatLevel(4)
+    /// Adds the identity and health of hosts to the registry, tagged addresses, and names with punctuation.
+    public static let serviceHosts: FormatLevel = FormatLevel(4)
+    /// Adds a summary of the deletions that have left the revision history.
+    public static let compactedDeletions: FormatLevel = FormatLevel(4)
     /// The highest level that this build reads.
     public static let newest = FormatLevel(4)
 

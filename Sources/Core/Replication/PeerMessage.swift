@@ -22,6 +22,8 @@ public enum PeerMessage: Sendable, Equatable {
     case wake
     /// Tells the leader that the TTL checks with these versions got a heartbeat.
     case checkHeartbeats([UInt64])
+    /// An encoded request of the leader to probe a health check's target, or the result.
+    case probe([UInt8])
 }
 
 /// Client writes forwarded to the leader by the node that received them.

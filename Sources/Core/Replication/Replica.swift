@@ -376,9 +376,12 @@ public struct Replica: Sendable {
             stepRaft(.transferLeadership(to: target), at: now, into: &effects)
         case .inbox(let note):
             effects.append(.deliver(note))
-        case .digest, .quiesce, .wake, .checkHeartbeats: break  // `Node` handles these itself.
+        case .digest, .quiesce, .wake, .checkHeartbeats, .probe: break  // `Node` handles these itself.
         }
     }
+
+    /// Makes the next flush write the commit index.
+    package mutating func persistCommit() { raft.persistCommit() }
 
     /// Converts Raft's effects into the replica's.
     private mutating func performRaftEffects(at now: Instant, into effects: inout [ReplicaEffect]) {

@@ -84,6 +84,7 @@ extension PeerMessage {
             .object([.init("type", .string("transfer")), .init("target", target?.json ?? .null)])
         case .quiesce: .object([.init("type", .string("quiesce"))])
         case .wake: .object([.init("type", .string("wake"))])
+        case .probe: .object([.init("type", .string("probe"))])
         case .checkHeartbeats(let versions):
             .object([
                 .init("type", .string("check_heartbeats")), .init("count", .integer(Int64(versions.count))),

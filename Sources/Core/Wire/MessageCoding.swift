@@ -24,6 +24,7 @@ private enum Tag: UInt8 {
     case quiesce = 111
     case wake = 112
     case checkHeartbeats = 113
+    case probe = 114
 }
 
 extension PeerMessage {
@@ -42,6 +43,7 @@ extension PeerMessage {
         case .transfer, .quiesce, .wake: return 16
         case .digest: return 128
         case .checkHeartbeats(let versions): return 16 + 10 * versions.count
+        case .probe(let bytes): return 16 + bytes.count
         }
     }
 
@@ -74,6 +76,9 @@ extension PeerMessage {
             writer.byte(Tag.checkHeartbeats.rawValue)
             writer.varint(UInt64(versions.count))
             for version in versions { writer.varint(version) }
+        case .probe(let bytes):
+            writer.byte(Tag.probe.rawValue)
+            writer.sized(bytes)
         case .digest(let message):
             writer.byte(Tag.digest.rawValue)
             message.encode(into: &writer)
@@ -179,6 +184,7 @@ extension PeerMessage {
             var versions: [UInt64] = []
             for _ in 0..<(try reader.varint()) { versions.append(try reader.varint()) }
             self = .checkHeartbeats(versions)
+        case .probe: self = .probe([UInt8](try reader.sized()))
         case .digest: self = .digest(try DigestMessage(from: &reader))
         case .inbox, .tracedInbox:
             self = .inbox(
@@ -229,7 +235,7 @@ extension PeerMessage {
             let token = try reader.varint()
             return .readIndexResponse(token: token, index: try reader.bool() ? try reader.counter() : nil)
         case .forward, .forwardRejected, .inbox, .transfer, .tracedForward, .tracedInbox, .digest, .quiesce,
-            .wake, .checkHeartbeats:
+            .wake, .checkHeartbeats, .probe:
             throw .malformed
         }
     }

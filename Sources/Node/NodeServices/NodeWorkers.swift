@@ -56,7 +56,8 @@ package final class NodeWorkers {
         downloads = try WorkerPool(named: "backup reads", maxThreads: Threads.downloads, priority: .low)
         maintenance = try WorkerPool(named: "maintenance", maxThreads: Threads.maintenance)
         uploads = try WorkerPool(named: "backup copy", maxThreads: uploadThreads, priority: .low)
-        probes = ProbeService(networks: configuration.checkNetworks)
+        probes = ProbeService(
+            networks: configuration.checkNetworks, authorities: configuration.checkAuthorities)
     }
 }
 

@@ -1,7 +1,7 @@
 import Platform
 package import Store
 
-/// The networks to which HTTP and TCP checks may connect.
+/// The networks to which health checks may connect.
 public struct CheckNetworks: Sendable {
     private var networks: [IPNetwork] = []
 
@@ -29,7 +29,8 @@ public struct CheckNetworks: Sendable {
             (action as? RegisterInstance)?.instance.checks ?? (action as? PutCheck).map { [$0.check] }
         for check in checks ?? [] where check.definition.isActive {
             if isEmpty {
-                return "HTTP and TCP checks are disabled on \(node): start the nodes with --check-networks"
+                return "HTTP, TCP and gRPC checks are disabled on \(node): "
+                    + "start the nodes with --check-networks"
             }
             if let host = CheckTarget.host(of: check.definition), parseIPAddress(host).map(allows) == false {
                 return "checks may not connect to \(host), which is not in --check-networks on \(node)"

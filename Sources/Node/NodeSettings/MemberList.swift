@@ -23,6 +23,13 @@ package import WAL
 
         /// The URL at which clients reach the member.
         package var clientURL: String { advertisedURL ?? url }
+
+        /// The hosts in the peer URL and the client URL.
+        package var hosts: [String] {
+            [url, clientURL].compactMap { url in
+                url.split(separator: "/").dropFirst().first.flatMap { SocketAddress.split(String($0))?.host }
+            }
+        }
     }
 
     /// The members, sorted by ID.

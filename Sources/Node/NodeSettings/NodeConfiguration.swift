@@ -54,8 +54,11 @@ public struct NodeConfiguration: Sendable {
     public var consulPorts: [APIPort] = []
     /// The datacenter that the Consul API reports.
     public var consulDatacenter = "dc1"
+    /// The proxies that may name the clients of the Consul ports.
+    public var consulProxies: TrustedProxies = TrustedProxies()
     /// The ports that serve the etcd API.
     public var etcdPorts: [APIPort] = []
+    package var etcdOptions: EtcdOptions = EtcdOptions()
     /// The port that serves DNS, if there is one.
     public var dnsPort: DNSPort?
     /// The accepted `Host` values; empty to accept all.
@@ -64,6 +67,8 @@ public struct NodeConfiguration: Sendable {
     public var corsOrigins: [String] = []
     /// The networks to which health checks may connect.
     public var checkNetworks = CheckNetworks()
+    /// A PEM file with the authorities that health checks trust besides the system's.
+    public var checkAuthorities: String?
     /// Whether fault injection is enabled.
     public var enablesFaults = false
     /// The highest format level (the version of the disk and peer formats) that this node lets the cluster

@@ -84,8 +84,12 @@ struct HeaderList: ~Copyable {
     /// libcurl's `Expect` header, unless `isSigned` is set: libcurl would include that line in the AWS
     /// signature.
     init(_ lines: [String], isSigned: Bool = false) {
+        self.init(verbatim: (isSigned ? [] : ["Expect:"]) + lines)
+    }
+
+    init(verbatim lines: [String]) {
         var list: UnsafeMutablePointer<curl_slist>?
-        for line in (isSigned ? [] : ["Expect:"]) + lines {
+        for line in lines {
             precondition(
                 !line.utf8.contains { $0 < 0x20 && $0 != 0x09 || $0 == 0x7f },
                 "a header contains a control character")

@@ -5,10 +5,12 @@ package struct Probe: Sendable {
     package enum Result: Sendable, Equatable {
         case connected
         case responded(status: Int)
+        /// A gRPC call has ended with this `grpc-status`, and with these bytes at the start of its body.
+        case called(status: Int, body: [UInt8])
         case failed(String)
         /// None of the target's addresses is allowed.
         case blocked
-        /// This process had no descriptor or memory for the probe.
+        /// This process had no descriptor, memory or CA file for the probe.
         case aborted
     }
 
@@ -17,41 +19,63 @@ package struct Probe: Sendable {
     package var method: String?
     package var headers: [String] = []
     package var skipsTLSVerification = false
+    package var body: [UInt8] = []
+    package var followsRedirects: Bool = false
+    package var isGRPC: Bool = false
+    /// Where to connect in place of the URL's host, in the syntax of `CURLOPT_CONNECT_TO`.
+    package var route: String?
+    /// A PEM file with authorities to trust besides the system's.
+    package var authorities: String?
 
     package init(id: UInt64, url: String, timeoutMilliseconds: Int) {
         (self.id, self.url, self.timeoutMilliseconds) = (id, url, timeoutMilliseconds)
     }
 
+    /// Some servers answer 411 to a POST or PUT without a length.
+    fileprivate var sendsBody: Bool { method == "POST" || method == "PUT" || !body.isEmpty }
+
+    package func hasHeader(_ name: String) -> Bool {
+        headers.contains { $0.lowercased().hasPrefix(name + ":") }
+    }
+
     /// The headers in the syntax of `CURLOPT_HTTPHEADER`.
     package var headerLines: [String] {
-        // Some servers answer 411 to a POST or PUT without a length.
-        let needsLength =
-            (method == "POST" || method == "PUT")
-            && !headers.contains { $0.lowercased().hasPrefix("content-length:") }
-        return ["Connection: close"] + headers + (needsLength ? ["Content-Length: 0"] : [])
+        if isGRPC { return ["Content-Type: application/grpc", "TE: trailers"] }
+        // libcurl would otherwise declare every body to be a form.
+        let suppressed: [String] = sendsBody && !hasHeader("content-type") ? ["Content-Type:"] : []
+        return ["Connection: close"] + headers + suppressed
     }
 }
 
-/// Runs probes concurrently on one thread, without proxies, redirects or the node's own certificate.
+/// Runs probes concurrently on one thread, without proxies or the node's own certificate.
 package final class ProbeRunner {
     /// Decides whether an address of 4 or 16 bytes may be connected to.
     package typealias AddressFilter = ([UInt8]) -> Bool
 
     private final class Transfer {
-        /// Short bodies are read to their end, so that the target sees no reset. All are discarded.
+        /// Short bodies are read to their end, so that the target sees no reset.
         private static let maxBytes = 64 << 10
+        private static let maxKeptBytes: Int = 64
+        private static let maxRedirects: Int = 10
 
         let probe: Probe
         let easy = EasyHandle()
         private let headers: HeaderList
+        private let routes: HeaderList
         private let allows: AddressFilter
         private var receivedBytes = 0
         private var wasBlocked = false, wasAllowed = false, lackedSocket = false
+        /// Whether the headers of the last response, which is no redirect to follow, are complete.
         private var hasHeaders = false
+        private var hasLocation: Bool = false
+        private var wasRedirected: Bool = false
+        private var callStatus: Int?
+        private var body: [UInt8] = []
 
         init(_ probe: Probe, allows: @escaping AddressFilter) {
             (self.probe, self.allows) = (probe, allows)
             headers = HeaderList(probe.headerLines)
+            routes = HeaderList(verbatim: probe.route.map { [$0] } ?? [])
             let context = UnsafeRawPointer(Unmanaged.passUnretained(self).toOpaque())
             easy.set(CURLOPT_URL, probe.url)
             easy.set(CURLOPT_TIMEOUT_MS, probe.timeoutMilliseconds)
@@ -64,11 +88,29 @@ package final class ProbeRunner {
             easy.set(CURLOPT_OPENSOCKETDATA, context)
             easy.set(CURLOPT_WRITEFUNCTION, Self.onData)
             easy.set(CURLOPT_WRITEDATA, context)
+            easy.set(CURLOPT_HEADERFUNCTION, Self.onHeader)
             easy.set(CURLOPT_HEADERDATA, context)
             easy.set(CURLOPT_HTTPHEADER, headers)
             easy.set(CURLOPT_USERAGENT, "parley-health-check")
-            // With a CA directory, libcurl parses the system's bundle again for every connection.
-            easy.set(CURLOPT_CAPATH, UnsafeRawPointer?.none)
+            easy.set(CURLOPT_CONNECT_TO, routes)
+            easy.set(CURLOPT_FOLLOWLOCATION, probe.followsRedirects ? 1 : 0)
+            easy.set(CURLOPT_MAXREDIRS, Self.maxRedirects)
+            if let authorities = probe.authorities {
+                easy.set(CURLOPT_CAINFO, authorities)
+            } else {
+                // With a CA directory, libcurl parses the system's bundle again for every connection.
+                easy.set(CURLOPT_CAPATH, UnsafeRawPointer?.none)
+            }
+            if probe.isGRPC {
+                // If libcurl lacks HTTP/2, the probe fails instead of the process.
+                _ = parley_curl_set_long(
+                    easy.pointer, CURLOPT_HTTP_VERSION, Int(CURL_HTTP_VERSION_2_PRIOR_KNOWLEDGE))
+            }
+            if probe.sendsBody {
+                easy.set(CURLOPT_POSTFIELDSIZE, probe.body.count)
+                // The extra byte gives an empty body an address. With null, libcurl reads standard input.
+                (probe.body + [0]).withUnsafeBytes { easy.set(CURLOPT_COPYPOSTFIELDS, $0.baseAddress) }
+            }
             if probe.skipsTLSVerification {
                 easy.set(CURLOPT_SSL_VERIFYPEER, 0)
                 easy.set(CURLOPT_SSL_VERIFYHOST, 0)
@@ -76,11 +118,12 @@ package final class ProbeRunner {
             switch probe.method {
             case nil: easy.set(CURLOPT_CONNECT_ONLY, 1)
             case "HEAD": easy.set(CURLOPT_NOBODY, 1)
+            case "POST": break
             case let method?: easy.set(CURLOPT_CUSTOMREQUEST, method)
             }
         }
 
-        /// libcurl calls this with each resolved address, so no name can lead past the filter.
+        /// libcurl calls this with each resolved address, so no name or redirect can lead past the filter.
         private static var onSocket: curl_opensocket_callback {
             { context, _, address in
                 guard let context, let address else { return CURL_SOCKET_BAD }
@@ -92,14 +135,40 @@ package final class ProbeRunner {
             { data, size, count, context in
                 guard let context else { return 0 }
                 let transfer = Unmanaged<Transfer>.fromOpaque(context).takeUnretainedValue()
-                transfer.receivedBytes += size * count
-                // libcurl passes each header line separately, and the empty line last.
-                if 1...2 ~= size * count, data?.pointee == 13 || data?.pointee == 10,
-                    transfer.easy.status >= 200
-                {
-                    transfer.hasHeaders = true
-                }
-                return transfer.receivedBytes > Transfer.maxBytes ? 0 : size * count
+                let bytes: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: data, count: size * count)
+                transfer.body += bytes.prefix(Transfer.maxKeptBytes - transfer.body.count)
+                return transfer.accept(bytes.count)
+            }
+        }
+
+        /// libcurl passes each header and trailer separately, and an empty line after the headers.
+        private static var onHeader: parley_curl_data_function {
+            { data, size, count, context in
+                guard let context else { return 0 }
+                let transfer = Unmanaged<Transfer>.fromOpaque(context).takeUnretainedValue()
+                let bytes: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: data, count: size * count)
+                transfer.readHeader(String(decoding: bytes.prefix(Transfer.maxKeptBytes), as: UTF8.self))
+                return transfer.accept(bytes.count)
+            }
+        }
+
+        /// Returns zero to end the transfer.
+        private func accept(_ count: Int) -> Int {
+            receivedBytes += count
+            return receivedBytes > Self.maxBytes ? 0 : count
+        }
+
+        private func readHeader(_ line: String) {
+            if line.hasPrefix("grpc-status:") { callStatus = Int(line.filter(\.isNumber)) }
+            if probe.followsRedirects, line.lowercased().hasPrefix("location:") { hasLocation = true }
+            guard line.first?.isNewline == true, easy.status >= 200 else { return }
+            if hasLocation, 300..<400 ~= easy.status {
+                wasRedirected = true
+                hasLocation = false
+                wasAllowed = false
+                wasBlocked = false
+            } else {
+                hasHeaders = true
             }
         }
 
@@ -116,12 +185,16 @@ package final class ProbeRunner {
 
         func result(_ code: CURLcode) -> Probe.Result {
             if code == CURLE_OK, probe.method == nil { return .connected }
+            if probe.isGRPC, let callStatus { return .called(status: callStatus, body: body) }
             // The status decides, even if the body is slow, endless or cut short.
-            if hasHeaders { return .responded(status: easy.status) }
+            if hasHeaders, !probe.isGRPC { return .responded(status: easy.status) }
+            if hasHeaders { return .failed("HTTP \(easy.status) without a gRPC status") }
             if receivedBytes > Self.maxBytes { return .failed("the response's headers are too large") }
             if code == CURLE_OK { return .failed("the response is incomplete") }
             if lackedSocket || code == CURLE_OUT_OF_MEMORY { return .aborted }
-            return wasBlocked && !wasAllowed ? .blocked : .failed(String(cString: curl_easy_strerror(code)))
+            if code == CURLE_SSL_CACERT_BADFILE, probe.authorities != nil { return .aborted }
+            guard wasBlocked, !wasAllowed else { return .failed(String(cString: curl_easy_strerror(code))) }
+            return wasRedirected ? .failed("a redirect leads outside --check-networks") : .blocked
         }
     }
 
@@ -133,6 +206,8 @@ package final class ProbeRunner {
         _ = prepareLibrary
         guard let multi = curl_multi_init() else { fatalError("libcurl could not allocate a handle") }
         (self.multi, self.allows) = (multi, allows)
+        // Each probe must make its own connection, also with HTTP/2.
+        _ = parley_curl_multi_set_long(multi, CURLMOPT_PIPELINING, 0)
     }
 
     deinit {

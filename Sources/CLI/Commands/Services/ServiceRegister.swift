@@ -13,7 +13,8 @@ struct ServiceRegister: ParsableCommand, AcceptsRawBytes {
             forwarded. The command gets PARLEY_SERVICE and PARLEY_INSTANCE, keeps running while the cluster \
             is unavailable, and is terminated if this program is killed. Its exit code is passed on.
 
-            The instance passes as soon as it is registered. To wait until it is ready, add --http or --tcp.
+            The instance passes as soon as it is registered. To wait until it is ready, add a probe, such \
+            as --http.
             """)
 
     @Argument(help: "The service's name.") var service: String
@@ -31,6 +32,9 @@ struct ServiceRegister: ParsableCommand, AcceptsRawBytes {
     var ttl: DurationArgument?
     @Option(help: ArgumentHelp("Have the leader check this URL.", valueName: "url")) var http: String?
     @Option(help: ArgumentHelp("Have the leader check this port.", valueName: "host:port")) var tcp: String?
+    @Option(
+        help: ArgumentHelp("Have the leader call this gRPC health service.", valueName: "host:port[/name]"))
+    var grpc: String?
     @Option(help: ArgumentHelp("The time between these checks. (default: 10s)", valueName: "time"))
     var interval: DurationArgument?
     @Option(
@@ -47,10 +51,10 @@ struct ServiceRegister: ParsableCommand, AcceptsRawBytes {
         guard (tag + meta).allSatisfy({ String(validating: $0.rawBytes, as: UTF8.self) != nil }) else {
             throw ValidationError("--tag and --meta must be UTF-8")
         }
-        guard http == nil, tcp == nil else { return }
-        if interval != nil { throw ValidationError("--interval needs --http or --tcp") }
+        guard http == nil, tcp == nil, grpc == nil else { return }
+        if interval != nil { throw ValidationError("--interval needs --http, --tcp or --grpc") }
         if deregisterAfter != nil, timeToLive == nil {
-            throw ValidationError("--deregister-after needs --ttl, --http, --tcp or a command")
+            throw ValidationError("--deregister-after needs --ttl, --http, --tcp, --grpc or a command")
         }
     }
 
@@ -87,6 +91,7 @@ struct ServiceRegister: ParsableCommand, AcceptsRawBytes {
         let options = field("interval_ms", interval?.span) + (command.isEmpty ? removal : [])
         if let http { checks.append([.init("http", .string(http))] + options) }
         if let tcp { checks.append([.init("tcp", .string(tcp))] + options) }
+        if let grpc { checks.append([.init("grpc", .string(grpc))] + options) }
         return checks.map(JSONValue.object)
     }
 }

@@ -173,9 +173,15 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Option(
             help: ArgumentHelp(
-                "Networks that HTTP and TCP health checks may reach, such as 10.0.0.0/8; may be repeated. "
+                "Networks that health checks may reach, such as 10.0.0.0/8; may be repeated. "
                     + "(default: none)", valueName: "cidr"))
         var checkNetworks: [String] = []
+
+        @Option(
+            help: ArgumentHelp(
+                "Certificate authorities that health checks trust besides the system's. (default: none)",
+                valueName: "file"))
+        var checkCa: String?
     }
 
     struct Encryption: ParsableArguments {

@@ -175,9 +175,7 @@ extension Serve {
         try withStartErrors { () throws(StartError) in try configuration.validateListeners() }
         configuration.allowHosts = environment.list(http.allowHost, "PARLEY_ALLOW_HOST")
         configuration.corsOrigins = environment.list(http.corsOrigin, "PARLEY_CORS_ORIGIN")
-        configuration.checkNetworks = try withStartErrors { () throws(StartError) in
-            try CheckNetworks(environment.list(http.checkNetworks, "PARLEY_CHECK_NETWORKS"))
-        }
+        try configureChecks(&configuration, environment)
         if let level = try environment.value(logging.logLevel, "PARLEY_LOG_LEVEL") {
             configuration.logLevel = level.rawValue
         }
@@ -204,6 +202,7 @@ extension Serve {
             guard size.bytes >= 64 << 20 else { throw .usage("--memory-limit must be at least 64MiB") }
             configuration.memoryLimit = size.bytes
         }
+        configuration.etcdOptions = try etcd.options(environment, memory: configuration.memory)
         if let connections = try environment.value(http.maxConnections, "PARLEY_MAX_CONNECTIONS") {
             guard (1...1_000_000).contains(connections) else {
                 throw .usage("--max-connections \(connections): it must be from 1 to 1000000")

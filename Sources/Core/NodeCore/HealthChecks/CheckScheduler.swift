@@ -1,6 +1,15 @@
 package import Primitives
 package import Store
 
+/// A check whose target must be probed now.
+package struct DueProbe {
+    package let check: HealthCheck
+    /// For a loopback target, the names and addresses of the instance's machine; otherwise empty.
+    let machine: [String]
+    /// The node whose probe succeeded last. Asking it first saves a timeout and keeps the status steady.
+    let preferredNode: NodeID?
+}
+
 /// The leader's view of the health checks: when TTLs expire, which probes are due, and which verdicts follow.
 /// None of it is replicated, so a new leader starts every period again. Checks are identified by version.
 package struct CheckScheduler {
@@ -15,6 +24,11 @@ package struct CheckScheduler {
         var criticalSince: Instant?
         /// The number of probes in a row that were better (positive) or worse (negative) than the status.
         var streak = 0
+        var machine: [String] = []
+        var preferredNode: NodeID?
+        /// Whether the last probe showed that the target is down. An active check's removal waits for that.
+        var hasFailed: Bool = false
+        var isRemovalDue: Bool = false
 
         var interval: Instant.TimeAmount { .milliseconds(Int(check.definition.interval)) }
     }
@@ -51,7 +65,8 @@ package struct CheckScheduler {
 
     /// Follows the current checks of an instance. `isInherited` means that they predate this scheduler.
     package mutating func track(
-        _ checks: [HealthCheck], of instance: InstanceKey, at now: Instant, isInherited: Bool = false
+        _ checks: [HealthCheck], of instance: InstanceKey, hostAddress: String = "", at now: Instant,
+        isInherited: Bool = false
     ) {
         let old = (versions[instance] ?? []).compactMap { entries[$0] }
         let checks = checks.filter { $0.definition.kind != .manual }
@@ -64,6 +79,13 @@ package struct CheckScheduler {
             let start = now + (isInherited ? Self.delay(ofInherited: check) : .zero)
             var entry = Entry(instance: instance, check: check, due: previous?.due ?? start)
             if let previous, previous.check.status == check.status { entry.streak = previous.streak }
+            entry.preferredNode = previous?.preferredNode
+            entry.hasFailed = previous?.hasFailed ?? false
+            if check.definition.isActive,
+                CheckTarget.isLoopback(CheckTarget.Parts(of: check.definition).address)
+            {
+                entry.machine = [instance.node, hostAddress].filter { !$0.isEmpty }
+            }
             if !check.definition.isActive { entry.due = start + entry.interval }
             if check.status == .critical { entry.criticalSince = start }
             insert(entry)
@@ -100,14 +122,19 @@ package struct CheckScheduler {
         if verdicts.removeValue(forKey: version) != nil { expiries.insert(version, at: now + entry.interval) }
     }
 
-    /// Ends a probe. A nil status means that the node itself failed, which says nothing about the target.
-    package mutating func recordProbe(_ version: UInt64, _ status: HealthStatus?, output: String) {
+    /// Ends a round of probes, in which `node` was asked last.
+    package mutating func recordProbe(_ version: UInt64, _ result: ProbeResult, by node: NodeID? = nil) {
         guard let lane = lanes.firstIndex(where: { $0.running.contains(version) }) else { return }
         lanes[lane].running.remove(version)
         guard let entry = entries[version] else { return }
         lanes[lane].waiting.insert(version, at: entry.due)
-        guard let status else { return }
         let check = entry.check
+        let status: HealthStatus? = result.status(replacing: check.status)
+        let hasFailed: Bool = status == .critical && result.kind != .unreachable
+        entries[version]?.hasFailed = hasFailed
+        entries[version]?.preferredNode = result.isSuccess ? node : nil
+        guard let status else { return }
+        if hasFailed, entry.isRemovalDue, verdicts[version] == nil { return decide(entry, nil, "") }
         let streak =
             status == check.status
             ? 0 : status < check.status ? max(0, entry.streak) + 1 : min(0, entry.streak) - 1
@@ -117,18 +144,12 @@ package struct CheckScheduler {
         if streak >= check.definition.successThreshold || -streak >= check.definition.failureThreshold
             || isUnexplained
         {
-            decide(entry, status, output)
+            decide(entry, status, result.output)
         }
     }
 
-    /// Ends a probe that this node may not make. A leader with other networks than its predecessor must not
-    /// fail healthy instances, so only a check that is critical already gets the explanation.
-    package mutating func recordBlockedProbe(_ version: UInt64, output: String) {
-        recordProbe(version, entries[version]?.check.status == .critical ? .critical : nil, output: output)
-    }
-
     /// Fires the timers, and returns the checks to probe now.
-    package mutating func advance(to now: Instant) -> [HealthCheck] {
+    package mutating func advance(to now: Instant) -> [DueProbe] {
         while let version = expiries.takeDue(at: now) {
             guard let entry = entries[version] else { continue }
             if entry.due > now {
@@ -139,9 +160,11 @@ package struct CheckScheduler {
         }
         while let version = removals.takeDue(at: now) {
             // A pending verdict leads to a new version, which has its own timer.
-            if let entry = entries[version], verdicts[version] == nil { decide(entry, nil, "") }
+            guard let entry = entries[version], verdicts[version] == nil else { continue }
+            entries[version]?.isRemovalDue = true
+            if entry.hasFailed || !entry.check.definition.isActive { decide(entry, nil, "") }
         }
-        var due: [HealthCheck] = []
+        var due: [DueProbe] = []
         for index in lanes.indices {
             while lanes[index].running.count < probesPerLane,
                 let version = lanes[index].waiting.takeDue(at: now)
@@ -149,7 +172,8 @@ package struct CheckScheduler {
                 guard let entry = entries[version] else { continue }
                 entries[version]?.due = now + entry.interval
                 lanes[index].running.insert(version)
-                due.append(entry.check)
+                due.append(
+                    DueProbe(check: entry.check, machine: entry.machine, preferredNode: entry.preferredNode))
             }
         }
         return due
@@ -165,6 +189,20 @@ package struct CheckScheduler {
     /// Removes and returns verdicts. A caller that fails to commit them must start a new scheduler.
     package mutating func takeVerdicts(limit: Int) -> [CheckVerdict] {
         verdicts.keys.sorted().prefix(limit).compactMap { verdicts.removeValue(forKey: $0) }
+    }
+}
+
+extension ProbeResult {
+    /// Returns the status that the result speaks for; nil if it says nothing about the target.
+    fileprivate func status(replacing current: HealthStatus) -> HealthStatus? {
+        switch kind {
+        case .passing: .passing
+        case .warning: .warning
+        case .critical, .unreachable: .critical
+        // A change of the allowed networks must not fail healthy instances.
+        case .blocked: current == .critical ? .critical : nil
+        case .aborted: nil
+        }
     }
 }
 

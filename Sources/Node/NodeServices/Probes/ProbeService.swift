@@ -5,14 +5,19 @@ package import Store
 /// Runs the probes of all replicas on one thread, which exists only while there are sessions.
 package final class ProbeService {
     private let networks: CheckNetworks
+    private let authorities: String?
     private weak var thread: ProbeThread?
     private var lastSession: UInt64 = 0
 
-    init(networks: CheckNetworks) { self.networks = networks }
+    init(networks: CheckNetworks, authorities: String?) {
+        self.networks = networks
+        self.authorities = authorities
+    }
 
     package func openSession(report: @escaping ProbeThread.ReportHandler) throws(SystemError) -> ProbeSession
     {
-        let running: ProbeThread = if let thread { thread } else { try ProbeThread(networks: networks) }
+        let running: ProbeThread =
+            if let thread { thread } else { try ProbeThread(networks: networks, authorities: authorities) }
         thread = running
         lastSession += 1
         running.send(.open(session: lastSession, report))
@@ -20,7 +25,7 @@ package final class ProbeService {
     }
 }
 
-/// The probes of one leader. Releasing the session cancels them.
+/// The probes of one replica. Releasing the session cancels them.
 package final class ProbeSession {
     package static let maxProbes: Int = 512
 
@@ -34,5 +39,7 @@ package final class ProbeSession {
 
     deinit { thread.send(.close(session: id)) }
 
-    package func start(_ check: HealthCheck) { thread.send(.start(check, session: id)) }
+    package func start(_ check: CheckDefinition, id probe: UInt64) {
+        thread.send(.start(check, id: probe, session: id))
+    }
 }

@@ -1,29 +1,14 @@
 import Curl
+package import NodeCore
 import NodeSettings
 import Platform
 import Primitives
-package import Store
+import Store
 
-/// The outcome of one HTTP or TCP probe.
+/// The outcome of one probe.
 package struct ProbeReport: Sendable {
-    package let version: UInt64
-    /// Nil if this node could not run the probe.
-    package var status: HealthStatus?
-    package var output: String
-    package var isBlocked: Bool
-
-    package init(version: UInt64, status: HealthStatus? = nil, output: String = "", isBlocked: Bool = false) {
-        self.version = version
-        self.status = status
-        self.output = output
-        self.isBlocked = isBlocked
-    }
-
-    package static func blocked(_ version: UInt64) -> ProbeReport {
-        ProbeReport(
-            version: version, output: "the address is not in --check-networks",
-            isBlocked: true)
-    }
+    package let id: UInt64
+    package let result: ProbeResult
 }
 
 /// The thread that runs probes. Releasing it cancels them.
@@ -33,7 +18,7 @@ package final class ProbeThread {
 
     enum Command: Sendable {
         case open(session: UInt64, ReportHandler)
-        case start(HealthCheck, session: UInt64)
+        case start(CheckDefinition, id: UInt64, session: UInt64)
         case close(session: UInt64)
         case stop
     }
@@ -43,10 +28,10 @@ package final class ProbeThread {
     private let inbox: Mailbox<Command>
     private var thread: OwnedThread?
 
-    init(networks: CheckNetworks) throws(SystemError) {
+    init(networks: CheckNetworks, authorities: String?) throws(SystemError) {
         inbox = try Mailbox(capacity: Self.maxCommands)
         thread = try startThread(named: "health checks", owning: inbox) { inbox in
-            var loop: ProbeLoop = ProbeLoop(networks: networks)
+            var loop: ProbeLoop = ProbeLoop(networks: networks, authorities: authorities)
             loop.run(inbox)
         }
     }
@@ -65,14 +50,18 @@ private struct ProbeLoop {
     private static let pause = Instant.TimeAmount.milliseconds(5)
 
     private let runner: ProbeRunner
+    private let authorities: String?
     private var handlers: [UInt64: ProbeThread.ReportHandler] = [:]
-    /// The running probes by ID. The versions of checks are unique only within a namespace.
-    private var running: [UInt64: (session: UInt64, version: UInt64)] = [:]
+    /// The running probes by ID. The callers' IDs are unique only within a session.
+    private var running: [UInt64: (session: UInt64, id: UInt64)] = [:]
     private var lastProbe: UInt64 = 0
     /// The undelivered reports by session.
     private var reports: [UInt64: [ProbeReport]] = [:]
 
-    init(networks: CheckNetworks) { runner = ProbeRunner(allows: networks.allows) }
+    init(networks: CheckNetworks, authorities: String?) {
+        runner = ProbeRunner(allows: networks.allows)
+        self.authorities = authorities
+    }
 
     mutating func run(_ inbox: Mailbox<ProbeThread.Command>) {
         while true {
@@ -81,14 +70,15 @@ private struct ProbeLoop {
             for command in commands {
                 switch command {
                 case .open(let session, let handler): handlers[session] = handler
-                case .start(let check, let session): start(check, in: session)
+                case .start(let check, let id, let session): start(check, id: id, in: session)
                 case .close(let session): close(session)
                 case .stop: return
                 }
             }
             for (id, result) in runner.poll(wakeup: inbox.wakeup.descriptor.number) {
                 guard let probe = running.removeValue(forKey: id) else { continue }
-                reports[probe.session, default: []].append(Self.report(probe.version, result))
+                reports[probe.session, default: []].append(
+                    ProbeReport(id: probe.id, result: ProbeResult(result)))
             }
             for (session, batch) in reports.sorted(by: { $0.key < $1.key })
             where handlers[session]?(batch) == true {
@@ -98,11 +88,13 @@ private struct ProbeLoop {
         }
     }
 
-    private mutating func start(_ check: HealthCheck, in session: UInt64) {
+    private mutating func start(_ check: CheckDefinition, id: UInt64, in session: UInt64) {
         assert(handlers[session] != nil, "the session is not open")
         lastProbe += 1
-        running[lastProbe] = (session, check.version)
-        runner.start(Self.probe(of: check, id: lastProbe))
+        running[lastProbe] = (session, id)
+        var probe: Probe = Probe(check, id: lastProbe)
+        probe.authorities = authorities
+        runner.start(probe)
     }
 
     private mutating func close(_ session: UInt64) {
@@ -110,29 +102,5 @@ private struct ProbeLoop {
         reports[session] = nil
         running = running.filter { $0.value.session != session }
         runner.cancel { running[$0] == nil }
-    }
-
-    private static func probe(of check: HealthCheck, id: UInt64) -> Probe {
-        let definition = check.definition
-        let url = definition.kind == .tcp ? "http://\(definition.target)" : definition.target
-        var probe = Probe(id: id, url: url, timeoutMilliseconds: Int(definition.timeout))
-        if definition.kind == .http { probe.method = definition.method }
-        // libcurl drops a header that ends in a colon, and sends `Name;` as an empty one.
-        probe.headers = definition.headers.map { $0.name + ($0.value.isEmpty ? ";" : ": " + $0.value) }
-        probe.skipsTLSVerification = definition.skipsTLSVerification
-        return probe
-    }
-
-    private static func report(_ version: UInt64, _ result: Probe.Result) -> ProbeReport {
-        switch result {
-        case .connected: ProbeReport(version: version, status: .passing, output: "connected")
-        case .responded(let code):
-            ProbeReport(
-                version: version, status: 200..<300 ~= code ? .passing : code == 429 ? .warning : .critical,
-                output: "HTTP \(code)")
-        case .failed(let reason): ProbeReport(version: version, status: .critical, output: reason)
-        case .blocked: .blocked(version)
-        case .aborted: ProbeReport(version: version)
-        }
     }
 }

@@ -189,7 +189,7 @@ package final class NodeMetrics {
     /// Records the fault injection metrics.
     func record(_ table: FaultTable) { faults.set(table, in: &metrics) }
 
-    package func record(_ code: DNSResponse.Code) { dns.record(code, in: &metrics) }
+    package func record(_ response: DNSResponse) { dns.record(response, in: &metrics) }
 
     /// Records when certificates and CRLs expire.
     func record(_ secrets: TLSCredentials) { certificates.set(secrets, in: &metrics) }

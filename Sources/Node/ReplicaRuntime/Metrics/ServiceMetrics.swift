@@ -10,9 +10,9 @@ struct ServiceMetrics {
             "parley_service_instances", .gauge, help: "Instances of services, by status.", labels: ["status"])
         probes = metrics.family(
             "parley_health_probes_total", .counter,
-            help: "HTTP and TCP health checks that this node ran as the leader, by result.",
+            help: "HTTP, TCP and gRPC checks that this node ran as the leader, by result.",
             labels: ["result"])
-        for result in HealthStatus.allowedValues + ["blocked", "aborted"] {
+        for result in HealthStatus.allowedValues + ["blocked", "aborted", "unreachable", "disputed"] {
             _ = metrics.counter(in: probes, [result])
         }
     }

@@ -18,6 +18,8 @@ package final class HealthMonitor: LoopComponent {
     private static let maxSleep = Instant.TimeAmount.milliseconds(500), maxGap = maxSleep * 3
     /// The number of instances that one turn loads, and of verdicts in one log entry.
     private static let batchSize = 256
+    /// How soon after a change of the registry the commit index is written to disk.
+    private static let persistDelay: Instant.TimeAmount = .seconds(1)
 
     private enum Phase {
         case following
@@ -31,16 +33,15 @@ package final class HealthMonitor: LoopComponent {
     private let submitter: CommandSubmitter
     private let metrics: NodeMetrics
     private let doctor: Doctor
-    private let mailbox: Mailbox<ReplicaInput>
-    private let probes: ProbeService
+    let probes: ProbeDispatcher
     private var phase = Phase.following
     private var checks = CheckScheduler(maxProbes: 0)
-    private var prober: ProbeSession?
     /// Counts restarts, so that late results of earlier work are ignored.
     private var epoch: UInt64 = 0
     private var isCommitting = false
     private var lastTurn = Instant.zero, nextTick = Instant.zero
     private var blockedUntil = Instant.zero
+    private var nextPersist: Instant = .never
     /// Whether this replica leads and may have checks.
     package private(set) var isActive = false
 
@@ -48,15 +49,30 @@ package final class HealthMonitor: LoopComponent {
         core: ReplicaCore, submitter: CommandSubmitter, metrics: NodeMetrics, doctor: Doctor,
         mailbox: Mailbox<ReplicaInput>, probes: ProbeService
     ) {
-        self.probes = probes
+        self.probes = ProbeDispatcher(core: core, metrics: metrics, mailbox: mailbox, service: probes)
         (environment, self.core, self.submitter) = (core.environment, core, submitter)
-        (self.metrics, self.doctor, self.mailbox) = (metrics, doctor, mailbox)
+        self.metrics = metrics
+        self.doctor = doctor
+        self.probes.onResult = { [weak self] in self?.finishProbe($0, $1, by: $2) }
         restart()
     }
 
     package func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in isActive ? deadline : .never }
-        scheduler.on(.timers) { [self] in if isActive { takeTurn() } }
+        scheduler.addDeadline { [self] in
+            core.node.hasProbeMessages() ? .zero : isActive ? min(deadline, nextPersist) : nextPersist
+        }
+        scheduler.on(.timers) { [self] in
+            if core.node.hasProbeMessages() { probes.receiveMessages() }
+            if isActive { takeTurn() }
+            if nextPersist <= now { persistCommit() }
+        }
+    }
+
+    /// The commit index normally reaches the disk only with the next entry. A node that restarts without a
+    /// quorum would then serve the registry without its last change.
+    private func persistCommit() {
+        nextPersist = .never
+        core.node.persistCommit()
     }
 
     /// Forgets all measurements. Called when the role changes or a snapshot replaces the state.
@@ -64,30 +80,34 @@ package final class HealthMonitor: LoopComponent {
         epoch += 1
         isActive = core.isLeader
         phase = isActive ? .loading(after: nil) : .following
-        (prober, isCommitting, lastTurn, doctor.healthChecks) = (nil, false, now, nil)
-        let limit = min(ProbeSession.maxProbes, ProcessLimits.raiseDescriptorLimit(0) / 16)
-        checks = CheckScheduler(maxProbes: limit / policy.probeDivisor)
+        isCommitting = false
+        lastTurn = now
+        doctor.healthChecks = nil
+        probes.cancelAll()
+        checks = CheckScheduler(maxProbes: probes.maxProbes)
     }
 
     func instanceChanged(_ key: InstanceKey) {
+        nextPersist = min(nextPersist, now + Self.persistDelay)
         if case .following = phase { return }
         guard hasCaughtUp else { return }
         if !isActive { (isActive, lastTurn) = (true, now) }
-        checks.track(core.keyspace.instance(key)?.checks ?? [], of: key, at: now)
+        guard let instance = core.keyspace.instance(key) else { return checks.track([], of: key, at: now) }
+        track(instance, isInherited: false)
     }
 
-    func finishProbes(_ reports: [ProbeReport], epoch: UInt64) {
-        guard epoch == self.epoch else { return }
-        for probe in reports {
-            metrics.recordProbe(probe.isBlocked ? "blocked" : probe.status?.word ?? "aborted")
-            guard probe.isBlocked else {
-                checks.recordProbe(probe.version, probe.status, output: probe.output)
-                continue
-            }
-            checks.recordBlockedProbe(probe.version, output: probe.output)
-            if blockedUntil <= now { report(.warning("a health check can't run: \(probe.output)")) }
-            blockedUntil = now + .seconds(60)
-        }
+    private func track(_ instance: ServiceInstance, isInherited: Bool) {
+        let address: String = instance.nodeAddress.isEmpty ? instance.address : instance.nodeAddress
+        checks.track(
+            instance.checks, of: instance.key, hostAddress: address, at: now, isInherited: isInherited)
+    }
+
+    private func finishProbe(_ version: UInt64, _ result: ProbeResult, by node: NodeID?) {
+        metrics.recordProbe(result.kind.word)
+        checks.recordProbe(version, result, by: node)
+        guard result.kind == .blocked else { return }
+        if blockedUntil <= now { report(.warning("a health check can't run: \(result.output)")) }
+        blockedUntil = now + .seconds(60)
     }
 
     private var hasCaughtUp: Bool { core.keyspace.appliedTerm == core.raft.term }
@@ -110,7 +130,8 @@ package final class HealthMonitor: LoopComponent {
         }
         guard nextTick <= now else { return }
         nextTick = now + Self.resolution
-        for check in checks.advance(to: now) { probe(check) }
+        probes.expire()
+        probes.start(checks.advance(to: now))
         doctor.healthChecks = HealthCheckStats(
             isBlocked: now < blockedUntil, delay: now - min(now, checks.oldestProbe))
         if checks.hasVerdicts, !isCommitting { confirmQuorum() }
@@ -119,25 +140,12 @@ package final class HealthMonitor: LoopComponent {
     private func load(after cursor: InstanceKey?) {
         guard hasCaughtUp else { return }
         let page = core.keyspace.allInstances(after: cursor, limit: Self.batchSize)
-        for instance in page { checks.track(instance.checks, of: instance.key, at: now, isInherited: true) }
+        for instance in page { track(instance, isInherited: true) }
         phase = page.last.map { .loading(after: $0.key) } ?? .leading
     }
 
     private func recordHeartbeats() {
         for version in core.node.takeCheckHeartbeats() { checks.recordHeartbeat(version, at: now) }
-    }
-
-    private func probe(_ check: HealthCheck) {
-        let networks = configuration.checkNetworks
-        // Without networks, not even a name is looked up.
-        guard !networks.isEmpty else { return finishProbes([.blocked(check.version)], epoch: epoch) }
-        if prober == nil {
-            prober = try? probes.openSession { [mailbox, epoch] in
-                mailbox.post(.probes($0, epoch: epoch))
-            }
-        }
-        guard let prober else { return finishProbes([ProbeReport(version: check.version)], epoch: epoch) }
-        prober.start(check)
     }
 
     private func confirmQuorum() {

@@ -61,7 +61,7 @@ package final class InputRouter: EnvironmentAccess {
         case .backup(let report): downloads.handleReport(report, onDamage: handleCheckpoint)
         case .scheduledBackup(let position, let failure): backups.recordFullBackup(position, failure)
         case .incrementalBackup(let last, let failure): backups.recordIncremental(upTo: last, failure)
-        case .probes(let reports, let epoch): health.finishProbes(reports, epoch: epoch)
+        case .probes(let reports): health.probes.finish(reports)
         case .hashed(let round, let digest): core.step(.hashed(round, digest))
         }
     }

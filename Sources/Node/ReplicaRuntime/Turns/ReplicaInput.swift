@@ -18,8 +18,8 @@ package enum ReplicaInput: Sendable {
     case fatal(String)
     /// A report from the peer transport.
     case peer(PeerReport)
-    /// HTTP and TCP health checks have ended.
-    case probes([ProbeReport], epoch: UInt64)
+    /// Probes of health checks have ended.
+    case probes([ProbeReport])
     /// A backup was read for a client.
     case backup(BackupReport)
     /// A scheduled backup has started, finished or failed.

@@ -13,8 +13,8 @@ extension Help {
             curl $P/discovery/prometheus           targets for Prometheus's http_sd_configs
             curl -X DELETE $P/services/web/a       deregister
 
-            A check has ttl_ms, or http (a URL) or tcp (host:port) with interval_ms. The leader runs HTTP and
-            TCP checks, which need the admin permission on the service and reach only --check-networks.
+            A check has ttl_ms, or http (a URL), tcp or grpc (host:port) with interval_ms. The nodes run
+            these probes, which need the admin permission on the service and reach only --check-networks.
             deregister_after_ms removes an instance whose check stays critical.
 
             """

@@ -43,11 +43,11 @@ extension HealthCheck {
         self.init()
         var body = try ObjectReader(value, at: path)
         let kinds: [(member: String, kind: CheckDefinition.Kind)] = [
-            ("ttl_ms", .ttl), ("http", .http), ("tcp", .tcp),
+            ("ttl_ms", .ttl), ("http", .http), ("tcp", .tcp), ("grpc", .grpc),
         ]
         let chosen = kinds.filter { value[$0.member]?.isNull == false }
         guard chosen.count == 1 else {
-            throw Problem.invalid(path, "must have exactly one of ttl_ms, http and tcp")
+            throw Problem.invalid(path, "must have exactly one of ttl_ms, http, tcp and grpc")
         }
         (id, definition.kind) = (defaultID, chosen[0].kind)
         if definition.isActive {
@@ -56,6 +56,8 @@ extension HealthCheck {
             try body.read("timeout_ms", &definition.timeout)
             try body.read("success_threshold", &definition.successThreshold)
             try body.read("failure_threshold", &definition.failureThreshold)
+            try body.read("tls_skip_verify", &definition.skipsTLSVerification)
+            try body.read("tls_server_name", &definition.options.serverName)
         } else {
             try body.read("ttl_ms", &definition.interval)
             status = .passing
@@ -63,7 +65,10 @@ extension HealthCheck {
         if definition.kind == .http {
             try body.read("method", &definition.method)
             try body.read("headers", &definition.headers)
-            try body.read("tls_skip_verify", &definition.skipsTLSVerification, "true or false") { $0.bool }
+            try body.read("body", &definition.options.body)
+            try body.read("follow_redirects", &definition.options.followsRedirects)
+        } else if definition.isActive {
+            try body.read("tls", &definition.options.usesTLS)
         }
         try body.read("id", &id)
         try body.read("name", &name)
@@ -102,6 +107,10 @@ private struct ObjectReader {
 
     mutating func read(_ name: String, _ target: inout String) throws(Problem) {
         try read(name, &target, "a string") { $0.string }
+    }
+
+    mutating func read(_ name: String, _ target: inout Bool) throws(Problem) {
+        try read(name, &target, "true or false") { $0.bool }
     }
 
     mutating func read<Number: FixedWidthInteger>(_ name: String, _ target: inout Number) throws(Problem) {

@@ -38,12 +38,13 @@ extension ServiceInstance {
         json.endObject()
         json.field("status", status.word)
         if let maintenance { json.field("maintenance", maintenance) }
+        if details.hostStatus != .passing { json.field("host_status", details.hostStatus.word) }
         json.objects("checks", checks) { $0.write(to: &$1) }
     }
 }
 
 extension HealthCheck {
-    /// Omits the headers, which may hold credentials.
+    /// Omits the headers and the body, which may hold credentials.
     fileprivate func write(to json: inout JSONWriter) {
         let kind = definition.kind.word
         json.field("id", id)

@@ -30,26 +30,23 @@ extension HealthCheck {
         (definition.kind, output) = (.manual, Self.truncated(try fields.string("Output") ?? ""))
     }
 
-    /// Reads a check that Parley runs.
-    init(agent fields: RequestObject, defaultID: String? = nil) throws(ConsulError) {
+    /// Reads a check that Parley runs for the host with the address `host`.
+    init(agent fields: RequestObject, defaultID: String? = nil, host: String, level: FormatLevel)
+        throws(ConsulError)
+    {
         try self.init(
             fields, defaultID: defaultID,
             others: [
-                "TTL", "HTTP", "TCP", "Interval", "Timeout", "Method", "Header", "TLSSkipVerify",
+                "TTL", "HTTP", "TCP", "GRPC", "Interval", "Timeout", "Method", "Header", "Body",
+                "DisableRedirects", "TLSSkipVerify", "TLSServerName", "GRPCUseTLS", "TCPUseTLS",
                 "DeregisterCriticalServiceAfter", "SuccessBeforePassing", "FailuresBeforeCritical",
-                "DisableRedirects",
             ])
-        switch try (
-            fields.milliseconds("TTL"), fields.string("HTTP"), fields.string("TCP"),
-            fields.milliseconds("Interval")
-        ) {
-        case (let ttl?, nil, nil, nil): (definition.kind, definition.interval) = (.ttl, ttl)
-        case (nil, let url?, nil, let interval?):
-            (definition.kind, definition.target, definition.interval) = (.http, url, interval)
-        case (nil, nil, let address?, let interval?):
-            (definition.kind, definition.target, definition.interval) = (.tcp, address, interval)
-        default:
-            throw .badRequest("Invalid check: it needs either a TTL, or an Interval with one of HTTP and TCP")
+        try definition.readKind(fields)
+        if definition.isActive {
+            definition.normalizeTarget(on: host)
+            try definition.readOptions(fields)
+            // Consul's default must not make plain HTTP checks impossible during an upgrade.
+            if level < .extendedProbes { definition.options.followsRedirects = false }
         }
         definition.timeout = try definition.isActive ? fields.milliseconds("Timeout") ?? 10_000 : 10_000
         definition.method = try fields.string("Method") ?? "GET"
@@ -68,6 +65,47 @@ extension HealthCheck {
         else { return nil }
         return members.flatMap { member in
             (member.value.elements ?? []).map { NamedValue(member.name, $0.string ?? "") }
+        }
+    }
+}
+
+extension CheckDefinition {
+    fileprivate mutating func readKind(_ fields: RequestObject) throws(ConsulError) {
+        var targetCount: Int = 0
+        for (name, candidate) in [("HTTP", Kind.http), ("TCP", .tcp), ("GRPC", .grpc)] {
+            guard let text = try fields.string(name) else { continue }
+            kind = candidate
+            target = text
+            targetCount += 1
+        }
+        switch try (targetCount, fields.milliseconds("TTL"), fields.milliseconds("Interval")) {
+        case (0, let period?, nil), (1, nil, let period?): interval = period
+        default:
+            throw .badRequest(
+                "Invalid check: it needs either a TTL, or an Interval with one of HTTP, TCP and GRPC")
+        }
+    }
+
+    /// Go's clients send targets that libcurl would reject or misread: fabio puts an IPv4 address in
+    /// brackets, and Nomad gives the wildcard address on which it listens.
+    fileprivate mutating func normalizeTarget(on host: String) {
+        var parts: CheckTarget.Parts = CheckTarget.Parts(of: self)
+        let address: String = parts.address
+        if HostAddress.published(address) == nil, !(address + parts.port).isEmpty {
+            parts.address = host
+        } else if !address.contains(":") {
+            parts.host = address
+        }
+        target = parts.text
+    }
+
+    fileprivate mutating func readOptions(_ fields: RequestObject) throws(ConsulError) {
+        options.serverName = try fields.string("TLSServerName") ?? ""
+        if kind == .http {
+            options.body = try fields.string("Body") ?? ""
+            options.followsRedirects = try !fields.flag("DisableRedirects")
+        } else {
+            options.usesTLS = try fields.flag(kind == .grpc ? "GRPCUseTLS" : "TCPUseTLS")
         }
     }
 }

@@ -161,6 +161,7 @@ enum TraceText {
         case .inbox: "note"
         case .quiesce: "quiesce"
         case .wake: "wake"
+        case .probe: "probe"
         case .checkHeartbeats: "check heartbeats"
         case .digest(let message): "digest \(message.summary)"
         }

@@ -14,6 +14,8 @@ package struct PutCheck: InstanceAction {
         try f.hidden(&check)
     }
 
+    package var requiredLevel: FormatLevel { check.definition.requiredLevel }
+
     package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         let permissions: [Permission] = check.definition.isActive ? [.write, .admin] : [.write]
         return permissions.map { state.requiredPermission(to: $0, selector) }

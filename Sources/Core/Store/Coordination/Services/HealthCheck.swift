@@ -1,4 +1,4 @@
-import Primitives
+package import Primitives
 
 /// The status of a check or an instance, from best to worst.
 package enum HealthStatus: UInt8, StringEnumValue, Comparable {
@@ -15,6 +15,25 @@ package enum HealthStatus: UInt8, StringEnumValue, Comparable {
     package static func < (a: HealthStatus, b: HealthStatus) -> Bool { a.rawValue < b.rawValue }
 }
 
+/// The settings of a probe that need ``FormatLevel/extendedProbes``.
+package struct ProbeOptions: FieldCodable, Equatable {
+    package var body: String = ""
+    package var followsRedirects: Bool = false
+    /// Whether a TCP or gRPC check uses TLS. For HTTP, the URL decides.
+    package var usesTLS: Bool = false
+    /// The name for SNI and for verifying the certificate; empty for the target's host.
+    package var serverName: String = ""
+
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&body)
+        try f.hidden(&followsRedirects)
+        try f.hidden(&usesTLS)
+        try f.hidden(&serverName)
+    }
+}
+
 /// How a check's status is determined. Durations are in milliseconds.
 package struct CheckDefinition: FieldCodable, Equatable {
     package enum Kind: UInt8, StringEnumValue {
@@ -23,10 +42,11 @@ package struct CheckDefinition: FieldCodable, Equatable {
         case http, tcp
         /// Clients set the status, which never expires.
         case manual
+        case grpc
     }
 
     package var kind = Kind.ttl
-    /// The URL of an HTTP check, or the `host:port` of a TCP check.
+    /// The URL of an HTTP check, the `host:port` of a TCP check, or a gRPC check's `host:port[/service]`.
     package var target = ""
     /// The time between probes, or the TTL.
     package var interval: Int64 = 10_000
@@ -34,6 +54,7 @@ package struct CheckDefinition: FieldCodable, Equatable {
     package var method = "GET"
     package var headers: [NamedValue] = []
     package var skipsTLSVerification = false
+    package var options: ProbeOptions = ProbeOptions()
     /// How many probes in a row must succeed, or fail, to change the status.
     package var successThreshold = 1, failureThreshold = 1
     /// How long the check may be critical before its instance is removed; zero for no limit.
@@ -41,8 +62,12 @@ package struct CheckDefinition: FieldCodable, Equatable {
 
     package init() {}
 
-    /// Whether the leader connects to the target.
-    package var isActive: Bool { kind == .http || kind == .tcp }
+    /// Whether a node connects to the target.
+    package var isActive: Bool { kind == .http || kind == .tcp || kind == .grpc }
+
+    package var requiredLevel: FormatLevel {
+        kind == .grpc || options != ProbeOptions() ? .extendedProbes : .services
+    }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&kind)
@@ -51,13 +76,13 @@ package struct CheckDefinition: FieldCodable, Equatable {
         try f.hidden(&timeout)
         try f.hidden(&method)
         try f.hidden(&headers)
-        try f.hidden(&skipsTLSVerification)
+        try f.hidden(&skipsTLSVerification, extendedBy: &options, unless: ProbeOptions())
         try f.hidden(&successThreshold)
         try f.hidden(&failureThreshold)
         try f.hidden(&deregisterAfter)
     }
 
-    fileprivate var validationError: String? {
+    package var validationError: String? {
         let month: Int64 = 30 * 86_400_000
         guard 100...month ~= interval else { return "a check's TTL or interval must be 100 ms to 30 days" }
         guard 1...60_000 ~= timeout else { return "a check's timeout must be 1 ms to 60 s" }
@@ -66,15 +91,20 @@ package struct CheckDefinition: FieldCodable, Equatable {
             return "a check's thresholds must be between 1 and 100"
         }
         if isActive, CheckTarget.host(of: self) == nil {
+            if kind == .grpc { return "a gRPC check's target must be host:port or host:port/service" }
             return kind == .tcp
                 ? "a TCP check's target must be host:port"
                 : "an HTTP check's target must be an http or https URL in ASCII, without credentials"
         }
+        guard options.serverName.isEmpty || CheckTarget.isHost(options.serverName),
+            !options.serverName.contains(":")
+        else { return "a check's TLS server name must be a host name" }
+        guard options.body.isEmpty || method != "HEAD" else { return "a HEAD request can't have a body" }
         guard ["GET", "HEAD", "POST", "PUT", "OPTIONS"].contains(method) else {
             return "an HTTP check's method must be GET, HEAD, POST, PUT or OPTIONS"
         }
         guard headers.count <= 32,
-            headers.allSatisfy({ ServiceName.isValid($0.name) && $0.value.isPrintable })
+            headers.allSatisfy({ ServiceName.isLabel($0.name) && $0.value.isPrintable })
         else { return "a check may have 32 headers, with plain names and no control characters" }
         return nil
     }
@@ -118,24 +148,58 @@ package struct HealthCheck: FieldCodable, Equatable {
 
 /// The syntax of the addresses that checks connect to.
 package enum CheckTarget {
+    /// A target's text in pieces, which may still be invalid.
+    package struct Parts {
+        /// `http://` or `https://` for an HTTP check, and otherwise empty.
+        package var scheme: String = ""
+        /// Includes any brackets.
+        package var host: String
+        /// Includes the colon.
+        package var port: String = ""
+        package let path: String
+
+        package init(of check: CheckDefinition) {
+            if check.kind == .http {
+                scheme = ["http://", "https://"].first(where: check.target.hasPrefix) ?? ""
+            }
+            let rest: Substring = check.target.dropFirst(scheme.count)
+            let authority: Substring = rest.prefix { !"/?#".contains($0) }
+            path = String(rest[authority.endIndex...])
+            host = String(authority)
+            if authority.last != "]", let colon = authority.lastIndex(of: ":") {
+                host = String(authority[..<colon])
+                port = String(authority[colon...])
+            }
+        }
+
+        package var text: String { scheme + host + port + path }
+
+        /// The host without brackets. Setting it adds them for an IPv6 address.
+        package var address: String {
+            get { host.first == "[" && host.last == "]" ? String(host.dropFirst().dropLast()) : host }
+            set { host = newValue.contains(":") ? "[\(newValue)]" : newValue }
+        }
+    }
+
     /// Returns the host of an active check; nil if its target is malformed.
     package static func host(of check: CheckDefinition) -> String? {
-        var authority = check.target[...]
-        guard authority.utf8.count <= 2_048, authority.utf8.allSatisfy({ 33...126 ~= $0 }) else { return nil }
-        if check.kind == .http {
-            guard let scheme = ["http://", "https://"].first(where: authority.hasPrefix) else { return nil }
-            authority = authority.dropFirst(scheme.count).prefix { !"/?#".contains($0) }
-        }
-        if authority.last != "]", let colon = authority.lastIndex(of: ":") {
-            let port = authority[colon...].dropFirst()
-            guard port.first != "+", UInt16(port) ?? 0 > 0 else { return nil }
-            authority = authority[..<colon]
-        } else if check.kind == .tcp {
+        guard check.target.utf8.count <= 2_048, check.target.utf8.allSatisfy({ 33...126 ~= $0 }) else {
             return nil
         }
-        let isBracketed = authority.first == "[" && authority.last == "]"
-        let host = String(isBracketed ? authority.dropFirst().dropLast() : authority)
-        return isHost(host) && host.utf8.contains(58) == isBracketed ? host : nil
+        let parts: Parts = Parts(of: check)
+        let hasPort: Bool = !parts.port.hasPrefix(":+") && UInt16(parts.port.dropFirst()) ?? 0 > 0
+        let isComplete: Bool =
+            check.kind == .http
+            ? !parts.scheme.isEmpty && (hasPort || parts.port.isEmpty)
+            : hasPort && (parts.path.isEmpty || check.kind == .grpc && parts.path.first == "/")
+        let host: String = parts.address
+        return isComplete && isHost(host) && host.contains(":") == (host != parts.host) ? host : nil
+    }
+
+    /// Returns whether a host stands for the machine that connects to it.
+    package static func isLoopback(_ host: String) -> Bool {
+        ["localhost", "localhost.", "::1"].contains(ServiceName.folded(host))
+            || host.hasPrefix("127.") && isIPv4(host[...])
     }
 
     /// Returns whether text is a host name or an IP address.
