@@ -6,13 +6,20 @@ import Testing
 @Suite final class ServiceZoneTests {
     private static let ipv6: [UInt8] = [0xfd] + repeatElement(0, count: 14) + [1]
     private var zone = ServiceZone(
-        domains: ["parley", "consul.", "DC1.consul"].compactMap(DomainName.init), seed: 1)
+        domains: ["parley", "consul.", "DC1.consul"].compactMap(DomainName.init), datacenter: "east", seed: 1)
 
-    private func lookUp(_ service: String, _ namespace: String?) -> ServiceZone.Lookup {
+    private func lookUp(_ subject: ServiceZone.Subject, _ namespace: String?) -> ServiceZone.Lookup {
         func instance(_ address: [UInt8], port: UInt16 = 80, _ tags: String...) -> ServiceZone.Instance {
             .init(host: .address(address), port: port, weight: 3, tags: tags)
         }
+        guard case .service(let service) = subject else {
+            return .instances(subject == .node("host.lan") ? [instance([10, 0, 0, 9])] : [])
+        }
         switch (service, namespace) {
+        case ("api.shop", nil), ("blue.web", nil), ("admin.web", nil), ("open.secret", nil):
+            return .instances([instance([10, 0, 0, 2], "v1.2"), instance([10, 0, 0, 3])])
+        case ("shop", nil): return .emptyNonTerminal
+        case ("late", nil): return .unavailable(reason: "not caught up")
         case ("web", nil):
             return .instances([
                 instance([10, 0, 0, 1], "Blue", "v1.2"), instance([10, 0, 0, 1], port: 81),
@@ -21,7 +28,7 @@ import Testing
         case ("cart", "orders"): return .instances([instance([10, 0, 0, 1])])
         case ("db", nil):
             return .instances([.init(host: .name(DomainName("db.test")!), port: 1, weight: 1, tags: [])])
-        case ("secret", _): return .failure(.refused, reason: "not published")
+        case ("secret", _): return .hidden(reason: "not published")
         default:
             return .instances(
                 (0..<(Int(service) ?? 0)).map { instance([10, 1, UInt8($0 >> 8), UInt8($0 & 255)]) })
@@ -44,7 +51,12 @@ import Testing
     @Test(arguments: [
         ("web.service.consul", 3), ("web.service.dc1.consul", 3), ("_web._tcp.service.parley", 3),
         ("blue.web.service.parley", 1), ("v1.2.web.service.parley", 1), ("_web._blue.service.parley", 1),
-        ("cart.service.orders.ns.parley", 1), ("db.service.parley", 1),
+        ("cart.service.orders.ns.parley", 1), ("db.service.parley", 1), ("web.service.east.consul", 3),
+        ("web.service.east.dc.consul", 3), ("_web._tcp.consul", 3), ("_web._blue.east.consul", 1),
+        ("cart.service.orders.ns.east.dc.parley", 1), ("api.shop.service.parley", 2),
+        ("v1.2.api.shop.service.parley", 1), ("_api.shop._tcp.service.parley", 2),
+        ("admin.web.service.parley", 2),
+        ("open.secret.service.parley", 2), ("host.lan.node.parley", 0),
     ])
     func `a name selects instances`(name: String, count: Int) throws {
         #expect(try ask(query(name, .srv)).answers.count == count)
@@ -55,7 +67,11 @@ import Testing
         ("ns.parley", 0),
         ("orders.ns.parley", 0), ("cart.service.orders.ns.parley", 0), ("cart.service.parley", 3),
         ("red.web.service.parley", 3), ("web.parley", 3), ("0a00000g.addr.parley", 3),
-        ("web._tcp.service.parley", 3), ("2.web.service.parley", 0), ("1.2.web.service.parley", 3),
+        ("secret.service.parley", 3), ("shop.service.parley", 0), ("no.shop.service.parley", 3),
+        ("east.parley", 0),
+        ("dc.parley", 0), ("node.east.dc.parley", 0), ("web.service.west.parley", 3), ("no.node.parley", 3),
+        ("00000000.addr.parley", 3), ("00000000000000000000ffff00000000.addr.parley", 3),
+        ("shop._tcp.service.parley", 0), ("2.web.service.parley", 0), ("1.2.web.service.parley", 3),
     ])
     func `a negative answer has the SOA`(name: String, code: Int) throws {
         let reply = try ask(query(name, .aaaa))
@@ -78,6 +94,25 @@ import Testing
         #expect(try Array(ask(request).bytes.suffix(4)) == [bit, 0, 0, 0])
     }
 
+    @Test func `a node has an address`() throws {
+        #expect(try ask(query("Host.lan.node.east.consul")).answers.map(\.data) == [[10, 0, 0, 9]])
+    }
+
+    @Test func `a stale answer shows its age`() throws {
+        let request = try #require(
+            DNSQuery(query("web.service.parley", payloadSize: 512)[...], isOverTCP: false))
+        var response = zone.respond(to: request, lookUp: lookUp)
+        response.staleness = "9"
+        let reply = try Reply(response.encoded(for: request))
+        #expect(reply.answers.count == 1 && reply.additional.last?.data == [0, 15, 0, 3, 0, 3, 57])
+    }
+
+    @Test func `the index finds other spellings and longer names`() {
+        let index = NameIndex(["A.b.c", "c"])
+        #expect(index.spelling(of: "a.b.c") == "A.b.c")
+        #expect(["c", "b.c", "b", "a.b.c"].map { index.names(below: $0).count } == [1, 1, 0, 0])
+    }
+
     @Test func `a host name becomes an alias`() throws {
         #expect(try ask(query("db.service.parley")).answers.map(\.type) == [.cname])
     }
@@ -87,10 +122,11 @@ import Testing
     }
 
     @Test(arguments: [(Int?.none, 512), (0, 512), (1_232, 1_232), (65_535, 4_096)])
-    func `a large answer fills a datagram and is truncated`(payloadSize: Int?, limit: Int) throws {
+    func `a large answer fills a datagram`(payloadSize: Int?, limit: Int) throws {
         for type in [RecordType.a, .srv] {
             let reply = try ask(query("300.service.parley", type, payloadSize: payloadSize))
-            #expect(reply.isTruncated && (limit - 40...limit).contains(reply.bytes.count))
+            #expect(reply.isTruncated == (type == .srv || payloadSize != nil))
+            #expect((limit - 40...limit).contains(reply.bytes.count))
             #expect((reply.additional.last?.type == .opt) == (payloadSize != nil))
         }
     }
@@ -108,11 +144,12 @@ import Testing
     }
 
     @Test func `unsupported queries get an error`() throws {
-        for name in ["example.test", "", "notparley", "secret.service.parley"] {
+        for name in ["example.test", "", "notparley"] {
             #expect(try ask(query(name, payloadSize: 512)).bytes[2...3] == [0x81, 5])
         }
         #expect(try ask(query("parley", .axfr), tcp: true).code == 5)
         #expect(try ask(query("parley", payloadSize: 512, version: 1)).code == 16)
+        #expect(try ask(query("v1.late.service.parley")).code == 2)
         var update = query("parley", .soa)
         update[2] = 5 << 3
         #expect(try ask(update).code == 4)

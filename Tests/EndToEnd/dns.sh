@@ -10,9 +10,9 @@ check "an invalid pattern" fails_with '"*-web"' serve "${listen[@]}" --dns-publi
 check "an empty list" fails_with "no service" serve "${listen[@]}" --dns-publish ''
 check "and an option without the port" fails_with "need --listen-dns" serve --dns-publish web
 
-start_dns 1 --enable-faults --dns-domain parley,consul,dc1.consul
-start_dns 2 --enable-faults --dns-publish 'we*,orders/cart'
-start_dns 3 --enable-faults --dns-max-lag 1h
+start_dns 1 --enable-faults --dns-max-lag 5s --dns-domain parley,consul,dc1.consul
+start_dns 2 --enable-faults --dns-max-lag 5s --dns-publish 'we*,orders/cart'
+start_dns 3 --enable-faults
 wait_ready
 check "a port in use is explained" fails_with "in use" serve "${listen[@]}"
 within 30 quietly service register db --address 10.0.0.9
@@ -55,10 +55,10 @@ same "a query wakes a quiescent namespace" 10.0.0.5 "$(records "$follower" $cart
 get -X POST "$(url 1)/faults/partition?ttl=5m" --json '{"groups":[["n1"],["n2"],["n3"]]}' >/dev/null
 for i in 1 2; do becomes "isolated node $i stops answering" SERVFAIL rcode "$i" $web; done
 sleep 2 # Node 3 may have been the last leader.
-same "unless --dns-max-lag allows it" 10.0.0.7 "$(records 3 $web)"
+same "but not without --dns-max-lag" 10.0.0.7 "$(records 3 $web)"
 end_all
 start_dns 3 --dns-max-lag 1h
-becomes "a restarted node does not answer from its disk" SERVFAIL rcode 3 $web
+becomes "with that option, a restarted node does not answer from its disk" SERVFAIL rcode 3 $web
 start_dns 2 --dns-publish 'we*,orders/cart'
 wait_ready
 rm -r "$WORK/n1"
@@ -70,12 +70,19 @@ same "a node that lost its disk denies no service" NOERROR "$answer"
 PARLEY_AUTH_TOKEN=$(parley auth bootstrap)
 export PARLEY_AUTH_TOKEN
 quietly auth enable
-becomes "authentication hides all services" REFUSED rcode 1 $web
+becomes "authentication hides all services" NXDOMAIN rcode 1 $web
 check "the doctor reports that" within 30 fails_with dns_unpublished parley doctor --json
 check "so do the log and dig" grep -q -- --dns-publish <(grep -q -- --dns-publish "$WORK/n1.log" && ask 1 $web)
 becomes "published services stay" 10.0.0.5,10.0.0.7 records 2 $web $cart
-same "others are refused, whether or not they exist" "REFUSED REFUSED REFUSED" \
+same "others are denied, whether or not they exist" "NXDOMAIN NXDOMAIN NXDOMAIN" \
     "$(rcode 2 db.service.parley) $(rcode 2 no.service.parley) $(rcode 2 web.service.orders.ns.parley)"
+end_all
+start_dns 2 --dns-publish 'we*,orders/cart'
+becomes "they outlast a restart without a quorum" 10.0.0.5,10.0.0.7 records 2 $web $cart
+end_all
+start_dns 1
+sleep 6
+becomes "a node that has users and no such list waits for a leader" SERVFAIL rcode 1 $web
 end_all
 unset PARLEY_AUTH_TOKEN
 
@@ -83,7 +90,7 @@ quietly certs "$WORK/certs" --node x=127.0.0.1
 "$PARLEY_BIN" serve --name x --listen "127.0.0.1:$PORT" --data-dir "$WORK/tls" "${listen[@]}" \
     --tls-cert "$WORK/certs/x.crt" --tls-key "$WORK/certs/x.key" --tls-client-ca "$WORK/certs/ca.crt" 2>"$WORK/n4.log" &
 PID[4]=$!
-becomes "client certificates hide all services too" REFUSED rcode 1 $web
+becomes "client certificates hide all services too" NXDOMAIN rcode 1 $web
 end_all
 
 "$PARLEY_BIN" dev --port "$PORT" --dns --dns-port "$(dns_port 1)" --data-dir "$WORK/dev" >"$WORK/n5.log" 2>&1 &

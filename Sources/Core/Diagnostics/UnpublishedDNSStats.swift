@@ -10,7 +10,7 @@ package struct UnpublishedDNSStats: DiagnosticCheck {
                 .dnsUnpublished, .warning,
                 "Clients must authenticate, and the DNS port \(address) has no list of public services.",
                 on: [reporter.node], [Evidence("address", address)],
-                effect: "The port refuses every query for a service.",
+                effect: "The port answers NXDOMAIN for every service.",
                 next: "parley serve --dns-publish SERVICE  # with the node's other options")
         ]
     }

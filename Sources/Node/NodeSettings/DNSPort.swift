@@ -17,7 +17,7 @@ public struct DNSPort: Sendable {
             namespace = parts.count == 2 ? String(parts[0]) : Namespace.defaultName
             service = String(parts.last ?? "")
             let example = service.hasSuffix("*") ? service.dropLast() + "a" : service
-            guard Namespace.isValidName(namespace), DomainName(example) != nil, !example.contains(".") else {
+            guard Namespace.isValidName(namespace), DomainName(example) != nil, !example.hasSuffix(".") else {
                 throw .usage("--dns-publish \"\(text)\" is not of the form web, web-*, * or namespace/web")
             }
         }
@@ -29,12 +29,12 @@ public struct DNSPort: Sendable {
 
     package let listen: String
     package let domains: [DomainName]
-    /// How long the node answers after a leader last confirmed its state.
-    package let maxLag: Instant.TimeAmount
+    /// How long the node answers after a leader last confirmed its state; nil for no limit.
+    package let maxLag: Instant.TimeAmount?
     private let published: [Pattern]
 
     /// Validates the values of the options.
-    public init(listen: String, domains: [String], published: [String], maxLag: Instant.TimeAmount)
+    public init(listen: String, domains: [String], published: [String], maxLag: Instant.TimeAmount?)
         throws(StartError)
     {
         guard !listen.contains("=") else {
@@ -60,6 +60,10 @@ public struct DNSPort: Sendable {
     /// The namespaces with public services, besides the default.
     package var publishedNamespaces: Set<String> {
         Set(published.map(\.namespace)).subtracting([Namespace.defaultName])
+    }
+
+    package func publishesServices(in namespace: String) -> Bool {
+        published.contains { $0.namespace == namespace }
     }
 
     package func publishes(_ service: String, in namespace: String) -> Bool {

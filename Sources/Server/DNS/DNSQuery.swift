@@ -46,6 +46,10 @@ package struct DNSQuery: Sendable {
         question = try? readSections(&reader)
     }
 
+    /// Whether some of the answers will do. musl before 1.2.4 has neither EDNS nor TCP, and forwarders empty
+    /// a truncated response.
+    var acceptsSubset: Bool { !isOverTCP && edns == nil && question?.type != RecordType.srv.rawValue }
+
     var maxResponseBytes: Int {
         isOverTCP ? Int(UInt16.max) : min(max(edns?.payloadSize ?? 0, 512), Self.maxDatagramBytes)
     }

@@ -43,6 +43,8 @@ package struct DNSResponse {
     var targetAddresses: [DomainName: [UInt8]] = [:]
     /// A short text for an Extended DNS Error (RFC 8914), which `dig` prints.
     var reason: String?
+    /// Describes the age of data that no leader has confirmed recently, in an Extended DNS Error.
+    package var staleness: String?
 
     /// Encodes as many records as fit. Only a missing answer or SOA is truncation (RFC 2181, section 9).
     package func encoded(for query: DNSQuery) -> [UInt8] {
@@ -58,7 +60,8 @@ package struct DNSResponse {
                 answerCount += 1
             }
             if answers.isEmpty, writer.append(.authority(of: zone), owner: zone) { authorityCount = 1 }
-            if answerCount + authorityCount < max(answers.count, 1) { flags |= HeaderFlag.truncated }
+            let required: Int = query.acceptsSubset ? 1 : max(answers.count, 1)
+            if answerCount + authorityCount < required { flags |= HeaderFlag.truncated }
         }
         var unwritten = targetAddresses
         for case .service(_, _, let target) in answers.prefix(answerCount) {
@@ -71,10 +74,13 @@ package struct DNSResponse {
     }
 
     private func optRecord(for query: DNSQuery) -> [UInt8] {
-        let (extendedError, otherError): (UInt16, UInt16) = (15, 0)
+        let extendedError: UInt16 = 15
+        let otherError: UInt16 = 0
+        let staleAnswer: UInt16 = 3
         var data: [UInt8] = []
-        if let text = reason?.utf8 {
-            data = networkBytes([extendedError, UInt16(2 + text.count), otherError]) + text
+        if let text = (reason ?? staleness)?.utf8 {
+            let info: UInt16 = reason == nil ? staleAnswer : otherError
+            data = networkBytes([extendedError, UInt16(2 + text.count), info]) + text
         }
         let (size, extendedCode) = (UInt16(DNSQuery.maxDatagramBytes), (code.rawValue >> 4) << 8)
         // The DO bit must be copied, even without DNSSEC (RFC 3225, section 3).

@@ -11,6 +11,15 @@ package struct ServiceZone {
         /// An IP address of 4 or 16 bytes.
         case address([UInt8])
         case name(DomainName)
+
+        /// Whether this is `0.0.0.0` or `::`, which would lead each client to its own machine.
+        package var isUnspecified: Bool {
+            guard case .address(let bytes) = self else { return false }
+            let mappedPrefix: [UInt8] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255]
+            return bytes.dropFirst(bytes.starts(with: mappedPrefix) ? mappedPrefix.count : 0).allSatisfy {
+                $0 == 0
+            }
+        }
     }
 
     /// An instance that may receive traffic.
@@ -23,22 +32,33 @@ package struct ServiceZone {
         }
     }
 
+    package enum Subject: Hashable {
+        case service(String)
+        case node(String)
+    }
+
     package enum Lookup {
         case instances([Instance])
-        case failure(DNSResponse.Code, reason: String)
+        /// There are no instances, but a longer name ends in this one.
+        case emptyNonTerminal
+        /// The subject may not be shown. It looks absent, because REFUSED would end a resolver's search list.
+        case hidden(reason: String)
+        case unavailable(reason: String)
     }
 
     /// The longest comes first, because one may be below another.
     private let domains: [DomainName]
+    private let datacenter: String
     private var random: SeededRandom
 
-    package init(domains: [DomainName], seed: UInt64) {
+    package init(domains: [DomainName], datacenter: String, seed: UInt64) {
+        self.datacenter = datacenter
         self.domains = domains.sorted { $0.labels.count > $1.labels.count }
         random = SeededRandom(seed: seed)
     }
 
     package mutating func respond(
-        to query: DNSQuery, lookUp: (_ service: String, _ namespace: String?) -> Lookup
+        to query: DNSQuery, lookUp: (Subject, _ namespace: String?) -> Lookup
     ) -> DNSResponse {
         guard query.flags & HeaderFlag.opcode == 0 else { return DNSResponse(code: .notImplemented) }
         guard let question = query.question else { return DNSResponse(code: .formatError) }
@@ -51,27 +71,50 @@ package struct ServiceZone {
         for domain in domains {
             guard let labels = question.name.labels(below: domain) else { continue }
             var records: [RecordData] = labels.isEmpty ? [.authority(of: domain)] : []
-            switch ZoneName(labels) {
+            switch ZoneName(labels, datacenter: datacenter) {
             case .unknown: return DNSResponse(code: .nameError, zone: domain)
             case .emptyNonTerminal: break
-            case .address(let address): records = [.address(address)]
-            case .service(let name, let tag, let namespace):
-                switch lookUp(name, namespace) {
-                case .failure(let code, let reason): return DNSResponse(code: code, reason: reason)
-                case .instances(let all):
-                    let instances = tag.map { tag in all.filter { $0.tags.contains(tag) } } ?? all
-                    // NXDOMAIN would also deny the longer names of tags that contain dots (RFC 8020).
-                    if instances.isEmpty, let tag,
-                        all.contains(where: { $0.tags.contains { $0.hasSuffix("." + tag) } })
-                    {
-                        return DNSResponse(code: .noError, zone: domain)
-                    }
+            case .address(let address):
+                if Host.address(address).isUnspecified { return DNSResponse(code: .nameError, zone: domain) }
+                records = [.address(address)]
+            case .registered(let readings, let namespace):
+                switch Self.resolve(readings, lookUp: { lookUp($0, namespace) }) {
+                case .emptyNonTerminal: break
+                case .hidden(let reason): return DNSResponse(code: .nameError, zone: domain, reason: reason)
+                case .unavailable(let reason): return DNSResponse(code: .serverFailure, reason: reason)
+                case .instances(let instances):
+                    // A node has no port.
+                    if type == .srv, case .node? = readings.first?.subject, !instances.isEmpty { break }
                     return response(with: instances, type, in: domain, maxBytes: query.maxResponseBytes)
                 }
             }
             return DNSResponse(code: .noError, zone: domain, answers: records.filter { $0.type == type })
         }
         return DNSResponse(code: .refused, reason: "the name is outside --dns-domain")
+    }
+
+    /// Returns the instances of the first reading that has any.
+    private static func resolve(_ readings: [ZoneName.Reading], lookUp: (Subject) -> Lookup) -> Lookup {
+        var absence: Lookup = .instances([])
+        // NXDOMAIN would also deny the longer names of tags and services that contain dots (RFC 8020).
+        var hasLongerNames: Bool = false
+        for reading in readings {
+            let found: Lookup = lookUp(reading.subject)
+            switch found {
+            case .unavailable: return found
+            case .hidden: if reading == readings.first { absence = found }
+            case .emptyNonTerminal: if reading.tag == nil { hasLongerNames = true }
+            case .instances(let all):
+                let instances: [Instance] =
+                    reading.tag.map { tag in all.filter { $0.tags.contains(tag) } } ?? all
+                if !instances.isEmpty { return .instances(instances) }
+                guard let tag = reading.tag else { continue }
+                if all.contains(where: { $0.tags.contains { $0.hasSuffix("." + tag) } }) {
+                    hasLongerNames = true
+                }
+            }
+        }
+        return hasLongerNames ? .emptyNonTerminal : absence
     }
 
     private mutating func response(

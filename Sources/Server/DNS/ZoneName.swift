@@ -1,15 +1,30 @@
 /// What a name in the zone stands for.
 enum ZoneName: Equatable {
-    /// `[TAG.]NAME.service[.NAMESPACE.ns]`, or `_NAME._TAG.service[.NAMESPACE.ns]`.
-    case service(String, tag: String?, namespace: String?)
+    /// A subject to look up, and the tag that its instances must have.
+    struct Reading: Equatable {
+        let subject: ServiceZone.Subject
+        var tag: String?
+    }
+
+    private static let keywords: Set<String> = ["service", "node", "addr", "ns"]
+
+    /// `[TAG.]NAME.service`, `_NAME._TAG[.service]` or `NAME.node`, each with an optional `.NAMESPACE.ns`.
+    /// Both tags and names may have dots, so there can be several readings.
+    case registered([Reading], namespace: String?)
     /// `HEX.addr`, the target of an SRV record.
     case address([UInt8])
     /// A name that only has names below it. NXDOMAIN would deny those too (RFC 8020).
     case emptyNonTerminal
     case unknown
 
-    /// Parses the labels before the zone's domain, in lower case.
-    init(_ labels: [String]) {
+    /// Parses the labels before the zone's domain, in lower case. They may end in `DATACENTER[.dc]`.
+    init(_ allLabels: [String], datacenter: String) {
+        var labels: [String] = allLabels
+        if labels == ["dc"] || labels.suffix(2) == [datacenter, "dc"] {
+            labels = labels.dropLast(2)
+        } else if labels.last == datacenter, !Self.keywords.contains(datacenter) {
+            labels.removeLast()
+        }
         if labels.last == "addr" {
             let address = labels.count == 2 ? Self.address(hex: labels[0]) : nil
             self = labels.count == 1 ? .emptyNonTerminal : address.map(ZoneName.address) ?? .unknown
@@ -21,16 +36,26 @@ enum ZoneName: Equatable {
     }
 
     private static func parse(_ labels: [String], namespace: String?) -> ZoneName {
-        guard labels.isEmpty || labels.last == "service" else { return .unknown }
-        guard let last = labels.dropLast().last else { return .emptyNonTerminal }
-        let rest = labels.dropLast(2)
-        guard last.hasPrefix("_") else {
-            return .service(last, tag: rest.isEmpty ? nil : rest.joined(separator: "."), namespace: namespace)
+        let kind: String? = labels.last.flatMap { ["service", "node"].contains($0) ? $0 : nil }
+        let name: [String] = kind == nil ? labels : labels.dropLast()
+        guard let first = name.first, let last = name.last else { return .emptyNonTerminal }
+        if kind == "node" {
+            return .registered([Reading(subject: .node(name.joined(separator: ".")))], namespace: namespace)
         }
-        guard let name = rest.first else { return .emptyNonTerminal }
-        guard rest.count == 1, name.hasPrefix("_") else { return .unknown }
-        let tag = ["_tcp", "_udp"].contains(last) ? nil : String(last.dropFirst())
-        return .service(String(name.dropFirst()), tag: tag, namespace: namespace)
+        if last.hasPrefix("_") {
+            guard name.count > 1, first.hasPrefix("_") else { return .emptyNonTerminal }
+            let service: String = String(name.dropLast().joined(separator: ".").dropFirst())
+            let tag: String? = ["_tcp", "_udp"].contains(last) ? nil : String(last.dropFirst())
+            return .registered([Reading(subject: .service(service), tag: tag)], namespace: namespace)
+        }
+        guard kind != nil else { return .unknown }
+        // The shortest name comes first, so that a new service `v2.web` does not hide the tag `v2` of `web`.
+        let readings: [Reading] = name.indices.reversed().map { start in
+            Reading(
+                subject: .service(name[start...].joined(separator: ".")),
+                tag: start == 0 ? nil : name[..<start].joined(separator: "."))
+        }
+        return .registered(readings, namespace: namespace)
     }
 
     private static func address(hex: String) -> [UInt8]? {

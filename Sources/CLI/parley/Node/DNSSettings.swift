@@ -22,7 +22,7 @@ struct DNSSettings: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "How long a node without a leader keeps answering DNS queries. (default: 10 election timeouts)",
+            "How long a node without a leader keeps answering DNS queries. (default: no limit)",
             valueName: "time"))
     var dnsMaxLag: DurationArgument?
 
@@ -45,7 +45,7 @@ struct DNSSettings: ParsableArguments {
         return try withStartErrors { () throws(StartError) in
             try DNSPort(
                 listen: listen, domains: domains.isEmpty ? ["parley"] : domains, published: published,
-                maxLag: maxLag ?? electionTimeout * 10)
+                maxLag: maxLag)
         }
     }
 }

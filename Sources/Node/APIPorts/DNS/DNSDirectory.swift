@@ -1,30 +1,35 @@
+import API
 import Admission
 import DNS
 import NamespaceHosting
 import NamespaceRuntime
 import NodeSettings
-import Platform
 import Primitives
 import ReplicaRuntime
 import Store
 
-/// Finds the instances that DNS may show: those of published services, on replicas that are up to date.
+/// Decides which replica answers a query, and what it may show. Without a quorum, its last state counts.
 final class DNSDirectory: EnvironmentAccess {
-    private struct CacheKey: Hashable {
-        let group: GroupID?, service: String
+    /// How current the state behind a response is.
+    struct Freshness {
+        /// Whether the namespace was quiescent, and may soon be confirmed by its leader.
+        var isWaking: Bool = false
+        /// Describes the age of a state that no leader has confirmed recently.
+        var staleness: String?
     }
 
-    private static let maxCacheBytes = 16 << 20
+    /// The lag, in election timeouts, from which a state counts as stale. An election takes less time.
+    private static let staleTimeouts: Int = 4
 
     let environment: NodeEnvironment
     private let port: DNSPort
     private let root: ReplicaHandle
     private let host: NamespaceHost
     private let monitor: PortMonitor
-    /// Saves decoding all instances of a service for each query.
-    private var cache: [CacheKey: (index: UInt64, instances: [ServiceZone.Instance])] = [:]
-    /// An estimate of the memory added since the cache was last emptied.
-    private var cacheBytes = 0
+    private let records: DNSRecords
+    /// The replicas that answer from the state on their disk; nil stands for the root. They keep doing so
+    /// between the return of a leader and their catching up.
+    private var restoredGroups: Set<GroupID?> = []
     private var hasWarned = false
 
     init(_ port: DNSPort, namespaces: NamespaceComponents) {
@@ -32,81 +37,72 @@ final class DNSDirectory: EnvironmentAccess {
         environment = root.environment
         self.port = port
         (host, monitor) = (namespaces.host, namespaces.ports)
+        records = DNSRecords(environment: environment)
     }
 
-    /// Sets `isWaking` if the lookup failed because the namespace is quiescent, and may soon succeed.
-    func lookUp(_ service: String, in namespace: String?, isWaking: inout Bool) -> ServiceZone.Lookup {
+    private var staleLag: Instant.TimeAmount { configuration.electionTimeout * Self.staleTimeouts }
+
+    func lookUp(_ subject: ServiceZone.Subject, in namespace: String?, freshness: inout Freshness)
+        -> ServiceZone.Lookup
+    {
         let namespace = namespace ?? Namespace.defaultName
-        let stale = ServiceZone.Lookup.failure(.serverFailure, reason: "no leader confirms this node's state")
+        let unconfirmed: ServiceZone.Lookup = .unavailable(reason: "no leader confirms this node's state")
         guard !root.core.isRemoved else {
-            return .failure(.serverFailure, reason: "this node was removed from the cluster")
+            return .unavailable(reason: "this node was removed from the cluster")
         }
         // The root replica knows which namespaces exist, and whether authentication is on.
-        guard isCurrent(root) else { return stale }
-        guard isPublic(service, in: namespace) else {
-            return .failure(.refused, reason: "the service is not in --dns-publish")
+        guard mayAnswer(root, of: nil) else { return unconfirmed }
+        guard showsServices(in: namespace) else { return DNSRecords.unpublished }
+        var handle: ReplicaHandle = root
+        var group: GroupID?
+        if namespace != Namespace.defaultName {
+            group = host.catalogue[namespace]?.group
+            guard let group else { return .instances([]) }
+            guard let replica = host.replica(of: group), replica.servesRequests else {
+                monitor.recordFailedQuery(in: namespace)
+                return .unavailable(reason: "this node has no replica of the namespace")
+            }
+            replica.recordActivity()
+            handle = replica.handle
+            freshness.isWaking = replica.isWaking && lag(of: handle) > min(staleLag, port.maxLag ?? staleLag)
+            guard mayAnswer(handle, of: group) else { return unconfirmed }
         }
-        if namespace == Namespace.defaultName {
-            return .instances(instances(CacheKey(group: nil, service: service), root.core))
+        if lag(of: handle) >= staleLag {
+            let bound: String = handle.admission.knowsAuthState ? "" : "over "
+            freshness.staleness = "last confirmed \(bound)\(lag(of: handle).milliseconds / 1_000) s ago"
         }
-        guard let group = host.catalogue[namespace]?.group else { return .instances([]) }
-        guard let replica = host.replica(of: group), replica.servesRequests else {
-            monitor.recordFailedQuery(in: namespace)
-            return .failure(.serverFailure, reason: "this node has no replica of the namespace")
+        let source: DNSRecords.Source = DNSRecords.Source(group: group, core: handle.core) { [port] in
+            !port.namesPublicServices || port.publishes($0, in: namespace)
         }
-        replica.recordActivity()
-        guard isCurrent(replica.handle) else {
-            isWaking = replica.isWaking
-            return stale
-        }
-        return .instances(instances(CacheKey(group: group, service: service), replica.core))
+        return records.lookUp(subject, in: source)
     }
 
-    private func isCurrent(_ replica: ReplicaHandle) -> Bool {
-        let staleness = replica.staleness
-        return replica.admission.knowsAuthState && staleness.permanentOutage == nil
-            && now - staleness.currentAsOf <= port.maxLag
+    /// For a replica that no leader has confirmed yet, this is the time since it started.
+    private func lag(of replica: ReplicaHandle) -> Instant.TimeAmount { now - replica.staleness.currentAsOf }
+
+    private func mayAnswer(_ replica: ReplicaHandle, of group: GroupID?) -> Bool {
+        guard replica.staleness.permanentOutage == nil, replica.environment.failure == nil else {
+            return false
+        }
+        if replica.admission.knowsAuthState { return port.maxLag.map { lag(of: replica) <= $0 } ?? true }
+        // The state on disk has an unknown age, and an incomplete one would deny services that exist.
+        guard port.maxLag == nil, replica.core.missingVote == nil, replica.core.keyspace.appliedIndex > .zero
+        else { return false }
+        // Unless the public services are listed, they depend on whether authentication is still off.
+        let isPublic: Bool = group != nil || port.namesPublicServices || replica.admission.servesData
+        if isPublic, replica.core.leaderHint == nil, lag(of: replica) >= staleLag {
+            restoredGroups.insert(group)
+        }
+        return restoredGroups.contains(group)
     }
 
-    private func isPublic(_ service: String, in namespace: String) -> Bool {
-        if port.namesPublicServices { return port.publishes(service, in: namespace) }
+    private func showsServices(in namespace: String) -> Bool {
+        if port.namesPublicServices { return port.publishesServices(in: namespace) }
         guard root.core.requiresCredentials else { return true }
         if !hasWarned {
             report(.warning("clients must authenticate, so DNS shows no service: set --dns-publish"))
         }
         hasWarned = true
         return false
-    }
-
-    private func instances(_ key: CacheKey, _ core: ReplicaCore) -> [ServiceZone.Instance] {
-        guard ServiceName.isValid(key.service) else { return [] }
-        let index = core.keyspace.serviceIndex(key.service)
-        if let cached = cache[key], cached.index == index { return cached.instances }
-        let registered = core.keyspace.instances(of: key.service)
-        let instances = registered.compactMap(ServiceZone.Instance.init)
-        let bytes = registered.reduce(0) { sum, each in
-            each.tags.reduce(sum + 256) { $0 + 64 + $1.utf8.count }
-        }
-        if bytes > 0, cacheBytes + bytes > configuration.memory.share(of: Self.maxCacheBytes) {
-            (cache, cacheBytes) = ([:], 0)
-        }
-        cache[key] = registered.isEmpty ? nil : (index, instances)
-        cacheBytes += bytes
-        return instances
-    }
-}
-
-extension ServiceZone.Instance {
-    /// Returns nil for an instance that must get no traffic, or whose address DNS cannot express.
-    fileprivate init?(_ instance: ServiceInstance) {
-        let (status, address) = (instance.status, instance.effectiveAddress)
-        guard status != .critical,
-            let host: ServiceZone.Host = parseIPAddress(address).map({ .address($0) })
-                ?? DomainName(address).map({ .name($0) })
-        else { return nil }
-        let weight = status == .warning ? instance.warningWeight : instance.passingWeight
-        self.init(
-            host: host, port: UInt16(clamping: instance.port), weight: UInt16(clamping: weight),
-            tags: instance.tags)
     }
 }

@@ -13,7 +13,7 @@ package final class DNSListener: EnvironmentAccess, EventSource {
     private static let maxQueued = 256
     private static let turnBudget = Instant.TimeAmount.milliseconds(1)
     /// How long a query waits for a quiescent namespace to wake, and how often it is retried.
-    private static let maxWait = Instant.TimeAmount.seconds(1)
+    private static let maxWait = Instant.TimeAmount.milliseconds(500)
     private static let retryInterval = Instant.TimeAmount.milliseconds(10)
 
     private enum Client {
@@ -47,7 +47,9 @@ package final class DNSListener: EnvironmentAccess, EventSource {
         environment = namespaces.root.environment
         metrics = namespaces.root.services.metrics
         directory = DNSDirectory(port, namespaces: namespaces)
-        zone = ServiceZone(domains: port.domains, seed: Entropy.seed())
+        zone = ServiceZone(
+            domains: port.domains, datacenter: environment.configuration.consulDatacenter,
+            seed: Entropy.seed())
         report(.notice("serving DNS at \(port.listen)"))
     }
 
@@ -88,16 +90,17 @@ package final class DNSListener: EnvironmentAccess, EventSource {
     }
 
     private func answer(_ pending: Pending, on poller: borrowing Poller) {
-        var isWaking = false
-        let response = zone.respond(to: pending.query) { service, namespace in
-            directory.lookUp(service, in: namespace, isWaking: &isWaking)
+        var freshness: DNSDirectory.Freshness = DNSDirectory.Freshness()
+        var response = zone.respond(to: pending.query) { subject, namespace in
+            directory.lookUp(subject, in: namespace, freshness: &freshness)
         }
-        if isWaking, now < pending.receivedAt + Self.maxWait, waiting.count < Self.maxQueued {
+        if freshness.isWaking, now < pending.receivedAt + Self.maxWait, waiting.count < Self.maxQueued {
             waiting.append(pending)
             nextRetry = min(nextRetry, now + Self.retryInterval)
             return
         }
-        metrics.record(response.code)
+        response.staleness = freshness.staleness
+        metrics.record(response)
         let bytes = response.encoded(for: pending.query)
         switch pending.client {
         case .udp(let path): udp.send(bytes, along: path)
