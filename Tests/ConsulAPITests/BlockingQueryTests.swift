@@ -33,6 +33,52 @@ import Testing
         #expect(node.get("kv/a/?keys&index=\(first.index)").status == nil)
     }
 
+    @Test func `compaction moves only the indexes of changed prefixes, in bounded space`() {
+        for key in ["config/a/1", "config/b/1", "config/b/2"] { node.put("kv/\(key)") }
+        let paths: [String] = [
+            "kv/config/a/?keys", "kv/config/a?keys", "kv/config/none/?keys", "kv/config/b",
+        ]
+        let indexes: [UInt64] = paths.map { node.get($0).index }
+        var random: SeededRandom = SeededRandom(seed: 1)
+        var deletions: [(key: String, index: UInt64)] = []
+        for key in ["config/b/2"] + (0..<900).map({ "locks/\($0 % 3)/\(String(random.next(), radix: 36))" }) {
+            node.put("kv/\(key)")
+            node.send(.delete, "kv/\(key)")
+            deletions.append((key, node.keyspace.revision.rawValue))
+            node.apply(.compact(node.keyspace.revision))
+        }
+        #expect(paths.map { node.get($0).index } == indexes && node.keyspace.coordination.count < 260)
+        #expect(node.get("kv/config/b/?keys").index == deletions[0].index)
+        for (key, index) in deletions {
+            #expect(
+                node.get("kv/\(key)").index >= index && node.get("kv/\(key.prefix(9))?keys").index >= index)
+        }
+    }
+
+    @Test func `a deletion that was compacted before an upgrade is not missed`() {
+        let old: TestNode = TestNode(level: .consulAPI)
+        for key in ["a/1", "a/2"] { old.put("kv/\(key)") }
+        old.send(.delete, "kv/a/2")
+        old.apply(.compact(old.keyspace.revision))
+        old.put("kv/b")
+        old.apply(.coordinate(.agree(.newest)))
+        #expect(old.get("kv/a/?keys&index=3").index > 3)
+    }
+
+    @Test func `only stale queries outlast the quorum, and they show their age`() {
+        let queries: [Exchange] = ["stale", "max_stale=2s", "consistent"].map {
+            block("health/service/s?\($0)")
+        }
+        node.leaderContact = (isKnown: false, age: 7_000)
+        node.server.failOutdated(.noLeader)
+        #expect(queries.map(\.status) == [nil, 500, 500])
+        node.now = node.server.deadline
+        node.server.deliver()
+        for exchange in [queries[0], node.get("agent/services"), node.get("health/service/s?cached")] {
+            #expect(exchange.response?.fieldText("X-Consul-LastContact") == "7000")
+        }
+    }
+
     @Test func `a query ends at its deadline, or when its client goes`() {
         node.put("kv/a")
         let future = node.get("kv/a?index=18446744073709551615&wait=9s")

@@ -33,7 +33,8 @@ final class TestNode: ConsulBackend {
     var now = Instant.zero
     let scheduler = TestScheduler()
     let members = [ConsulMember(name: "n1", host: "::1", port: 7071)]
-    let leaderContact = (isKnown: true, age: Int64(0))
+    var clusterNodes: [ConsulMember] = []
+    var leaderContact = (isKnown: true, age: Int64(0))
     /// Whether slow jobs wait for ``finishJobs()``.
     var holdsJobs = false
     var jobCount: Int { scheduler.executor.jobCount }
@@ -43,7 +44,7 @@ final class TestNode: ConsulBackend {
             host: self, policy: TransportPolicy(), limiter: RateLimiter(), scheduler: scheduler.calls),
         datacenter: "dc1")
 
-    init() { apply(.coordinate(.agree(.consulAPI))) }
+    init(level: FormatLevel = .newest) { apply(.coordinate(.agree(level))) }
 
     @discardableResult func apply(_ operation: Store.Operation) -> Outcome {
         let command = Command(requestID: .none, time: WallTime(milliseconds: 1), operation: operation)
@@ -57,7 +58,7 @@ final class TestNode: ConsulBackend {
         let exchange = Exchange()
         let call = ConsulCall(
             Request(method: method, target: "/v1/" + path, body: Array(body.utf8)),
-            from: ClientInfo(address: address), on: exchange, datacenter: "dc1")
+            from: ClientInfo(address: address), on: exchange, to: self, datacenter: "dc1")
         exchange.call = call
         server.begin(call)
         server.deliver()

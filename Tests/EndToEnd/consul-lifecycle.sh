@@ -114,7 +114,7 @@ other=$((old % 3 + 1)) third=$(((old + 1) % 3 + 1))
 end KILL "$old"
 check "a session outlives the leader" within 30 prints 200 v1_status "$other" "session/renew/$session" -X PUT
 same "with its lock" "$lock" "$(v1 "$third" kv/app/lock)"
-block "$other" 'kv/app/a?raw&stale'
+block "$other" 'kv/app/a?raw&max_stale=2s'
 end KILL "$third"
 says "a node without a quorum ends its queries" "^No cluster leader.* 500$" "$(unblocked)"
 same "and serves only stale reads" "500 two" "$(v1_status "$other" kv/app/a) $(v1 "$other" 'kv/app/a?raw&stale')"

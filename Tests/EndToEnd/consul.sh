@@ -35,7 +35,7 @@ v1_put 3 agent/check/fail/service:web
 same "a failed check wakes a health query" "[] 200" "$(unblocked)"
 probe="{\"Name\":\"probe\",\"TCP\":\"$(consul_address 1)\",\"Interval\":\"1s\"}"
 check "an active check needs allowed networks" grep -q -- --check-networks <<<"$(v1_put 1 agent/check/register "$probe")"
-same "a filter is refused" 400 "$(v1_status 1 'health/service/web?filter=x')"
+same "a malformed filter is refused" 400 "$(v1_status 1 'health/service/web?filter=x')"
 wrong_port() { "$PARLEY_BIN" get key --endpoints "$(consul_url 1)" 2>&1 || echo "exit $?"; }
 check "the command line does not take this port's 404 for a missing key" grep -qz 'native port.*exit 1' <<<"$(wrong_port)"
 
@@ -43,7 +43,7 @@ if grep -qs . /proc/net/if_inet6; then
     end TERM 1
     start 1 --listen-consul "[::ffff:127.0.0.1]:$((PORT + 30))"
     wait_ready
-    same "an IPv4 client of a dual-stack port keeps its address" 127.0.0.1 "$(v1 1 agent/self | jq -r .Config.NodeName)"
+    same "an IPv4 client of a dual-stack port keeps its address" 127.0.0.1 "$(v1 1 agent/self | jq -r .Member.Addr)"
 else
     skip "no IPv6"
 fi

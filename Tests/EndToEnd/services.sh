@@ -12,7 +12,7 @@ ttl='{"ttl_ms":600000}'
 same "an instance with a TTL starts as passing" passing "$(register Web/a "$ttl" '"port":80,"tags":["V2","x"],"meta":{"a-b":"c"}')"
 register web/b "$ttl" '"tags":["x"]' >/dev/null
 same "names and tags match in any case" '["a"]' "$(ids 'WEB?tag=v2,x')"
-same "a name must be a DNS label" bad_request "$(register a.b/a)"
+same "a name must consist of DNS labels" bad_request "$(register a..b/a)"
 same "a misspelled member is rejected" unknown_parameter "$(register web/c '{"ttl_ms":1000,"statu":"passing"}')"
 same "so is a negative port" invalid "$(register web/c null '"port":-1')"
 same "Prometheus gets the instances that have a port" '[["127.0.0.1:80",",V2,x,","c"]]' "$(call GET '/discovery/prometheus?service=web' |

@@ -15,10 +15,19 @@ struct ConsulSettings: ParsableArguments {
         help: ArgumentHelp("The datacenter that the Consul API reports. (default: dc1)", valueName: "name"))
     var consulDatacenter: String?
 
+    @Option(
+        help: ArgumentHelp(
+            "Take a client's address from X-Forwarded-For if its request comes from this network; may be "
+                + "repeated. (default: none)", valueName: "cidr"))
+    var consulTrustedProxies: [String] = []
+
     func apply(to configuration: inout NodeConfiguration, _ environment: Environment) throws(CommandFailure) {
         let addresses = environment.list(listenConsul, "PARLEY_LISTEN_CONSUL")
         configuration.consulPorts = try withStartErrors { () throws(StartError) in
             try APIPort.parse(addresses, option: "--listen-consul")
+        }
+        configuration.consulProxies = try withStartErrors { () throws(StartError) in
+            try TrustedProxies(environment.list(consulTrustedProxies, "PARLEY_CONSUL_TRUSTED_PROXIES"))
         }
         guard addresses.isEmpty || configuration.maxFormatLevel >= .consulAPI else {
             throw .usage(

@@ -19,7 +19,10 @@ extension Keyspace {
         if level > agreedLevel {
             coordination.set(RowKey(.agreedLevel), level)
             if agreedLevel < .taskControl, level >= .taskControl { coordination.indexRetryableTasks() }
+            let previous: FormatLevel = agreedLevel
             agreedLevel = level
+            if previous < .compactedDeletions { resetCompactedDeletions() }
+            if previous < .serviceHosts { propagateHealthOfAllHosts() }
             // The cached permissions were resolved by the rules of the old level.
             recentPrincipals = []
         }

@@ -197,6 +197,10 @@ public enum RowKind: UInt8, Sendable {
     case keyLockDelay = 172
     /// A session that ends with a health check, keyed by node, check id and session id.
     case checkSession = 173
+    /// The revision of the last compacted deletion below a prefix, keyed by that prefix.
+    case compactedDeletion = 174
+    /// The revision up to which `compactedDeletion` rows are missing; a single row.
+    case deletionFloor = 175
 
     /// The order of a revision's writes, keyed by revision.
     case writeOrder = 140

@@ -18,6 +18,9 @@ extension Keyspace {
                 guard isDue(oldest.revision, oldest.time, at: lastTime) else { return }
                 setCompactRevision(oldest.revision)
             }
+            if oldest.isDelete, agreedLevel >= .compactedDeletions {
+                recordCompactedDeletion(of: unsafe Row(oldest.record).key, at: oldest.revision)
+            }
             free(oldest)
             events.removeFirst()
             steps -= 1

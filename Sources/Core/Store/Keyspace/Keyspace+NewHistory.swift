@@ -81,6 +81,7 @@ extension Keyspace {
         dropHistory()
         revision = Revision(next(revision.rawValue))
         compactRevision = revision
+        resetCompactedDeletions()
         coordination.lastNumber = next(coordination.lastNumber)
         advanceRegistryIndexes()
     }
@@ -93,5 +94,6 @@ extension Keyspace {
         }
         _ = coordination.removeAll(RowKey(.writeOrder))
         setCompactRevision(revision)
+        resetCompactedDeletions()
     }
 }

@@ -121,6 +121,22 @@ extension Keyspace {
         }
     }
 
+    /// Lets the sessions that depend only on an instance's checks follow it to another node.
+    mutating func moveSessions(boundTo old: ServiceInstance, to new: InstanceKey) {
+        for check in old.checks {
+            for row in coordination.keys(RowKey(.checkSession, names: [old.node, check.id])) {
+                guard var session = session(row.lastName),
+                    session.checks.allSatisfy({ old.indexOfCheck($0) != nil })
+                else { continue }
+                for id in session.checks { coordination.remove(session.row(ofCheck: id)) }
+                session.node = new.node
+                for id in session.checks { coordination.set(session.row(ofCheck: id), new) }
+                coordination.set(RowKey(.session, session.id), session)
+                advanceSessionIndex()
+            }
+        }
+    }
+
     /// Removes the session of an ending lease, if it has one, and starts the lock delay of its keys.
     mutating func endSession(_ id: String) {
         guard let session = session(id) else { return }

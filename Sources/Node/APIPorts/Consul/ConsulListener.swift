@@ -42,6 +42,7 @@ final class ConsulListener: EnvironmentAccess {
     private let host: NamespaceHost
     private let port: PortBinding
     private let datacenter: String
+    private let proxies: TrustedProxies
     private let api: HTTPAPI
     /// Nil while this node has no replica of the port's namespace.
     private var binding: (replica: ConsulReplicaAdapter, server: ConsulServer)?
@@ -55,6 +56,7 @@ final class ConsulListener: EnvironmentAccess {
         (root, host, environment) = (namespaces.root, namespaces.host, namespaces.root.environment)
         port = PortBinding(socket, apiName: "Consul", minLevel: .consulAPI, namespaces: namespaces)
         datacenter = environment.configuration.consulDatacenter
+        proxies = environment.configuration.consulProxies
         self.socket = socket
         api = root.responder.api
         root.process.shared.scheduler.responses.addMeter { socket.unsentBytes }
@@ -148,7 +150,12 @@ final class ConsulListener: EnvironmentAccess {
         if let outage = replica.handle.staleness.outage(maxLag: nil),
             replica.namespace?.isQuiescent != true
         {
-            server.failBlocked(.unavailable("\(ConsulError.noLeader.message): \(outage.detail)"))
+            let error: ConsulError = .unavailable("\(ConsulError.noLeader.message): \(outage.detail)")
+            if replica.handle.staleness.permanentOutage == nil {
+                server.failOutdated(error)
+            } else {
+                server.failBlocked(error)
+            }
         }
         server.reauthorize()
     }
@@ -156,13 +163,27 @@ final class ConsulListener: EnvironmentAccess {
     // MARK: Calls
 
     private func begin(_ request: Request, on id: ConnectionID) {
-        let client: ClientInfo = ClientInfo(socket.server.connectionInfo(of: id))
-        let call = ConsulCall(request, from: client, on: ConsulConnection(id, self), datacenter: datacenter)
+        let peer: ClientInfo = ClientInfo(socket.server.connectionInfo(of: id))
+        let client: ClientInfo? = proxies.isEmpty ? peer : forwardedClient(of: request, from: peer)
+        let call = ConsulCall(
+            request, from: client ?? peer, on: ConsulConnection(id, self), to: binding?.replica,
+            datacenter: datacenter)
         calls[id] = call
+        guard client != nil else {
+            return call.fail(ConsulError(400, "X-Forwarded-For must list IP addresses"))
+        }
         do throws(Problem) {
             _ = try api.allowedOrigin(of: request)
         } catch { return call.fail(ConsulError(error.code.status, error.detail)) }
         port.admit(call, from: self)
+    }
+
+    private func forwardedClient(of request: Request, from peer: ClientInfo) -> ClientInfo? {
+        proxies.client(behind: peer.address, forwardedFor: request.fields(named: "x-forwarded-for")).map {
+            ClientInfo(
+                address: $0, isEncrypted: peer.isEncrypted, certificateName: peer.certificateName,
+                isNode: peer.isNode)
+        }
     }
 
     fileprivate func finish(_ call: ConsulCall, _ response: Response?, on connection: ConsulConnection) {

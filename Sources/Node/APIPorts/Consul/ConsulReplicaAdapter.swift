@@ -26,7 +26,10 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
 
     var now: Instant { root.now }
 
-    var members: [ConsulMember] {
+    var members: [ConsulMember] { Self.describe(memberList, of: core) }
+    var clusterNodes: [ConsulMember] { Self.describe(root.memberList, of: root.core) }
+
+    private static func describe(_ memberList: MemberList, of core: ReplicaCore) -> [ConsulMember] {
         let (raft, list) = (core.raft, core.keyspace.memberList)
         return memberList.members.filter { !list.hasRemoved($0.id) }.map { known in
             let authority = String(known.url.split(separator: "/").dropFirst().first ?? "")
@@ -35,6 +38,7 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
             (member.isLeader, member.isVoter) = (
                 known.id == raft.leader, raft.configuration.isVoter(known.id)
             )
+            member.isLocal = known.id == memberList.localID
             return member
         }
     }
@@ -65,7 +69,10 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
         }
         // Writes of keys skip the slow casts below.
         guard type(of: action) != ApplyKeyOperations.self else { return submit() }
-        if let refusal = configuration.checkNetworks.refusal(of: action, on: configuration.name) {
+        for step in (action as? UpdateHost)?.steps ?? [action] {
+            guard let refusal = configuration.checkNetworks.refusal(of: step, on: configuration.name) else {
+                continue
+            }
             return then(.failure(ConsulError(403, refusal)))
         }
         guard let heartbeat = action as? UpdateCheck else { return submit() }

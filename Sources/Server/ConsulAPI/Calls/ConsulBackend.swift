@@ -5,6 +5,7 @@ package import Store
 package struct ConsulMember: Sendable {
     let name: String, host: String, port: UInt16
     package var isLeader = false, isVoter = true
+    package var isLocal: Bool = false
 
     package init(name: String, host: String, port: UInt16) {
         (self.name, self.host, self.port) = (name, host, port)
@@ -18,6 +19,8 @@ package protocol ConsulBackend: AnyObject {
     var keyspace: Keyspace { get }
     var now: Instant { get }
     var members: [ConsulMember] { get }
+    /// All nodes of the cluster, including those without this replica.
+    var clusterNodes: [ConsulMember] { get }
     /// Whether a leader is known, and the milliseconds since the replica was last known to be up to date.
     var leaderContact: (isKnown: Bool, age: Int64) { get }
 

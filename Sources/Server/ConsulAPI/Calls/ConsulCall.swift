@@ -16,11 +16,13 @@ package protocol ConsulChannel: AnyObject {
 package final class ConsulCall: Ticket {
     /// Parameters that would change the result, and are therefore not ignored like unknown ones.
     private static let unsupportedParameters: Set = [
-        "filter", "near", "hash", "peer", "sameness-group", "segment", "ns", "partition",
+        "filter", "hash", "peer", "sameness-group", "segment", "ns", "partition",
     ]
 
     package let request: Request
     package let channel: any ConsulChannel
+    /// Nil if this node has no replica for the call's port.
+    let backend: (any ConsulBackend)?
     package private(set) var route: ConsulRoute?
     /// Why the path or the parameters are invalid. It is reported once the call is admitted.
     private(set) var parseError: ConsulError?
@@ -32,10 +34,12 @@ package final class ConsulCall: Ticket {
     var cleanUp: (() -> Void)?
 
     package init(
-        _ request: Request, from client: ClientInfo, on channel: any ConsulChannel, datacenter: String
+        _ request: Request, from client: ClientInfo, on channel: any ConsulChannel,
+        to backend: (any ConsulBackend)?, datacenter: String
     ) {
         self.request = request
         self.channel = channel
+        self.backend = backend
         super.init(client: client)
         do throws(ConsulError) { try parse(datacenter: datacenter) } catch { parseError = error }
     }
@@ -57,7 +61,9 @@ package final class ConsulCall: Ticket {
             if parameter.name == "dc", parameter.text != datacenter { throw .unknownDatacenter }
             let namesDefault =
                 (parameter.name == "ns" || parameter.name == "partition") && parameter.text == "default"
-            if !namesDefault, Self.unsupportedParameters.contains(parameter.name) {
+            if !namesDefault, Self.unsupportedParameters.contains(parameter.name),
+                !route.supports(parameter.name)
+            {
                 throw .unsupported("the parameter '\(parameter.name)'")
             }
         }
@@ -78,6 +84,13 @@ package final class ConsulCall: Ticket {
     }
 
     // MARK: Parameters
+
+    var filter: [UInt8]? { query["filter"].flatMap { $0.value.isEmpty ? nil : $0.value } }
+
+    var wantsText: Bool {
+        query["format"].map { $0.text == "text" }
+            ?? (request.fieldText("accept")?.hasPrefix("text/plain") == true)
+    }
 
     func has(_ parameter: String) -> Bool { query[parameter] != nil }
 

@@ -11,7 +11,7 @@ extension ConsulCall: CallDescription, QueueableCall {
     package var credentials: Credentials { token.map(Credentials.init(bearerToken:)) ?? .none }
     /// Health probes ask for the leader without a token.
     package var identityRule: IdentityRule {
-        route == .leader || parseError != nil ? .never : .whileAuthIsEnabled
+        route == .leader || route == .root || parseError != nil ? .never : .whileAuthIsEnabled
     }
     package var offersIdentity: Bool { token != nil }
     package var exposure: Exposure { .data }
@@ -19,7 +19,7 @@ extension ConsulCall: CallDescription, QueueableCall {
 
     package var declaredClass: CallClass {
         switch route {
-        case .leader?: .probe
+        case .leader?, .root?: .probe
         case .peers?: .administration
         default: has("index") ? .waiter : .ordinary
         }

@@ -16,6 +16,8 @@ package struct ConsulError: Error, Equatable {
         badRequest("Parley does not support \(feature)")
     }
 
+    static func invalidFilter(_ reason: String) -> ConsulError { badRequest("Invalid filter: \(reason)") }
+
     package static let noLeader = unavailable("No cluster leader")
     package static let unknownToken = ConsulError(
         403, "ACL not found: the token is unknown, revoked or expired")

@@ -37,9 +37,35 @@ package enum ConsulRoute: String, CaseIterable, Sendable {
     case warnCheck = "agent/check/warn/"
     case failCheck = "agent/check/fail/"
     case updateCheck = "agent/check/update/"
+    case hostMaintenance = "agent/maintenance"
+    case agentMembers = "agent/members"
+    case agentHealthByID = "agent/health/service/id/"
+    case agentHealthByName = "agent/health/service/name/"
+    case nodeServices = "catalog/node-services/"
+    case connectHealth = "health/connect/"
+    case connectCatalog = "catalog/connect/"
+    /// The path `/`, which health checks request.
+    case root
 
     /// The first match applies.
-    private static let paths = allCases.map { (route: $0, path: Array("/v1/\($0.rawValue)".utf8)) }
+    private static let paths = allCases.filter { $0 != .root }.map {
+        (route: $0, path: Array("/v1/\($0.rawValue)".utf8))
+    }
+
+    /// Whether Consul's agent serves the route from its own state.
+    var isAgentRead: Bool { rawValue.hasPrefix("agent/") }
+
+    /// Returns whether the route implements a parameter that other routes refuse.
+    func supports(_ parameter: String) -> Bool {
+        switch self {
+        case .serviceHealth, .catalogService, .connectHealth, .connectCatalog:
+            parameter == "filter" || parameter == "peer"
+        case .serviceChecks, .nodeChecks, .checksInState, .catalogServices, .catalogNodes, .catalogNode,
+            .nodeServices, .agentServices, .agentChecks:
+            parameter == "filter"
+        default: false
+        }
+    }
 
     private func allows(_ method: Method) -> Bool {
         switch self {
@@ -47,7 +73,7 @@ package enum ConsulRoute: String, CaseIterable, Sendable {
         case .transaction, .createSession, .renewSession, .destroySession, .catalogRegister,
             .catalogDeregister,
             .registerService, .deregisterService, .maintenance, .registerCheck, .deregisterCheck, .passCheck,
-            .warnCheck, .failCheck, .updateCheck:
+            .warnCheck, .failCheck, .updateCheck, .hostMaintenance:
             method == .put
         default: method == .get
         }
@@ -61,6 +87,7 @@ package enum ConsulRoute: String, CaseIterable, Sendable {
             }
             return (route, PercentEncoding.decode(request.path[path.count...]) ?? [])
         }
+        if request.method == .get, request.path.elementsEqual("/".utf8) { return (.root, []) }
         guard request.path.starts(with: "/v1/".utf8) else {
             throw ConsulError(404, "this port serves Consul's HTTP API, below /v1/")
         }

@@ -23,7 +23,12 @@ package final class ConsulServer {
     }
 
     private func write(_ action: some Action, for call: ConsulCall) {
-        executor.write(call, action) { _ in call.finish(Response(status: 200)) }
+        let done: Response = Response(status: 200)
+        // Ending a host's maintenance twice is no error.
+        executor.write(
+            call, action,
+            recover: { call.route == .hostMaintenance && ConsulError($0).status == 404 ? done : nil },
+            then: { _ in call.finish(done) })
     }
 
     private func serve(_ call: ConsulCall, _ route: ConsulRoute) {
@@ -43,19 +48,23 @@ package final class ConsulServer {
             case .leader: call.finish(status.leader)
             case .peers: call.finish(status.peers)
             case .datacenters: call.finish(status.datacenters)
-            case .agent: call.finish(status.agent(at: call.client.address))
-            case .serviceHealth, .serviceChecks, .catalogService:
+            case .agent: call.finish(status.agent(of: CallerHost(of: call)))
+            case .agentMembers:
+                call.finish(status.agents(seenBy: CallerHost(of: call), isWAN: call.has("wan")))
+            case .root: call.finish(status.root)
+            case .serviceHealth, .serviceChecks, .catalogService, .connectHealth, .connectCatalog:
                 try queries.run(catalog.service(call, route), for: call)
             case .catalogServices: try queries.run(catalog.services(call), for: call)
             case .checksInState: try queries.run(catalog.checksInState(call), for: call)
             case .catalogNodes: try queries.run(catalog.nodes(call), for: call)
-            case .catalogNode, .nodeChecks: try queries.run(catalog.node(call, route), for: call)
-            case .agentService, .agentServices, .agentChecks:
-                try queries.run(catalog.agent(call, route), for: call)
+            case .catalogNode, .nodeServices, .nodeChecks:
+                try queries.run(catalog.node(call, route), for: call)
+            case .agentService, .agentServices, .agentChecks, .agentHealthByID, .agentHealthByName:
+                try queries.run(AgentQueries(call: call).query(of: route), for: call)
             case .catalogRegister: try CatalogWrites(executor, call, datacenter: datacenter).register()
             case .catalogDeregister: try CatalogWrites(executor, call, datacenter: datacenter).deregister()
             case .registerService, .deregisterService, .maintenance, .registerCheck, .deregisterCheck,
-                .passCheck, .warnCheck, .failCheck, .updateCheck:
+                .passCheck, .warnCheck, .failCheck, .updateCheck, .hostMaintenance:
                 guard let action = try AgentWrites(call: call).action(of: route) else {
                     preconditionFailure("\(route) is a write to the agent")
                 }
@@ -75,6 +84,14 @@ package final class ConsulServer {
 
     /// Ends the blocked queries whose tokens or permissions are gone.
     package func reauthorize() { if executor.admission.access.hasUsers { queries.reauthorize() } }
+
+    /// Ends the blocked queries that do not accept the age of this node's state.
+    package func failOutdated(_ error: ConsulError) {
+        let age: Int64 = executor.backend.leaderContact.age
+        for pending in queries.blocked.all where !pending.options.accepts(age: age) {
+            pending.call.fail(error)
+        }
+    }
 
     /// Ends all blocked queries, because this node no longer learns of changes.
     package func failBlocked(_ error: ConsulError) {

@@ -18,7 +18,8 @@ struct SessionEndpoints {
         var action = CreateSession()
         action.session.id = uuid(Crypto.random(16))
         action.session.name = try fields.string("Name") ?? ""
-        action.session.node = try fields.string("Node") ?? call.client.address
+        let host: CallerHost = CallerHost(of: call)
+        action.session.node = try fields.string("Node") ?? host.name
         action.session.ttlText = try fields.string("TTL") ?? ""
         let texts = [action.session.name, action.session.node, action.session.ttlText]
         guard texts.allSatisfy({ $0.utf8.count <= 1_024 }) else {
@@ -45,6 +46,9 @@ struct SessionEndpoints {
         action.session.checks = Set(checks).subtracting([CatalogNode.livenessCheck]).sorted()
         guard checks.count <= Session.maxChecks, checks.allSatisfy(Store.Limits.isValidName) else {
             throw .badRequest("a session may name \(Session.maxChecks) checks at most, each by a valid ID")
+        }
+        if action.session.node == host.name, let check = action.session.checks.first {
+            action.session.node = host.node(ofCheck: check, in: executor.backend.keyspace)
         }
         call.audit([Array(action.session.id.utf8)])
         executor.write(call, action) { session in

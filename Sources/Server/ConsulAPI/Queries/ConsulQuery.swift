@@ -22,24 +22,25 @@ enum Topic: Hashable {
     func index(in state: Keyspace, known: UInt64 = 0) -> UInt64 {
         switch self {
         case .key(let key):
-            (try? state.row(key).get())?.modRevision.rawValue ?? Self.index(of: .only(key), in: state, known)
-        case .prefix(let prefix): Self.index(of: .prefix(prefix), in: state, known)
+            (try? state.row(key).get())?.modRevision.rawValue
+                ?? Self.index(of: key, isPrefix: false, in: state, known)
+        case .prefix(let prefix): Self.index(of: prefix, isPrefix: true, in: state, known)
         case .sessions: state.sessionIndex + 1
         case .service(let name): state.serviceIndex(name)
         case .registry: state.registry.index
         }
     }
 
-    /// Compaction forgets deletions, so a range may have changed at any revision up to the compact revision.
-    /// That revision would be a correct index, but it moves with every write and would keep clients spinning.
-    /// They get the current revision instead, and keep it for as long as it is provably up to date.
-    private static func index(of range: KeyRange, in state: Keyspace, _ known: UInt64) -> UInt64 {
+    /// A client keeps its index for as long as that is provably up to date.
+    private static func index(of key: [UInt8], isPrefix: Bool, in state: Keyspace, _ known: UInt64) -> UInt64
+    {
         guard state.isHistoryComplete else { return state.revision.rawValue }
-        let last = max(state.lastChange(in: range), Revision(1))
-        if known >= max(last, state.compactRevision).rawValue, known <= state.revision.rawValue {
-            return known
-        }
-        return (last >= state.compactRevision ? last : state.revision).rawValue
+        let retained: Revision = max(state.lastChange(in: isPrefix ? .prefix(key) : .only(key)), Revision(1))
+        let last: Revision = max(retained, state.lastCompactedDeletion(of: key, isPrefix: isPrefix))
+        if known >= last.rawValue, known <= state.revision.rawValue { return known }
+        // A bound that follows compaction would keep a waiting client spinning, so it gets the current revision.
+        let isMoving: Bool = known > 0 || state.agreedLevel < .compactedDeletions
+        return (last > retained && isMoving ? state.revision : last).rawValue
     }
 }
 
@@ -63,15 +64,20 @@ struct ReadOptions {
     /// How many milliseconds the local state may lag; nil for a linearizable read.
     let maxLag: Int64?
 
-    init(_ call: ConsulCall) throws(ConsulError) {
+    init(_ call: ConsulCall, hasLeader: Bool) throws(ConsulError) {
         index = call.query["index"]?.value.isEmpty == false ? try call.number("index") ?? 0 : 0
         let given = try call.duration("wait") ?? .zero
         wait = given == .zero ? .seconds(300) : min(given, .seconds(600))
-        maxLag = try call.duration("max_stale")?.milliseconds ?? (call.has("stale") ? .max : nil)
+        // Consul's agents answer these from their own state or cache, so an outage does not fail them.
+        let isLocal: Bool =
+            !hasLeader && !call.has("consistent") && (call.has("cached") || call.route?.isAgentRead == true)
+        maxLag = try call.duration("max_stale")?.milliseconds ?? (call.has("stale") || isLocal ? .max : nil)
         if maxLag != nil, call.has("consistent") {
             throw .badRequest("Cannot specify ?stale with ?consistent, conflicting semantics.")
         }
     }
+
+    func accepts(age: Int64) -> Bool { maxLag.map { age <= $0 } ?? false }
 
     /// Whether a result with this index is new to the client. A restore can have undone what the client saw.
     func isNew(_ current: UInt64, in state: Keyspace) -> Bool {

@@ -28,6 +28,7 @@ final class QueryRunner {
         let certificate: String?
         /// The agent's routes show the instances of the client's host.
         let address: String?
+        let wantsText: Bool
         let isDue: Bool
 
         init(_ call: ConsulCall, isDue: Bool) {
@@ -36,6 +37,7 @@ final class QueryRunner {
             token = call.token
             certificate = call.client.certificateName
             address = call.route == .key ? nil : call.client.address
+            wantsText = call.wantsText
             self.isDue = isDue
         }
     }
@@ -50,11 +52,11 @@ final class QueryRunner {
     init(_ executor: CallExecutor) { self.executor = executor }
 
     func run(_ query: ConsulQuery, for call: ConsulCall, isCaughtUp: Bool = false) throws(ConsulError) {
-        let pending = PendingQuery(call, query, try ReadOptions(call), at: executor.backend.now)
+        let options: ReadOptions = try ReadOptions(call, hasLeader: executor.backend.leaderContact.isKnown)
+        let pending = PendingQuery(call, query, options, at: executor.backend.now)
         call.heldPermissions = query.permissions
         executor.authorize(call, query.permissions) { [self] in
-            if isCaughtUp { return begin(pending) }
-            if let maxLag = pending.options.maxLag, executor.backend.leaderContact.age <= maxLag {
+            if isCaughtUp || options.accepts(age: executor.backend.leaderContact.age) {
                 return begin(pending)
             }
             executor.catchUp(call) { [self] in begin(pending) }
@@ -97,7 +99,9 @@ final class QueryRunner {
             let index = query.topic.index(in: state, known: options.index)
             return isDue || options.isNew(index, in: state) ? (index, query.render(state, maxBytes)) : nil
         }
-        guard query.isSlow(state) else { return complete(pending, work(state, executor.maxResponseBytes)) }
+        guard call.filter != nil || query.isSlow(state) else {
+            return complete(pending, work(state, executor.maxResponseBytes))
+        }
         pending.isEvaluating = true
         // Of many equal queries that wake together, only the first is rendered.
         executor.offload(

@@ -1,12 +1,20 @@
 import Admission
 import HTTP
+import Primitives
 import Store
 
 /// Parses a write to `/v1/agent`. As with Consul's agents, IDs count only within the caller's host.
 struct AgentWrites {
-    let call: ConsulCall
+    private let call: ConsulCall
+    private let host: CallerHost
 
-    private var node: String { call.client.address }
+    init(call: ConsulCall) {
+        self.call = call
+        host = CallerHost(of: call)
+    }
+
+    private var state: Keyspace? { call.backend?.keyspace }
+    private var level: FormatLevel { state?.agreedLevel ?? .services }
 
     /// Returns nil if the route is no write to the agent.
     func action(of route: ConsulRoute) throws(ConsulError) -> (any Action)? {
@@ -14,6 +22,7 @@ struct AgentWrites {
         case .registerService: try registerService()
         case .deregisterService: try deregisterService()
         case .maintenance: try setMaintenance()
+        case .hostMaintenance: try setHostMaintenance()
         case .registerCheck: try registerCheck()
         case .deregisterCheck: try deregisterCheck()
         case .passCheck: try heartbeat(.passing)
@@ -27,11 +36,13 @@ struct AgentWrites {
     private func registerService() throws(ConsulError) -> any Action {
         let fields = try RequestObject(body: call.request.body)
         var instance = try ServiceInstance(fields, nameField: "Name", others: ["Check", "Checks"])
-        (instance.origin, instance.node, instance.nodeAddress) = (.agent, node, node)
+        instance = host.placing(instance)
         let checks = try fields.checks()
         for (position, definition) in checks.enumerated() {
             let suffix = checks.count > 1 ? ":\(position + 1)" : ""
-            var check = try HealthCheck(agent: definition, defaultID: "service:\(instance.id)\(suffix)")
+            var check = try HealthCheck(
+                agent: definition, defaultID: "service:\(instance.id)\(suffix)", host: host.address,
+                level: level)
             if check.name.isEmpty { check.name = "Service '\(instance.service)' check" }
             instance.checks.append(check)
         }
@@ -39,7 +50,30 @@ struct AgentWrites {
         var action = RegisterInstance { ($0.instance, $0.keepsStatus) = (instance, true) }
         action.keepsOtherChecks = try call.flag("replace-existing-checks") != true
         call.audit([Array("\(instance.service)/\(instance.id)".utf8)])
-        return action
+        guard let old = try? state?.instance(selectedBy: self.instance(instance.id)), old.node != host.name
+        else { return action }
+        return update(action, adopting: [old])
+    }
+
+    private func update(_ registration: RegisterInstance, adopting instances: [ServiceInstance]) -> UpdateHost
+    {
+        UpdateHost {
+            $0.adopted = instances.map(\.key)
+            $0.node = host.name
+            $0.address = host.address
+            $0.registrations = [registration]
+        }
+    }
+
+    private func putHostCheck(_ check: HealthCheck) -> UpdateHost {
+        var registration: RegisterInstance = RegisterInstance()
+        registration.instance = host.entry
+        registration.instance.checks = [check]
+        // Removing a failed host's entry would put its instances back in service.
+        registration.instance.checks[0].definition.deregisterAfter = 0
+        registration.keepsOtherChecks = true
+        registration.keepsStatus = true
+        return update(registration, adopting: state.map(host.formerInstances) ?? [])
     }
 
     private func deregisterService() throws(ConsulError) -> any Action {
@@ -50,27 +84,52 @@ struct AgentWrites {
 
     private func setMaintenance() throws(ConsulError) -> any Action {
         let selector = instance(try call.name(of: "service ID"))
+        let reason: String? = try maintenanceReason()
+        return SetMaintenance { ($0.selector, $0.reason) = (selector, reason) }
+    }
+
+    /// As in Consul, a host's maintenance is a critical check.
+    private func setHostMaintenance() throws(ConsulError) -> any Action {
+        guard let reason = try maintenanceReason() else { return removeCheck(CatalogNode.maintenanceCheck) }
+        return putHostCheck(
+            HealthCheck {
+                $0.id = CatalogNode.maintenanceCheck
+                $0.name = "Node Maintenance Mode"
+                $0.notes = HealthCheck.truncated(reason)
+                $0.definition.kind = .manual
+            })
+    }
+
+    /// Returns nil if the call ends the maintenance.
+    private func maintenanceReason() throws(ConsulError) -> String? {
         guard let isEnabled = try call.flag("enable") else { throw .badRequest("Missing value for enable") }
-        let reason = isEnabled ? call.texts("reason").first ?? "" : nil
         call.audit()
         call.auditDetails.setParameter("enabled", to: String(isEnabled))
-        return SetMaintenance { ($0.selector, $0.reason) = (selector, reason) }
+        return isEnabled ? call.texts("reason").first ?? "" : nil
     }
 
     private func registerCheck() throws(ConsulError) -> any Action {
         let fields = try RequestObject(body: call.request.body)
-        let check = try HealthCheck(agent: fields)
+        let check = try HealthCheck(agent: fields, host: host.address, level: level)
         if let error = check.validationError { throw .badRequest(error) }
-        let selector =
-            try fields.string("ServiceID").map(instance) ?? .key(InstanceKey(service: "", id: "", node: node))
+        let service: String? = try fields.string("ServiceID")
         call.audit([Array(check.id.utf8)])
+        if service == nil, let state, state.agreedLevel >= .serviceHosts { return putHostCheck(check) }
+        let selector: InstanceSelector = service.map(instance) ?? .key(host.entry.key)
         return PutCheck { ($0.selector, $0.check) = (selector, check) }
     }
 
     private func deregisterCheck() throws(ConsulError) -> any Action {
         let id = try call.name(of: "check ID")
         call.audit()
-        return RemoveCheck { ($0.selector, $0.check) = (.check(id, node: node), id) }
+        return removeCheck(id)
+    }
+
+    private func removeCheck(_ id: String) -> RemoveCheck {
+        RemoveCheck {
+            $0.selector = owner(ofCheck: id)
+            $0.check = id
+        }
     }
 
     private func updateCheck() throws(ConsulError) -> any Action {
@@ -83,7 +142,7 @@ struct AgentWrites {
     private func heartbeat(_ status: HealthStatus, output: String? = nil) throws(ConsulError) -> any Action {
         var action = UpdateCheck()
         action.check = try call.name(of: "check ID")
-        action.selector = .check(action.check, node: node)
+        action.selector = owner(ofCheck: action.check)
         (action.status, action.output) = (
             status, HealthCheck.truncated(output ?? call.texts("note").first ?? "")
         )
@@ -95,5 +154,11 @@ struct AgentWrites {
         return action
     }
 
-    private func instance(_ id: String) -> InstanceSelector { .id(id, node: node) }
+    private func instance(_ id: String) -> InstanceSelector {
+        .id(id, node: host.node(ofInstance: id, in: state))
+    }
+
+    private func owner(ofCheck id: String) -> InstanceSelector {
+        .check(id, node: host.node(ofCheck: id, in: state))
+    }
 }

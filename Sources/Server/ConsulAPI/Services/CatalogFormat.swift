@@ -2,29 +2,35 @@ import Cryptography
 import JSON
 import Store
 
-/// A host in the catalog. Parley has no agents, so each client address counts as a host with its own agent.
+/// A host in the catalog.
 struct CatalogNode {
     /// The check by which Consul reports that a host's agent is alive.
     static let livenessCheck = "serfHealth"
+    static let maintenanceCheck: String = "_node_maintenance"
 
     let name: String
-    private let instance: ServiceInstance
+    let instance: ServiceInstance
 
     init(of instance: ServiceInstance) {
         (name, self.instance) = (instance.node.isEmpty ? instance.address : instance.node, instance)
     }
 
-    var address: String { instance.nodeAddress.isEmpty ? name : instance.nodeAddress }
+    var address: String {
+        HostAddress.published(instance.nodeAddress.isEmpty ? name : instance.nodeAddress) ?? ""
+    }
     var hasAgent: Bool { instance.origin != .catalog }
     /// Traefik tells instances with equal IDs apart by this.
     var id: String { instance.nodeID.isEmpty ? Self.id(ofNode: name) : instance.nodeID }
 
+    private var precedence: UInt64 { instance.key.isNodeEntry ? .max : instance.modifyIndex }
+
     static func id(ofNode name: String) -> String { uuid(Crypto.digest(Array(name.utf8))) }
 
-    /// Returns the hosts of some instances, by name. The latest change describes a host.
+    /// Returns the hosts of some instances, by name. A host's own entry describes it, or else its
+    /// latest change.
     static func all(of instances: [ServiceInstance]) -> [CatalogNode] {
         Dictionary(instances.map(CatalogNode.init).map { ($0.name, $0) }) {
-            $1.instance.modifyIndex > $0.instance.modifyIndex ? $1 : $0
+            $1.precedence > $0.precedence ? $1 : $0
         }.values.sorted { $0.name < $1.name }
     }
 
@@ -34,7 +40,10 @@ struct CatalogNode {
         json.field("Address", address)
         json.field("Datacenter", datacenter)
         json.pairs(
-            "TaggedAddresses", hasAgent ? [NamedValue("lan", address), NamedValue("wan", address)] : [])
+            "TaggedAddresses",
+            hasAgent
+                ? [NamedValue("lan", address), NamedValue("wan", address)]
+                : instance.details.nodeTaggedAddresses)
         json.pairs(metaName, instance.nodeMeta)
         json.indexes(of: instance)
     }
@@ -43,8 +52,12 @@ struct CatalogNode {
 /// A check as Consul lists it, which includes a host's liveness and an instance's maintenance.
 struct CatalogCheck {
     let check: HealthCheck
-    private let node: String, type: String
+    let node: String
+    private let type: String
     private let instance: ServiceInstance
+
+    static let example: CatalogCheck = CatalogCheck(
+        check: HealthCheck(), node: "", type: "", instance: ServiceInstance())
 
     static func liveness(of node: CatalogNode) -> [CatalogCheck] {
         let check = HealthCheck {
@@ -55,7 +68,11 @@ struct CatalogCheck {
 
     static func all(of instance: ServiceInstance) -> [CatalogCheck] {
         var checks = instance.checks.map {
-            ($0, $0.definition.kind == .manual ? "" : $0.definition.kind.word)
+            (
+                $0,
+                $0.definition.kind == .manual
+                    ? ($0.id == CatalogNode.maintenanceCheck ? "maintenance" : "") : $0.definition.kind.word
+            )
         }
         if let reason = instance.maintenance {
             let id = "_service_maintenance:\(instance.id)"
@@ -67,6 +84,11 @@ struct CatalogCheck {
         }
         let node = CatalogNode(of: instance).name
         return checks.map { CatalogCheck(check: $0, node: node, type: $1, instance: instance) }
+    }
+
+    /// Returns the checks of an instance's host, followed by its own.
+    static func affecting(_ instance: ServiceInstance, in state: Keyspace) -> [CatalogCheck] {
+        (state.hostEntry(of: instance).map(all) ?? []) + all(of: instance)
     }
 
     func write(to json: inout JSONWriter) {
@@ -82,6 +104,16 @@ struct CatalogCheck {
         json.field("Type", type)
         json.pairs("Definition", [])
         json.indexes(of: instance)
+    }
+}
+
+extension ConsulCall {
+    func checkListing() throws(ConsulError) -> Listing<CatalogCheck> {
+        try Listing(self, example: CatalogCheck.example) { $1.write(to: &$0) }
+    }
+
+    func serviceListing() throws(ConsulError) -> Listing<ServiceInstance> {
+        try Listing(self, example: ServiceInstance()) { $0.service($1) }
     }
 }
 
@@ -101,7 +133,15 @@ extension JSONWriter {
         field(prefix + "ID", instance.id)
         field(isFlat ? "ServiceName" : "Service", instance.service)
         strings(prefix + "Tags", of: instance.tags)
-        field(prefix + "Address", instance.address)
+        field(prefix + "Address", HostAddress.published(instance.address) ?? "")
+        object(prefix + "TaggedAddresses") { json in
+            for tagged in instance.details.taggedAddresses {
+                json.object(tagged.tag) { json in
+                    json.field("Address", tagged.address)
+                    json.field("Port", tagged.port)
+                }
+            }
+        }
         pairs(prefix + "Meta", instance.meta)
         field(prefix + "Port", instance.port)
         object(prefix + "Weights") { json in
@@ -111,7 +151,8 @@ extension JSONWriter {
         field(prefix + "EnableTagOverride", instance.enablesTagOverride)
         pairs(prefix + "Proxy", [])
         pairs(prefix + "Connect", [])
-        if isFlat { field("ServiceKind", "") } else { indexes(of: instance) }
+        field(prefix + "Kind", "")
+        if !isFlat { indexes(of: instance) }
     }
 
     /// Writes an object with a member for each instance's ID.

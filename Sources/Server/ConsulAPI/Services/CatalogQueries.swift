@@ -3,10 +3,13 @@ import HTTP
 import JSON
 import Store
 
-/// Plans the reads of `/v1/health`, `/v1/catalog` and `/v1/agent`.
+/// Plans the reads of `/v1/health` and `/v1/catalog`.
 struct CatalogQueries {
+    private typealias HealthEntry = (instance: ServiceInstance, checks: [CatalogCheck])
+    private typealias Render = @Sendable ([ServiceInstance], Keyspace) -> Response
+
     /// More instances are rendered on another thread.
-    private static let maxInlineInstances = 64
+    static let maxInlineInstances = 64
 
     let backend: any ConsulBackend
     let datacenter: String
@@ -16,40 +19,58 @@ struct CatalogQueries {
         let name = ServiceName.folded(try call.name(of: "service name"))
         var filter = try InstanceFilter(call)
         if name == InstanceFilter.ownService { filter.members = backend.members }
+        let render: Render = try renderer(call, route)
         return ConsulQuery(
             topic: .service(name), permissions: [.service(.read, name)],
             isSlow: { $0.service(name)?.counts.total ?? 0 > Self.maxInlineInstances },
             cacheKey: filter.members.isEmpty ? filter.cacheKey(path: call.request.path) : nil,
-            render: { [filter, datacenter] state, maxBytes in
-                guard let instances = filter.instances(of: name, in: state, maxBytes: maxBytes) else {
-                    return nil
-                }
-                guard route != .serviceChecks else {
-                    return Self.response(instances.flatMap(CatalogCheck.all))
-                }
-                return .json { json in
-                    json.objects(of: instances) { json, instance in
-                        let node = CatalogNode(of: instance)
-                        guard route == .serviceHealth else {
-                            node.write(to: &json, datacenter: datacenter, metaName: "NodeMeta")
-                            return json.service(instance, isFlat: true)
-                        }
-                        json.object("Node") { node.write(to: &$0, datacenter: datacenter) }
-                        json.object("Service") { $0.service(instance) }
-                        let checks = CatalogCheck.liveness(of: node) + CatalogCheck.all(of: instance)
-                        json.objects("Checks", of: checks) { $1.write(to: &$0) }
-                    }
-                }
+            render: { [filter] state, maxBytes in
+                filter.instances(of: name, in: state, maxBytes: maxBytes).map { render($0, state) }
             })
+    }
+
+    private func renderer(_ call: ConsulCall, _ route: ConsulRoute) throws(ConsulError) -> Render {
+        switch route {
+        case .serviceChecks:
+            let listing: Listing<CatalogCheck> = try call.checkListing()
+            return { instances, _ in listing.response(instances.flatMap(CatalogCheck.all)) }
+        case .catalogService, .connectCatalog:
+            let listing: Listing<ServiceInstance> = try flatListing(call)
+            return { instances, _ in listing.response(instances) }
+        default:
+            let example: HealthEntry = (ServiceInstance(), [])
+            let listing: Listing<HealthEntry> = try Listing(call, example: example) {
+                [datacenter] json, entry in
+                let node: CatalogNode = CatalogNode(of: entry.instance)
+                json.object("Node") { node.write(to: &$0, datacenter: datacenter) }
+                json.object("Service") { $0.service(entry.instance) }
+                json.objects("Checks", of: CatalogCheck.liveness(of: node) + entry.checks) {
+                    $1.write(to: &$0)
+                }
+            }
+            return { instances, state in
+                listing.response(instances.map { ($0, CatalogCheck.affecting($0, in: state)) })
+            }
+        }
+    }
+
+    private func flatListing(_ call: ConsulCall) throws(ConsulError) -> Listing<ServiceInstance> {
+        try Listing(call, example: ServiceInstance()) { [datacenter] json, instance in
+            CatalogNode(of: instance).write(to: &json, datacenter: datacenter, metaName: "NodeMeta")
+            json.service(instance, isFlat: true)
+        }
     }
 
     /// The names and tags of all services. Its index moves with every change, as in Consul: Traefik learns of
     /// new instances from it.
     func services(_ call: ConsulCall) throws(ConsulError) -> ConsulQuery {
         let filter = try InstanceFilter(call)
-        guard filter.nodeMeta.isEmpty else {
-            return try scan(call) {
-                Self.response(tags: $0.filter { !$0.key.isNodeEntry }.map { ($0.service, $0.tags) })
+        guard filter.nodeMeta.isEmpty, call.filter == nil else {
+            let listing: Listing<ServiceInstance> = try flatListing(call)
+            return scan(call, filter) { instances in
+                listing.response(instances.filter { !$0.key.isNodeEntry }) { json, selected in
+                    Self.write(tags: selected.map { ($0.service, $0.tags) }, to: &json)
+                }
             }
         }
         return ConsulQuery(
@@ -57,8 +78,10 @@ struct CatalogQueries {
             cacheKey: filter.cacheKey(path: call.request.path),
             render: { state, _ in
                 let own = [InstanceFilter.ownService].filter { state.allowsReader(.service(.read, $0)) }
-                return Self.response(
-                    tags: (own + state.services().map(\.name)).map { ($0, state.tags(ofService: $0)) })
+                let names: [String] = own + state.services().map(\.name)
+                return .json { json in
+                    Self.write(tags: names.map { ($0, state.tags(ofService: $0)) }, to: &json)
+                }
             })
     }
 
@@ -67,65 +90,66 @@ struct CatalogQueries {
         guard status == "any" || HealthStatus.allowedValues.contains(status) else {
             throw .badRequest("Invalid check state: \(quoted(status.utf8))")
         }
-        return try scan(call) {
-            Self.response(Self.checks(of: $0).filter { status == "any" || $0.check.status.word == status })
+        let filter: InstanceFilter = try InstanceFilter(call)
+        let listing: Listing<CatalogCheck> = try call.checkListing()
+        return scan(call, filter) { instances in
+            let checks: [CatalogCheck] = filter.nearestFirst(Self.checks(of: instances), node: \.node)
+            return listing.response(checks.filter { status == "any" || $0.check.status.word == status })
         }
     }
 
     func nodes(_ call: ConsulCall) throws(ConsulError) -> ConsulQuery {
-        try scan(call) { [datacenter] instances in
-            .json {
-                $0.objects(of: CatalogNode.all(of: instances)) { $1.write(to: &$0, datacenter: datacenter) }
-            }
+        let filter: InstanceFilter = try InstanceFilter(call)
+        let listing: Listing<CatalogNode> = try Listing(call, example: CatalogNode(of: ServiceInstance())) {
+            [datacenter] json, node in node.write(to: &json, datacenter: datacenter)
+        }
+        return scan(call, filter) {
+            listing.response(filter.nearestFirst(CatalogNode.all(of: $0), node: \.name))
         }
     }
 
-    /// The checks or the instances of one host.
+    /// The checks or the instances of one host. The caller's host exists even if it has registered nothing.
     func node(_ call: ConsulCall, _ route: ConsulRoute) throws(ConsulError) -> ConsulQuery {
         let name = try call.name(of: "node name")
-        return try scan(call) { [datacenter] all in
-            let instances = all.filter { CatalogNode(of: $0).name == name }
-            guard route == .catalogNode else { return Self.response(Self.checks(of: instances)) }
-            return .json { json in
-                guard let node = CatalogNode.all(of: instances).first else { return json.null() }
+        let own: [ServiceInstance] = [CallerHost(of: call).entry].filter { $0.node == name }
+        let render: @Sendable ([ServiceInstance]) -> Response = try nodeRenderer(call, route)
+        var query: ConsulQuery = scan(call, try InstanceFilter(call)) { all in
+            let instances: [ServiceInstance] = all.filter { CatalogNode(of: $0).name == name }
+            return render(instances.isEmpty ? own : instances)
+        }
+        query.cacheKey?.append(UInt8(own.count))
+        return query
+    }
+
+    private func nodeRenderer(_ call: ConsulCall, _ route: ConsulRoute) throws(ConsulError)
+        -> @Sendable ([ServiceInstance]) -> Response
+    {
+        if route == .nodeChecks {
+            let listing: Listing<CatalogCheck> = try call.checkListing()
+            return { listing.response(Self.checks(of: $0)) }
+        }
+        let listing: Listing<ServiceInstance> = try call.serviceListing()
+        return { [datacenter] instances in
+            listing.response(instances.filter { !$0.key.isNodeEntry }) { json, selected in
+                guard let node = CatalogNode.all(of: instances).first else {
+                    if route == .catalogNode { return json.null() }
+                    return json.object { json in for name in ["Node", "Services"] { json.null(name) } }
+                }
                 json.object { json in
                     json.object("Node") { node.write(to: &$0, datacenter: datacenter) }
-                    json.services("Services", of: instances)
+                    if route == .catalogNode { return json.services("Services", of: selected) }
+                    json.objects("Services", of: selected) { $0.service($1) }
                 }
             }
         }
-    }
-
-    /// What the caller's host has registered.
-    func agent(_ call: ConsulCall, _ route: ConsulRoute) throws(ConsulError) -> ConsulQuery {
-        let (node, id) = (
-            call.client.address, route == .agentService ? try call.name(of: "service ID") : nil
-        )
-        return ConsulQuery(
-            topic: .registry, isSlow: { $0.registry.counts.total > Self.maxInlineInstances },
-            render: { state, maxBytes in
-                let instances = state.instances(onNode: node).filter { $0.origin == .agent }
-                if let id {
-                    guard let found = instances.first(where: { $0.id == id }) else {
-                        return ConsulError(ServiceRejection.instanceNotFound(id)).response
-                    }
-                    return .json { $0.object { $0.service(found) } }
-                }
-                guard instances.reduce(0, { $0 + $1.listingOverhead }) <= maxBytes else { return nil }
-                guard route == .agentChecks else { return .json { $0.services(of: instances) } }
-                var ids: Set<String> = []
-                let checks = instances.flatMap(CatalogCheck.all).filter { ids.insert($0.check.id).inserted }
-                return .json {
-                    $0.object { json in for entry in checks { json.object(entry.check.id, entry.write) } }
-                }
-            })
     }
 
     /// A query that examines all instances.
-    private func scan(_ call: ConsulCall, _ render: @escaping @Sendable ([ServiceInstance]) -> Response)
-        throws(ConsulError) -> ConsulQuery
-    {
-        var filter = try InstanceFilter(call)
+    private func scan(
+        _ call: ConsulCall, _ filter: InstanceFilter,
+        _ render: @escaping @Sendable ([ServiceInstance]) -> Response
+    ) -> ConsulQuery {
+        var filter: InstanceFilter = filter
         filter.members = backend.members
         let members = filter.members.flatMap { "\($0.name)=\($0.authority),".utf8 }
         return ConsulQuery(
@@ -140,18 +164,12 @@ struct CatalogQueries {
         CatalogNode.all(of: instances).flatMap(CatalogCheck.liveness) + instances.flatMap(CatalogCheck.all)
     }
 
-    private static func response(_ checks: [CatalogCheck]) -> Response {
-        .json { $0.objects(of: checks) { $1.write(to: &$0) } }
-    }
-
-    private static func response(tags: [(service: String, tags: [String])]) -> Response {
+    private static func write(tags: [(service: String, tags: [String])], to json: inout JSONWriter) {
         var merged: [String: Set<String>] = [:]
         for (service, tags) in tags { merged[service, default: []].formUnion(tags) }
-        return .json { json in
-            json.object { json in
-                for (service, tags) in merged.sorted(by: { $0.key < $1.key }) {
-                    json.strings(service, of: tags.sorted())
-                }
+        json.object { json in
+            for (service, tags) in merged.sorted(by: { $0.key < $1.key }) {
+                json.strings(service, of: tags.sorted())
             }
         }
     }

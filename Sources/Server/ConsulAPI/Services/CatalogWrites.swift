@@ -1,5 +1,6 @@
 import Admission
 import HTTP
+import Primitives
 import Store
 
 /// Serves a write to `/v1/catalog`, which names its host.
@@ -20,9 +21,19 @@ struct CatalogWrites {
 
     func register() throws(ConsulError) {
         try fields.allowOnly([
-            "Datacenter", "WriteRequest", "ID", "Node", "Address", "NodeMeta", "Service", "Check", "Checks",
+            "Datacenter", "WriteRequest", "ID", "Node", "Address", "NodeMeta", "TaggedAddresses",
+            "SkipNodeUpdate", "Service", "Check", "Checks",
         ])
-        guard let address = try fields.string("Address") else { throw .badRequest("Must provide address") }
+        guard try fields.flag("SkipNodeUpdate") else { return try register(keeping: nil) }
+        executor.catchUp(call) {
+            let known: [ServiceInstance] = executor.keyspace(for: call).instances(onNode: node)
+            do throws(ConsulError) { try register(keeping: CatalogNode.all(of: known).first?.instance) } catch
+            { call.fail(error) }
+        }
+    }
+
+    /// If there is a `known` instance, it describes the host in place of the request.
+    private func register(keeping known: ServiceInstance?) throws(ConsulError) {
         let service = try fields.object("Service")
         // The first is the host's own entry.
         var instances = [ServiceInstance()]
@@ -30,29 +41,50 @@ struct CatalogWrites {
             instances.append(
                 try ServiceInstance(service, nameField: "Service", others: ["CreateIndex", "ModifyIndex"]))
         }
-        var actions: [any Action] = []
+        var update: UpdateHost = UpdateHost { $0.node = node }
         for definition in try fields.checks() {
             let (check, id) = (try HealthCheck(catalog: definition), try definition.string("ServiceID") ?? "")
             if let error = check.validationError { throw .badRequest(error) }
             if let position = instances.firstIndex(where: { $0.id == id }) {
                 instances[position].checks.append(check)
             } else {
-                actions.append(
-                    PutCheck { ($0.selector, $0.check) = (.id(id, node: node), check) })
+                update.checks.append(PutCheck { ($0.selector, $0.check) = (.id(id, node: node), check) })
             }
         }
+        let isAtomic: Bool = executor.backend.keyspace.agreedLevel >= UpdateHost.minLevel
         // A caller that only registers a service or its checks needs no permission for the host's entry.
-        if instances[0].checks.isEmpty, instances.count + actions.count > 1 { instances.removeFirst() }
+        if instances[0].checks.isEmpty, instances.count + update.checks.count > 1,
+            !isAtomic || known != nil || executor.admission.denial(of: call, [.service(.write, "")]) != nil
+        {
+            instances.removeFirst()
+        }
         for var instance in instances {
-            (instance.origin, instance.node, instance.nodeAddress) = (.catalog, node, address)
-            (instance.nodeID, instance.nodeMeta) = (
-                try fields.string("ID") ?? "", try fields.pairs("NodeMeta")
-            )
+            try describeHost(in: &instance, keeping: known)
             if let error = instance.validationError { throw .badRequest(error) }
-            actions.append(RegisterInstance { ($0.instance, $0.keepsOtherChecks) = (instance, true) })
+            update.registrations.append(
+                RegisterInstance { ($0.instance, $0.keepsOtherChecks) = (instance, true) })
         }
         call.audit(([node] + instances.map(\.id)).filter { !$0.isEmpty }.map { Array($0.utf8) })
-        write(actions[...])
+        guard !isAtomic, update.steps.allSatisfy({ $0.requiredLevel < UpdateHost.minLevel }) else {
+            return write([update])
+        }
+        write(update.steps[...])
+    }
+
+    private func describeHost(in instance: inout ServiceInstance, keeping known: ServiceInstance?)
+        throws(ConsulError)
+    {
+        let id: String = try fields.string("ID") ?? ""
+        let meta: [NamedValue] = try fields.pairs("NodeMeta")
+        let tagged: [NamedValue] = try fields.pairs("TaggedAddresses")
+        let given: String? = try fields.string("Address")
+        guard let address = known?.nodeAddress ?? given else { throw .badRequest("Must provide address") }
+        instance.origin = .catalog
+        instance.node = node
+        instance.nodeAddress = address
+        instance.nodeID = known?.nodeID ?? id
+        instance.nodeMeta = known?.nodeMeta ?? meta
+        instance.details.nodeTaggedAddresses = known?.details.nodeTaggedAddresses ?? tagged
     }
 
     private func write(_ actions: ArraySlice<any Action>) {

@@ -14,6 +14,20 @@ extension RequestObject {
         } ?? []
     }
 
+    fileprivate func taggedAddresses() throws(ConsulError) -> [TaggedAddress] {
+        var addresses: [TaggedAddress] = []
+        for member in try value("TaggedAddresses", "an object", \.members) ?? [] {
+            let fields: RequestObject = try RequestObject(member.value, named: "each of TaggedAddresses")
+            try fields.allowOnly(["Address", "Port"])
+            var tagged: TaggedAddress = TaggedAddress()
+            tagged.tag = member.name
+            tagged.address = try fields.string("Address") ?? ""
+            tagged.port = Int(try fields.number("Port", upTo: UInt64(UInt16.max)) ?? 0)
+            addresses.append(tagged)
+        }
+        return addresses.sorted { $0.tag < $1.tag }
+    }
+
     /// The objects in `Check` and `Checks`.
     func checks() throws(ConsulError) -> [RequestObject] {
         try ([object("Check")] + objects("Checks")).filter { !$0.isEmpty }
@@ -32,7 +46,10 @@ extension ServiceInstance {
     /// Reads an instance without its checks. The caller reads the `others` fields.
     init(_ fields: RequestObject, nameField: String, others: [String]) throws(ConsulError) {
         try fields.allowOnly(
-            others + [nameField, "ID", "Tags", "Address", "Port", "Meta", "Weights", "EnableTagOverride"])
+            others + [
+                nameField, "ID", "Tags", "Address", "Port", "Meta", "Weights", "EnableTagOverride",
+                "TaggedAddresses",
+            ])
         guard let name = try fields.string(nameField) else { throw .badRequest("Missing service name") }
         self.init()
         (service, id) = (name, try fields.string("ID") ?? name)
@@ -41,6 +58,7 @@ extension ServiceInstance {
         )
         (tags, meta) = (try fields.strings("Tags"), try fields.pairs("Meta"))
         enablesTagOverride = try fields.flag("EnableTagOverride")
+        details.taggedAddresses = try fields.taggedAddresses()
         let weights = try fields.object("Weights")
         try weights.allowOnly(["Passing", "Warning"])
         guard !weights.isEmpty else { return }

@@ -5,35 +5,62 @@ import Store
 
 /// Describes the cluster and the caller's agent.
 struct StatusEndpoints {
-    /// The Consul release whose behaviour is implemented.
-    private static let version = "1.7.3"
+    /// Nomad needs 1.8, and clients expect status 404 for unknown IDs only after 1.11.
+    private static let version = "1.12.0"
+    private static let disabledPort: Int = -1
+    private static let aliveStatus: Int = 1
 
     let members: [ConsulMember]
     let datacenter: String
 
-    var leader: Response { .json { $0.string(members.first(where: \.isLeader)?.authority ?? "") } }
+    private var leaderAddress: String { members.first(where: \.isLeader)?.authority ?? "" }
+
+    var root: Response {
+        Response(
+            status: 200, contentType: "text/plain",
+            body: Array("this port serves Consul's HTTP API, below /v1/".utf8))
+    }
+    var leader: Response { .json { $0.string(leaderAddress) } }
     var peers: Response { .json { $0.strings(of: members.filter(\.isVoter).map(\.authority)) } }
     var datacenters: Response { .json { $0.strings(of: [datacenter]) } }
 
-    func agent(at address: String) -> Response {
+    func agent(of host: CallerHost) -> Response {
         .json { json in
             json.beginObject()
             json.object("Config") { json in
                 json.field("Datacenter", datacenter)
-                json.field("NodeName", address)
-                json.field("NodeID", CatalogNode.id(ofNode: address))
+                json.field("NodeName", host.name)
+                json.field("NodeID", CatalogNode.id(ofNode: host.name))
                 json.field("Revision", "parley-\(parleyVersion)")
                 json.field("Server", false)
                 json.field("Version", Self.version)
             }
-            json.object("Member") { json in
-                json.field("Name", address)
-                json.field("Addr", address)
-                json.pairs("Tags", [NamedValue("dc", datacenter), NamedValue("role", "node")])
-                json.field("Status", 1)
+            json.object("Member") { writeAgent(host.name, at: host.address, to: &$0) }
+            json.object("DebugConfig") { json in
+                json.field("ConnectEnabled", false)
+                json.field("GRPCPort", Self.disabledPort)
             }
-            for name in ["DebugConfig", "Stats", "Meta"] { json.pairs(name, []) }
+            json.object("Stats") { $0.pairs("consul", [NamedValue("leader_addr", leaderAddress)]) }
+            for name in ["Meta", "Coord", "xDS"] { json.pairs(name, []) }
             json.endObject()
         }
+    }
+
+    /// Lists the cluster's members and the caller's host.
+    func agents(seenBy host: CallerHost, isWAN: Bool) -> Response {
+        var agents: [NamedValue] = members.map {
+            NamedValue(isWAN ? "\($0.name).\(datacenter)" : $0.name, $0.host)
+        }
+        if !isWAN, !members.contains(where: { $0.name == host.name }) {
+            agents.append(NamedValue(host.name, host.address))
+        }
+        return .json { $0.objects(of: agents) { writeAgent($1.name, at: $1.value, to: &$0) } }
+    }
+
+    private func writeAgent(_ name: String, at address: String, to json: inout JSONWriter) {
+        json.field("Name", name)
+        json.field("Addr", address)
+        json.pairs("Tags", [NamedValue("dc", datacenter), NamedValue("role", "node")])
+        json.field("Status", Self.aliveStatus)
     }
 }

@@ -5,7 +5,7 @@ package import Primitives
 enum ServiceActions {
     static let all: [any Action.Type] = [
         RegisterInstance.self, DeregisterInstance.self, SetMaintenance.self, DeregisterNode.self,
-        PutCheck.self, RemoveCheck.self, UpdateCheck.self, RecordVerdicts.self,
+        PutCheck.self, RemoveCheck.self, UpdateCheck.self, RecordVerdicts.self, UpdateHost.self,
     ]
 }
 
@@ -57,6 +57,9 @@ package struct RegisterInstance: Action {
     }
 
     package var storedBytes: Int { instance.storedBytes }
+    package var requiredLevel: FormatLevel {
+        instance.checks.reduce(instance.formatLevel) { max($0, $1.definition.requiredLevel) }
+    }
 
     package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         var required = [RequiredPermission.service(.write, instance.service)]
@@ -82,7 +85,7 @@ package struct RegisterInstance: Action {
             let others = old.checks.filter { instance.indexOfCheck($0.id) == nil }
             new.checks = others + new.checks
         }
-        if let error = new.validationError { throw .service(.invalid(error)) }
+        if let error = new.storageError { throw .service(.invalid(error)) }
         // Consul's heartbeats name only a check, so its ID must be unique on its node.
         for check in instance.checks where !instance.node.isEmpty {
             let owner = try? state.instance(selectedBy: .check(check.id, node: instance.node))
@@ -172,7 +175,10 @@ package struct DeregisterNode: Action {
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> Acknowledgement {
-        for instance in state.instances(onNode: node) { state.removeInstance(instance) }
+        // Removing the node entry changes the other instances, so each is read again.
+        for key in state.instances(onNode: node).map(\.key) {
+            if let instance = state.instance(key) { state.removeInstance(instance) }
+        }
         return Acknowledgement()
     }
 }

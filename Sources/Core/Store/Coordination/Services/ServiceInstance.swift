@@ -32,14 +32,25 @@ package struct InstanceKey: FieldCodable, Hashable {
 
 /// The rules for names of services, which appear in DNS.
 package enum ServiceName {
-    package static let rule =
-        "a DNS label: 1 to 63 letters, digits, '-' or '_', with a letter or digit at each end"
+    package static let rule: String =
+        "DNS labels joined by dots, 253 bytes at most: each has 1 to 63 letters, digits or any of '-_:#@', "
+        + "with a letter or digit at each end"
+    private static let maxBytes: Int = 253
 
     package static func isValid(_ name: String) -> Bool {
+        name.utf8.count <= maxBytes
+            && name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
+                .allSatisfy { isLabel($0, punctuation: "-_:#@") }
+    }
+
+    /// Returns whether a name is a single, plain DNS label.
+    package static func isLabel(_ name: String) -> Bool { isLabel(name.utf8, punctuation: "-_") }
+
+    private static func isLabel(_ bytes: some BidirectionalCollection<UInt8>, punctuation: String) -> Bool {
         func isAlphanumeric(_ byte: UInt8) -> Bool { 48...57 ~= byte || 97...122 ~= (byte | 32) }
-        guard let first = name.utf8.first, let last = name.utf8.last else { return false }
-        return name.utf8.count <= 63 && isAlphanumeric(first) && isAlphanumeric(last)
-            && name.utf8.allSatisfy { isAlphanumeric($0) || $0 == 45 || $0 == 95 }
+        guard let first = bytes.first, let last = bytes.last else { return false }
+        return bytes.count <= 63 && isAlphanumeric(first) && isAlphanumeric(last)
+            && bytes.allSatisfy { isAlphanumeric($0) || punctuation.utf8.contains($0) }
     }
 
     /// Converts ASCII letters to lower case. Unicode tables vary by release, so replicas can't use them.
@@ -61,6 +72,35 @@ package struct NamedValue: FieldCodable, Equatable {
     }
 }
 
+/// A further address of an instance. Clients give it any form, such as a URL.
+package struct TaggedAddress: FieldCodable, Equatable {
+    package var tag: String = ""
+    package var address: String = ""
+    package var port: Int = 0
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&tag)
+        try f.hidden(&address)
+        try f.hidden(&port)
+    }
+}
+
+/// The fields of an instance that need ``FormatLevel/serviceHosts``.
+package struct InstanceDetails: FieldCodable, Equatable {
+    package var taggedAddresses: [TaggedAddress] = []
+    package var nodeTaggedAddresses: [NamedValue] = []
+    /// A copy of the status of the host's node entry, which the registry keeps up to date.
+    package internal(set) var hostStatus: HealthStatus = .passing
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&taggedAddresses)
+        try f.hidden(&nodeTaggedAddresses)
+        try f.hidden(&hostStatus)
+    }
+}
+
 /// A registered instance of a service.
 package struct ServiceInstance: FieldCodable, Equatable {
     /// The API through which an instance was registered.
@@ -79,6 +119,7 @@ package struct ServiceInstance: FieldCodable, Equatable {
     package var enablesTagOverride = false
     package var nodeID = "", nodeAddress = ""
     package var nodeMeta: [NamedValue] = []
+    package var details: InstanceDetails = InstanceDetails()
     package var checks: [HealthCheck] = []
     /// The reason why the instance is in maintenance; nil if it is not.
     package internal(set) var maintenance: String?
@@ -87,11 +128,14 @@ package struct ServiceInstance: FieldCodable, Equatable {
     package init() {}
 
     package var key: InstanceKey { InstanceKey(service: service, id: id, node: node) }
-    package var effectiveAddress: String { address.isEmpty ? nodeAddress : address }
+    /// The address to publish; empty if there is none. Earlier releases stored unspecified addresses.
+    package var effectiveAddress: String {
+        HostAddress.published(address) ?? HostAddress.published(nodeAddress) ?? ""
+    }
 
-    /// The worst status of the checks. Maintenance counts as critical.
+    /// The worst status of the checks and the host. Maintenance counts as critical.
     package var status: HealthStatus {
-        maintenance != nil ? .critical : checks.reduce(.passing) { max($0, $1.status) }
+        maintenance != nil ? .critical : checks.reduce(details.hostStatus) { max($0, $1.status) }
     }
 
     /// Returns whether the instance has a tag, in any case.
@@ -113,7 +157,7 @@ package struct ServiceInstance: FieldCodable, Equatable {
         try f.hidden(&meta)
         try f.hidden(&passingWeight)
         try f.hidden(&warningWeight)
-        try f.hidden(&enablesTagOverride)
+        try f.hidden(&enablesTagOverride, extendedBy: &details, unless: InstanceDetails())
         try f.hidden(&nodeID)
         try f.hidden(&nodeAddress)
         try f.hidden(&nodeMeta)
@@ -125,6 +169,22 @@ package struct ServiceInstance: FieldCodable, Equatable {
 
     /// Why the instance can't be registered; nil if it can.
     package var validationError: String? {
+        let tagged: [String] =
+            details.taggedAddresses.map(\.address) + details.nodeTaggedAddresses.map(\.value)
+        if let unspecified = ([address, nodeAddress] + tagged).first(where: HostAddress.isUnspecified) {
+            return "no client can connect to the address \(unspecified): register the host's own address"
+        }
+        return storageError
+    }
+
+    /// The format level that the instance needs, apart from its checks.
+    var formatLevel: FormatLevel {
+        details == InstanceDetails() && (service.isEmpty || ServiceName.isLabel(service))
+            ? .services : .serviceHosts
+    }
+
+    /// The rules that apply to log entries. A stricter rule here would change the effect of old entries.
+    var storageError: String? {
         if !key.isNodeEntry {
             guard ServiceName.isValid(service) else { return "a service's name must be \(ServiceName.rule)" }
             guard Limits.isValidName(id) else { return "an instance's id must have \(Limits.nameRule)" }

@@ -83,7 +83,7 @@ extension RowKey {
             .map { String(decoding: $0, as: UTF8.self) }
     }
 
-    fileprivate var lastName: String { names.last ?? "" }
+    var lastName: String { names.last ?? "" }
 
     /// The instance whose key ends the key of an instance's row or index row.
     var trailingInstanceKey: InstanceKey {
@@ -174,19 +174,21 @@ extension Keyspace {
 
 extension Keyspace {
     /// Stores an instance in place of `old`, which has the same key. Indexes move only if a client can see a
-    /// difference.
+    /// difference, in the instance or in its host.
     @discardableResult mutating func storeInstance(
-        _ instance: ServiceInstance, replacing old: ServiceInstance?
+        _ instance: ServiceInstance, replacing old: ServiceInstance?, hasHostChanged: Bool = false
     ) -> ServiceInstance {
         var new = instance
         (new.createIndex, new.modifyIndex) = (old?.createIndex ?? 0, old?.modifyIndex ?? 0)
-        if old?.visibleBytes != new.visibleBytes {
+        new.details.hostStatus = hostEntry(of: new)?.status ?? .passing
+        if hasHostChanged || old?.visibleBytes != new.visibleBytes {
             new.modifyIndex = recordChange(of: new, from: old, to: new)
             if old == nil { new.createIndex = new.modifyIndex }
         }
         let row = RowKey(.serviceInstance, for: new.key)
         coordination.set(row, new)
         coordination.notifications.append(.changed(row))
+        if new.key.isNodeEntry, new.modifyIndex != old?.modifyIndex { propagateHealth(ofHost: new.node) }
         return new
     }
 
@@ -195,6 +197,7 @@ extension Keyspace {
         let row = RowKey(.serviceInstance, for: old.key)
         coordination.remove(row)
         coordination.notifications.append(.changed(row))
+        if old.key.isNodeEntry { propagateHealth(ofHost: old.node) }
     }
 
     /// Moves all indexes after a restore, because clients may have seen later states of the old cluster.

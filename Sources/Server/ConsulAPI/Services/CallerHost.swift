@@ -1,0 +1,70 @@
+import Admission
+import Primitives
+import Store
+
+/// The host of a client, which takes the place of Consul's agent.
+///
+/// A machine that runs a node has that node's name, and includes its `localhost` clients. Any other host is
+/// named by its address.
+struct CallerHost: Sendable {
+    private(set) var name: String
+    private(set) var address: String
+    /// The names under which the host may have registered before an upgrade or a change of members.
+    private var formerNames: [String] = []
+    private var otherMachines: [String] = []
+
+    init(of call: ConsulCall) {
+        let client: String = call.client.address
+        name = client
+        address = client
+        // Nodes of the previous release must find the same instances.
+        guard let backend = call.backend, backend.keyspace.agreedLevel >= .serviceHosts else { return }
+        let nodes: [ConsulMember] = backend.clusterNodes
+        let machine: String =
+            (HostAddress.isLocalhost(client) ? nodes.first(where: \.isLocal)?.host : nil) ?? client
+        let names: [String] = nodes.filter { $0.host == machine }.map(\.name).sorted()
+        guard let first = names.first else { return }
+        name = first
+        address = HostAddress.published(machine) ?? client
+        formerNames = Set(names + [machine, client]).subtracting([first]).sorted()
+        otherMachines = nodes.map(\.host).filter { $0 != machine }
+    }
+
+    /// The host's node entry, without checks.
+    var entry: ServiceInstance { placing(ServiceInstance()) }
+
+    func placing(_ instance: ServiceInstance) -> ServiceInstance {
+        var placed: ServiceInstance = instance
+        placed.origin = .agent
+        placed.node = name
+        placed.nodeAddress = address
+        return placed
+    }
+
+    /// Returns the name under which the host has an instance, or ``name`` if it has none.
+    func node(ofInstance id: String, in state: Keyspace?) -> String { node(in: state) { .id(id, node: $0) } }
+
+    func node(ofCheck id: String, in state: Keyspace?) -> String { node(in: state) { .check(id, node: $0) } }
+
+    private func node(in state: Keyspace?, _ selector: (String) -> InstanceSelector) -> String {
+        guard !formerNames.isEmpty, let state else { return name }
+        return ([name] + formerNames).first {
+            (try? state.instance(selectedBy: selector($0)))?.origin == .agent
+        } ?? name
+    }
+
+    /// Returns what the host may have registered under any of its names.
+    func instances(in state: Keyspace) -> [ServiceInstance] {
+        ([name] + formerNames).flatMap { state.instances(onNode: $0) }.filter {
+            ($0.origin == .agent || $0.key == entry.key)
+                && !(isShared($0.node) && otherMachines.contains($0.address))
+        }
+    }
+
+    /// Returns the instances under former names that certainly belong to this host.
+    func formerInstances(in state: Keyspace) -> [ServiceInstance] {
+        instances(in: state).filter { $0.node != name && (!isShared($0.node) || $0.address == address) }
+    }
+
+    private func isShared(_ node: String) -> Bool { HostAddress.isLocalhost(node) && !otherMachines.isEmpty }
+}
