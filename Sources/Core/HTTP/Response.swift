@@ -118,6 +118,14 @@ public struct Response: Sendable {
         return nil
     }
 
+    /// All header fields in order, with lowercase names as HTTP/2 requires.
+    public var lowercaseFields: [(name: [UInt8], value: [UInt8])] {
+        lines.split(separator: UInt8(ascii: "\n")).map { line in
+            let name: ArraySlice<UInt8> = line.prefix { $0 != UInt8(ascii: ":") }
+            return (name.map { lowerCase($0) }, Array(line.dropFirst(name.count + 2).dropLast()))
+        }
+    }
+
     /// Inserts `prefix` before the absolute paths in `Location`, `Content-Location` and `Link`.
     public mutating func prefixLinks(with prefix: String) {
         func rewrite(_ name: StaticString, opening: String = "") {

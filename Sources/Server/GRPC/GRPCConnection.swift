@@ -2,7 +2,7 @@ import CNghttp2
 public import Primitives
 
 /// The server side of a gRPC connection, without the socket. nghttp2 does the HTTP/2 framing, header
-/// compression and flow control.
+/// compression and flow control. Proxies also send plain HTTP requests on such a connection.
 ///
 /// The owner passes in received bytes, handles the events, writes the output, and must call ``close()``.
 public final class GRPCConnection {
@@ -14,6 +14,8 @@ public final class GRPCConnection {
         case message(GRPCStream, [UInt8])
         /// The client has sent its last message.
         case halfClosed(GRPCStream)
+        /// A request that is not a gRPC call is complete.
+        case request(GRPCStream, PlainRequest)
         /// A call has ended before the application finished it. The value is the stream's context.
         case cancelled(AnyObject)
     }
@@ -31,6 +33,8 @@ public final class GRPCConnection {
     static let prefixBytes = 5
     /// Small messages take this many times their size while they wait on a paused stream.
     private static let queuedMessageFactor: Int = 6
+    /// Requests such as `GET /metrics` pass no admission, so only this limits their unread responses.
+    private static let maxProbes: Int = 64
 
     /// Called when there may be new output or events.
     public var onActivity: () -> Void = {}
@@ -40,6 +44,9 @@ public final class GRPCConnection {
     private var streams: [Int32: GRPCStream] = [:]
     /// The stream whose request headers are arriving.
     private var opening: GRPCStream?
+    private var headers: HeaderBlock = HeaderBlock()
+    /// The open streams whose method is not POST.
+    private var probes: Set<Int32> = []
     private var events: [Event] = []
     private var partialBytes = 0
     private var isBroken = false
@@ -149,6 +156,7 @@ public final class GRPCConnection {
             return
         }
         budget.streams += 1
+        headers.reset()
         opening = GRPCStream(id: id, connection: self)
         streams[id] = opening
     }
@@ -160,27 +168,29 @@ public final class GRPCConnection {
         } else if name.equals(":method") {
             stream.isPost = value.equals("POST")
         } else if name.equals("content-type") {
-            stream.isGRPC = value.equals("application/grpc") || value.equals("application/grpc+proto")
+            let isGRPC: Bool = value.equals("application/grpc") || value.equals("application/grpc+proto")
+            if isGRPC, stream.isPost { stream.isGRPC = true }
         } else if let index = keptHeaders.firstIndex(where: name.equals),
             !stream.metadata.contains(where: { $0.index == index })
         {
             stream.metadata.append((index, Array(value.prefix(Self.maxHeaderBytes))))
         }
+        if !stream.isGRPC { headers.append(name, value) }
     }
 
     func endHeaders() {
         guard let stream = opening.take() else { return }
-        guard stream.isPost, stream.isGRPC else {
-            stream.status = GRPCStatus()
-            nghttp2_submit_response(session, stream.id, [nghttp2_nv(":status", "415")], 1, nil)
-            return
-        }
+        guard stream.isGRPC else { return beginPlain(stream) }
         events.append(.opened(stream))
     }
 
     func receiveData(_ data: UnsafeBufferPointer<UInt8>, on id: Int32) {
         nghttp2_session_consume_connection(session, data.count)
-        guard let stream = streams[id], stream.status == nil else { return }
+        guard let stream = streams[id] else { return }
+        guard stream.status == nil else {
+            if !stream.isGRPC { nghttp2_session_consume_stream(session, id, data.count) }
+            return
+        }
         let bufferedBefore: Int = partialBytes
         if let withheld = stream.withheldBytes {
             stream.withheldBytes = withheld + data.count
@@ -189,6 +199,7 @@ public final class GRPCConnection {
             nghttp2_session_consume_stream(session, id, data.count)
         }
         stream.stalledSince = nil
+        guard stream.isGRPC else { return receivePlain(data, on: stream) }
         let before = stream.partial.count
         let failure: GRPCStatus?
         if before == 0 {
@@ -202,11 +213,13 @@ public final class GRPCConnection {
         }
         countPartial(stream.partial.count - before)
         if let failure { return reject(stream, failure) }
-        if partialBytes > bufferedBefore, partialBytes > Self.smallPartialBytes,
-            budget.partialBytes > budget.maxPartialBytes
-        {
+        if partialBytes > bufferedBefore, isOverBudget {
             reject(stream, GRPCStatus(code: 8, message: "too many large requests at a time"))
         }
+    }
+
+    private var isOverBudget: Bool {
+        partialBytes > Self.smallPartialBytes && budget.partialBytes > budget.maxPartialBytes
     }
 
     func setReceiving(_ isReceiving: Bool, on stream: GRPCStream) {
@@ -228,9 +241,9 @@ public final class GRPCConnection {
             }
             let start = offset + Self.prefixBytes
             let length = data[(offset + 1)..<start].reduce(0) { $0 << 8 | Int($1) }
-            guard length <= GRPCBudget.maxMessageBytes else {
+            guard length <= budget.maxMessageBytes else {
                 let text =
-                    "grpc: received message larger than max (\(length) vs. \(GRPCBudget.maxMessageBytes))"
+                    "grpc: received message larger than max (\(length) vs. \(budget.maxMessageBytes))"
                 return (offset, GRPCStatus(code: 8, message: text))
             }
             guard data.count - start >= length else { break }
@@ -243,6 +256,7 @@ public final class GRPCConnection {
 
     func endRequest(on id: Int32) {
         guard let stream = streams[id], stream.status == nil else { return }
+        guard stream.isGRPC else { return endPlain(stream) }
         guard stream.partial.isEmpty else {
             return reject(stream, GRPCStatus(code: 13, message: "grpc: the request ends inside a message"))
         }
@@ -268,11 +282,75 @@ public final class GRPCConnection {
         cancel(stream)
         countPartial(-stream.partial.count)
         budget.streams -= 1
+        if !stream.isPost { probes.remove(id) }
         budget.unsentBytes -= stream.unsentBytes
         countPartial(-(stream.withheldBytes ?? 0) * Self.queuedMessageFactor)
         stream.partial = []
         stream.output = OutputQueue()
         stream.connection = nil
+    }
+
+    // MARK: Plain requests
+
+    private func beginPlain(_ stream: GRPCStream) {
+        guard !headers.isTooLarge else {
+            return rejectPlain(stream, 431, "the request's header is too large")
+        }
+        if !stream.isPost {
+            guard probes.count < Self.maxProbes else {
+                return rejectPlain(stream, 503, "too many requests at a time on this connection")
+            }
+            probes.insert(stream.id)
+        }
+        stream.expectsMessage = true
+        stream.fields = headers.fields
+        let head: [UInt8] = headers.bytes
+        head.withUnsafeBufferPointer { receivePlain($0, on: stream) }
+    }
+
+    private func receivePlain(_ data: UnsafeBufferPointer<UInt8>, on stream: GRPCStream) {
+        stream.partial.append(contentsOf: data)
+        countPartial(data.count)
+        if stream.partial.count - (stream.fields.last?.valueEnd ?? 0) > budget.maxBodyBytes {
+            rejectPlain(stream, 413, "the body must be at most \(budget.maxBodyBytes) bytes")
+        } else if isOverBudget {
+            rejectPlain(stream, 503, "too many large requests at a time")
+        }
+    }
+
+    private func endPlain(_ stream: GRPCStream) {
+        events.append(.request(stream, PlainRequest(stream.partial, fields: stream.fields)))
+        countPartial(-stream.partial.count)
+        stream.partial = []
+        stream.fields = []
+        stream.expectsMessage = false
+    }
+
+    private func rejectPlain(_ stream: GRPCStream, _ status: Int, _ reason: String) {
+        sendHead(status: status, fields: [(Array("content-type".utf8), Array("text/plain".utf8))], on: stream)
+        if stream.isPost { send(Array("\(reason)\n".utf8), on: stream) }
+        finish(stream, GRPCStatus())
+    }
+
+    func sendHead(status: Int, fields: [(name: [UInt8], value: [UInt8])], on stream: GRPCStream) {
+        var all: [(name: [UInt8], value: [UInt8])] = fields
+        all.insert((Array(":status".utf8), Array(String(status).utf8)), at: 0)
+        var bytes: [UInt8] = all.flatMap { $0.name + $0.value }
+        var provider: nghttp2_data_provider = SessionCallbacks.dataProvider
+        bytes.withUnsafeMutableBufferPointer { buffer in
+            guard var start = buffer.baseAddress else { return }
+            var pairs: [nghttp2_nv] = []
+            for (name, value) in all {
+                pairs.append(
+                    nghttp2_nv(
+                        name: start, value: start + name.count, namelen: name.count, valuelen: value.count,
+                        flags: 0))
+                start += name.count + value.count
+            }
+            nghttp2_submit_response(session, stream.id, pairs, pairs.count, &provider)
+        }
+        stream.hasSentHeaders = true
+        onActivity()
     }
 
     // MARK: Responses
@@ -282,8 +360,9 @@ public final class GRPCConnection {
     }
 
     func send(_ message: [UInt8], on stream: GRPCStream) {
-        stream.output.append(message: message)
-        budget.unsentBytes += Self.prefixBytes + message.count
+        let before: Int = stream.unsentBytes
+        stream.output.append(message: message, isFramed: stream.isGRPC)
+        budget.unsentBytes += stream.unsentBytes - before
         if !stream.hasSentHeaders {
             stream.hasSentHeaders = true
             var provider = SessionCallbacks.dataProvider
@@ -311,7 +390,8 @@ public final class GRPCConnection {
     }
 
     /// Copies queued output into a DATA frame. Returns nil if there is none yet.
-    func readOutput(of id: Int32, into buffer: UnsafeMutableRawBufferPointer) -> (count: Int, isLast: Bool)? {
+    func readOutput(of id: Int32, into buffer: UnsafeMutableRawBufferPointer) -> (count: Int, flags: UInt32)?
+    {
         guard let stream = streams[id] else { return nil }
         let count: Int = stream.output.read(into: buffer)
         guard count > 0 || stream.status != nil else {
@@ -320,9 +400,10 @@ public final class GRPCConnection {
         }
         stream.stalledSince = nil
         budget.unsentBytes -= count
-        guard stream.unsentBytes == 0, let status = stream.status else { return (count, false) }
+        guard stream.unsentBytes == 0, let status = stream.status else { return (count, 0) }
+        guard stream.isGRPC else { return (count, NGHTTP2_DATA_FLAG_EOF.rawValue) }
         withTrailers(status) { nghttp2_submit_trailer(session, id, $0, $0.count) }
-        return (count, true)
+        return (count, NGHTTP2_DATA_FLAG_EOF.rawValue | NGHTTP2_DATA_FLAG_NO_END_STREAM.rawValue)
     }
 
     private func withTrailers(_ status: GRPCStatus, _ body: ([nghttp2_nv]) -> Void) {

@@ -23,11 +23,12 @@ public struct GRPCStatus: Sendable, Equatable {
 
 /// Limits what all connections of a server may buffer together.
 public final class GRPCBudget {
-    /// The maximum size of one request message.
-    public static let maxMessageBytes = 2 << 20
     /// The maximum number of open streams of the server.
     static let maxStreams = 100_000
 
+    let maxMessageBytes: Int
+    /// The maximum size of the body of a ``PlainRequest``.
+    let maxBodyBytes: Int
     /// The maximum total size of the messages that are still arriving.
     let maxPartialBytes: Int
     var partialBytes = 0
@@ -36,10 +37,14 @@ public final class GRPCBudget {
     public internal(set) var unsentBytes = 0
 
     /// Creates a budget.
-    public init(maxPartialBytes: Int) { self.maxPartialBytes = maxPartialBytes }
+    public init(maxMessageBytes: Int, maxBodyBytes: Int, maxPartialBytes: Int) {
+        self.maxMessageBytes = maxMessageBytes
+        self.maxBodyBytes = maxBodyBytes
+        self.maxPartialBytes = maxPartialBytes
+    }
 }
 
-/// One call on a ``GRPCConnection``.
+/// One call or ``PlainRequest`` on a ``GRPCConnection``.
 public final class GRPCStream {
     /// The method, such as `/etcdserverpb.KV/Range`.
     public internal(set) var path: [UInt8] = []
@@ -55,8 +60,10 @@ public final class GRPCStream {
     /// Nil once the stream has closed.
     var connection: GRPCConnection?
     var isPost = false, isGRPC = false
-    /// The start of a message that is still arriving.
+    /// The start of a message or plain request that is still arriving.
     var partial: [UInt8] = []
+    /// The positions of a plain request's header fields in ``partial``.
+    var fields: [HeaderBlock.Field] = []
     var output: OutputQueue = OutputQueue()
     /// The received bytes for which the client has no new credit; nil unless the stream is paused.
     var withheldBytes: Int?
@@ -74,7 +81,12 @@ public final class GRPCStream {
     /// The bytes of messages that have not been handed to the socket.
     public var unsentBytes: Int { output.count }
 
-    /// Queues a response message. The caller must limit ``unsentBytes``.
+    /// Begins the response to a plain request. The names must be in lower case.
+    public func sendHead(status code: Int, fields: [(name: [UInt8], value: [UInt8])]) {
+        if status == nil { connection?.sendHead(status: code, fields: fields, on: self) }
+    }
+
+    /// Queues a response message, or a part of a plain response. The caller must limit ``unsentBytes``.
     public func send(_ message: [UInt8]) { if status == nil { connection?.send(message, on: self) } }
 
     /// Stops or resumes the client's messages. Those within the flow-control window still arrive.
@@ -82,6 +94,6 @@ public final class GRPCStream {
         if isReceiving != (withheldBytes == nil) { connection?.setReceiving(isReceiving, on: self) }
     }
 
-    /// Ends the call after the queued messages.
+    /// Ends the call after the queued messages. A plain response ignores the status.
     public func finish(_ status: GRPCStatus) { if self.status == nil { connection?.finish(self, status) } }
 }

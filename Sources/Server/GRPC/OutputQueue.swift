@@ -7,29 +7,32 @@ struct OutputQueue {
     private var offset: Int = 0
     private var later: [[UInt8]] = []
 
-    /// Appends a message with its compression flag and length.
-    mutating func append(message: [UInt8]) {
+    /// Appends a message with, if `isFramed`, its compression flag and length.
+    mutating func append(message: [UInt8], isFramed: Bool) {
         let isCopied: Bool = message.count <= Self.maxCopiedBytes
         func write(to buffer: inout [UInt8]) {
             if buffer.isEmpty, isCopied { buffer.reserveCapacity(GRPCConnection.prefixBytes + message.count) }
-            buffer.append(0)
-            withUnsafeBytes(of: UInt32(message.count).bigEndian) { buffer.append(contentsOf: $0) }
+            if isFramed {
+                buffer.append(0)
+                withUnsafeBytes(of: UInt32(message.count).bigEndian) { buffer.append(contentsOf: $0) }
+            }
             if isCopied { buffer.append(contentsOf: message) }
         }
         if (later.last?.count ?? current.count) > Self.maxCopiedBytes { later.append([]) }
         if later.isEmpty { write(to: &current) } else { write(to: &later[later.count - 1]) }
         if !isCopied { later.append(message) }
-        count += GRPCConnection.prefixBytes + message.count
+        count += (isFramed ? GRPCConnection.prefixBytes : 0) + message.count
     }
 
     /// Moves the next bytes into `buffer`, and returns their number.
     mutating func read(into buffer: UnsafeMutableRawBufferPointer) -> Int {
+        while current.isEmpty, !later.isEmpty { current = later.removeFirst() }
         let range: Range<Int> = offset..<min(current.count, offset + buffer.count)
         current.withUnsafeBytes { buffer.copyMemory(from: .init(rebasing: $0[range])) }
         offset = range.upperBound
         count -= range.count
         if offset == current.count {
-            current = later.isEmpty ? [] : later.removeFirst()
+            current = []
             offset = 0
         }
         return range.count

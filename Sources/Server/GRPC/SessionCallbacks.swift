@@ -55,10 +55,11 @@ enum SessionCallbacks {
             return 0
         }
         nghttp2_session_callbacks_set_on_frame_send_callback(callbacks) { session, frame, _ in
-            guard let header = frame?.pointee.hd, header.hasStreamContent, header.endsStream,
+            guard let header = frame?.pointee.hd, header.isHeaders, header.endsStream,
                 nghttp2_session_get_stream_remote_close(session, header.stream_id) == 0
             else { return 0 }
-            // The response is complete, so the client can stop sending (RFC 9113, section 8.1).
+            // The call is complete, so the client can stop sending (RFC 9113, section 8.1). A plain response,
+            // which ends with data, gets no reset, because curl would discard it.
             nghttp2_submit_rst_stream(session, 0, header.stream_id, NGHTTP2_NO_ERROR.rawValue)
             return 0
         }
@@ -75,9 +76,7 @@ enum SessionCallbacks {
             guard let result = SessionCallbacks.connection(userData).readOutput(of: id, into: buffer) else {
                 return Int(NGHTTP2_ERR_DEFERRED.rawValue)
             }
-            if result.isLast {
-                flags?.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue | NGHTTP2_DATA_FLAG_NO_END_STREAM.rawValue
-            }
+            flags?.pointee |= result.flags
             return result.count
         }
     }

@@ -49,13 +49,13 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
 
     func offerHTTP2() { records.pointee.offersHTTP2 = true }
 
-    /// The callback of `SSL_CTX_set_alpn_select_cb`. HTTP/2 carries only gRPC, so HTTP/1.1 is preferred.
+    /// The callback of `SSL_CTX_set_alpn_select_cb`. A proxy offers both versions, and gRPC needs HTTP/2.
     static func selectProtocol(
         _ session: OpaquePointer?, _ selected: UnsafeMutablePointer<UnsafePointer<UInt8>?>?,
         _ length: UnsafeMutablePointer<UInt8>?, _ offered: UnsafePointer<UInt8>?, _ count: UInt32
     ) -> Int32 {
         guard RecordSocket.of(SSL_get_rbio(session)).pointee.offersHTTP2 else { return SSL_TLSEXT_ERR_NOACK }
-        let supported: StaticString = "\u{8}http/1.1\u{2}h2"
+        let supported: StaticString = "\u{2}h2\u{8}http/1.1"
         var match: UnsafeMutablePointer<UInt8>?
         let result = SSL_select_next_proto(
             &match, length, supported.utf8Start, UInt32(supported.utf8CodeUnitCount), offered, count)

@@ -8,7 +8,7 @@ enum AccessActions {
         BootstrapAccess.self, SetAccessEnabled.self, PutUser.self, DeleteUser.self, PutRole.self,
         DeleteRole.self,
         CreateToken.self, RevokeToken.self, PutRateLimits.self, DeleteRateLimits.self,
-        PutQuota.self, DeleteQuota.self,
+        PutQuota.self, DeleteQuota.self, RenewTokens.self,
     ]
 }
 
@@ -331,6 +331,10 @@ extension Keyspace {
         recordAccessChange()
     }
 
+    func tokenExpiry(after timeToLive: Int64) -> WallTime {
+        WallTime(milliseconds: lastTime.milliseconds + min(timeToLive, 1 << 42))
+    }
+
     fileprivate mutating func createToken(_ new: NewToken, for user: String) throws(Rejection) -> AccessChange
     {
         guard hasCapacity else { throw .coordination(.full) }
@@ -350,9 +354,7 @@ extension Keyspace {
         var token = AccessToken()
         (token.id, token.digest, token.user, token.name) = (new.id, new.digest, user, new.name)
         (token.roles, token.scope, token.isLogin) = (new.roles, new.scope, new.isLogin)
-        token.expiresAt = new.timeToLive.map {
-            WallTime(milliseconds: lastTime.milliseconds + min($0, 1 << 42))
-        }
+        token.expiresAt = new.timeToLive.map { tokenExpiry(after: $0) }
         token.createdAt = lastTime
         set(token)
         return AccessChange {

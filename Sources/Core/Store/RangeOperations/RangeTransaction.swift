@@ -52,7 +52,9 @@ package struct RangeTransaction: Sendable, Equatable {
     }
 
     /// The maximum number of steps, and of comparisons, over all branches. Fixed by the binary format.
-    package static let maxSteps = 1_024
+    package static let maxSteps: Int = 20_000
+    /// The same below ``FormatLevel/largeTransactions``.
+    package static let legacyMaxSteps: Int = 1_024
     /// The maximum nesting depth, including the outermost transaction. Fixed by the binary format.
     package static let maxDepth = 16
     /// A transaction that writes runs on every replica's event loop, so it is rejected if it visits more
@@ -105,6 +107,16 @@ package struct RangeTransaction: Sendable, Equatable {
         return isReadOnly
     }
 
+    package var requiredLevel: FormatLevel {
+        var stepCount: Int = 0
+        var comparisonCount: Int = comparisons.count
+        forEachStep { step in
+            stepCount += 1
+            if case .transaction(let nested) = step { comparisonCount += nested.comparisons.count }
+        }
+        return max(stepCount, comparisonCount) > Self.legacyMaxSteps ? .largeTransactions : .etcdAPI
+    }
+
     /// The size of the keys and values of all puts.
     package var putBytes: Int {
         var bytes = 0
@@ -142,6 +154,7 @@ package struct ApplyRangeTransaction: Action {
         try f.hidden(&transaction)
     }
 
+    package var requiredLevel: FormatLevel { transaction.requiredLevel }
     package var consumesSpace: Bool { transaction.putBytes > 0 }
     package var storedBytes: Int { transaction.putBytes }
 

@@ -1,13 +1,19 @@
 // The two transports of an etcd call.
+import Admission
 import EtcdAPI
 import GRPC
 import HTTP
 import HTTPServer
-import NodeServices
+import Primitives
 
 extension EtcdCall {
     var connection: ConnectionID? {
-        (channel as? GRPCChannel)?.connection ?? (channel as? GatewayChannel)?.connection
+        (channel as? GRPCChannel)?.connection ?? (channel as? GatewayChannel)?.exchange.connection
+    }
+
+    /// Applies a `grpc-timeout` header.
+    func setTimeout(_ header: [UInt8], at now: Instant) {
+        deadline = Instant.TimeAmount(grpcTimeout: header).map { now + $0 } ?? .never
     }
 }
 
@@ -33,8 +39,7 @@ final class GRPCChannel: CallChannel {
 /// A request to the JSON gateway. A stream's response begins with its first message, so that an earlier error
 /// can have its own status.
 final class GatewayChannel: CallChannel {
-    let connection: ConnectionID
-    private unowned let transport: EtcdTransport
+    let exchange: any GatewayExchange
     private let isStream: Bool
     private var response: Response
     private var hasBegun = false
@@ -44,17 +49,18 @@ final class GatewayChannel: CallChannel {
     /// The stream's last bytes, once the call has finished.
     private var ending: [UInt8]?
 
-    init(_ transport: EtcdTransport, _ connection: ConnectionID, isStream: Bool, allowedOrigin: String?) {
-        (self.transport, self.connection, self.isStream) = (transport, connection, isStream)
+    init(_ exchange: any GatewayExchange, isStream: Bool, allowedOrigin: String?) {
+        self.exchange = exchange
+        self.isStream = isStream
         response = Response(status: 200, contentType: "application/json", body: [])
         if let allowedOrigin { response.addField("Access-Control-Allow-Origin", allowedOrigin) }
     }
 
-    var unsentBytes: Int { backlogBytes + transport.socket.unsentBytes(on: connection) }
+    var unsentBytes: Int { backlogBytes + exchange.unsentBytes }
 
     func send(_ message: [UInt8]) {
         guard isStream else { return response.body = message }
-        if !hasBegun { hasBegun = transport.beginStream(response, on: connection) }
+        if !hasBegun { hasBegun = exchange.beginStream(response) }
         for chunk in GatewayFormat.chunks(ofLine: message) {
             backlog.append(chunk)
             backlogBytes += chunk.count
@@ -71,16 +77,16 @@ final class GatewayChannel: CallChannel {
                 }
             }
             defer { response.body = [] }
-            return transport.respond(response, on: connection)
+            return exchange.respond(response)
         }
         ending = error.map(GatewayFormat.lastLine) ?? []
         writeBacklog()
     }
 
     func writeBacklog() {
-        let written = backlog.prefix { transport.write(Array($0), on: connection) }
+        let written = backlog.prefix { exchange.write(Array($0)) }
         backlogBytes -= written.reduce(0) { $0 + $1.count }
         backlog.removeFirst(written.count)
-        if backlog.isEmpty, let last = ending.take() { transport.endStream(last, on: connection) }
+        if backlog.isEmpty, let last = ending.take() { exchange.endStream(last) }
     }
 }

@@ -28,6 +28,7 @@ final class EtcdListener: EnvironmentAccess {
     private let host: NamespaceHost
     private let port: PortBinding
     private let settings: APIPort
+    private let logins: EtcdLogins
     /// Nil while this node has no replica of the port's namespace.
     private var binding: Binding?
     private var metrics = EtcdMetrics()
@@ -40,6 +41,7 @@ final class EtcdListener: EnvironmentAccess {
         port = PortBinding(socket, apiName: "etcd", minLevel: .etcdAPI, namespaces: namespaces)
         environment = root.environment
         settings = socket.settings
+        logins = EtcdLogins(root: namespaces.root)
         transport = EtcdTransport(
             environment: environment, socket: socket, api: root.responder.api)
         root.process.shared.scheduler.responses.addMeter { [weak transport] in transport?.unsentBytes ?? 0 }
@@ -57,9 +59,13 @@ final class EtcdListener: EnvironmentAccess {
     private func bind(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
         let replica = EtcdReplicaAdapter(handle, namespace: namespace)
         port.bind(to: replica)
+        let options: EtcdOptions = environment.configuration.etcdOptions
+        let limits: EtcdLimits = EtcdLimits(
+            transactionOperations: options.maxTransactionOperations, requestBytes: options.maxRequestBytes,
+            progressInterval: options.progressInterval)
         binding = Binding(
             replica: replica,
-            server: EtcdServer(replica: replica, authority: EtcdLogins(root: root), admission: port.admission)
+            server: EtcdServer(replica: replica, authority: logins, admission: port.admission, limits: limits)
         )
     }
 
@@ -68,7 +74,7 @@ final class EtcdListener: EnvironmentAccess {
     private func followNamespace(_ name: String) {
         let replica = host.servingReplica(ofNamespace: name)
         guard replica !== binding?.replica.namespace else { return }
-        binding?.server.endLongCalls { _ in .stopped }
+        binding?.server.stop()
         guard binding?.replica.namespace?.isFinishingRequests != true else { return }
         close()
         if let replica { bind(replica.handle, namespace: replica) }
@@ -91,7 +97,7 @@ final class EtcdListener: EnvironmentAccess {
             core.keyspace.isHistoryComplete
             && binding.server.hasWork(at: core.keyspace.revision)
         return binding.replica.needsTurn || hasWork
-            ? .zero : min(transport.deadline, nextTick, port.admission.deadline)
+            ? .zero : min(transport.deadline, nextTick, port.admission.deadline, binding.server.deadline)
     }
 
     func dispatch(on poller: borrowing Poller) {
@@ -111,13 +117,14 @@ final class EtcdListener: EnvironmentAccess {
         if let binding {
             let (replica, server) = (binding.replica, binding.server)
             port.retryDelayed()
-            if environment.isDraining { server.endLongCalls { _ in .stopped } }
+            if environment.isDraining { server.stop() }
             if server.hasLongCalls, port.takeReview() { server.reauthorize() }
             if server.hasLongCalls || server.hasWork(at: replica.core.keyspace.revision),
                 replica.core.keyspace.isHistoryComplete
             {
                 server.deliver()
             }
+            if server.deadline <= now { server.tick(at: now) }
             replica.finishTransfers(at: now)
         }
         transport.flush(on: poller)
@@ -137,8 +144,9 @@ final class EtcdListener: EnvironmentAccess {
                 server.endLongCalls { $0.requiresLeader ? .noLeader : .unhealthy }
             }
             server.reauthorizeExpired()
-            server.tick(at: now)
+            for caller in server.longCallers { logins.recordUse(by: caller) }
         }
+        logins.renewUsedTokens()
         publishSettings(through: replica)
     }
 
@@ -204,8 +212,14 @@ extension EtcdListener: Frontend {
         return false
     }
 
-    func serve(_ call: EtcdCall) { binding?.server.begin(call) }
-    func refuse(_ call: EtcdCall, _ refusal: Refusal) { call.refuse(refusal) }
+    func serve(_ call: EtcdCall) {
+        if let caller = call.caller { logins.recordUse(by: caller) }
+        binding?.server.begin(call)
+    }
+
+    func refuse(_ call: EtcdCall, _ refusal: Refusal) {
+        if let binding { binding.server.refuse(call, refusal) } else { call.refuse(refusal) }
+    }
 }
 
 extension EtcdListener: EtcdTransportDelegate {
@@ -223,9 +237,9 @@ extension EtcdListener: EtcdTransportDelegate {
         if path != "/livez", path != "/readyz",
             let code = port.admission.violation(by: client).map({ ProblemCode($0) })
         {
-            respond(EtcdTransport.text(code.status, code.entry.cause))
+            respond(EtcdGateway.text(code.status, code.entry.cause))
         } else if request.method != .get, request.method != .head {
-            var response = EtcdTransport.text(405, "Method Not Allowed")
+            var response = EtcdGateway.text(405, "Method Not Allowed")
             response.addField("Allow", "GET" as StaticString)
             respond(response)
         } else if path == "/metrics" {
@@ -233,7 +247,7 @@ extension EtcdListener: EtcdTransportDelegate {
                 Response(
                     status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", body: exposition()))
         } else if path == "/readyz", let check = root.status.startupChecks().first(where: { !$0.isPassing }) {
-            respond(EtcdTransport.text(503, check.reason))
+            respond(EtcdGateway.text(503, check.reason))
         } else {
             EtcdProbes.serve(path, request, binding?.replica, respond: respond)
         }
@@ -243,9 +257,12 @@ extension EtcdListener: EtcdTransportDelegate {
     private func exposition() -> [UInt8] {
         guard let binding else { return metrics.exposition(after: []) }
         let keyspace: Keyspace = binding.replica.keyspace
+        let node: NodeStatus = root.handle.status
+        metrics.set(peers: node.links, failedProposals: binding.replica.failedProposals)
         metrics.set(
             watchers: binding.server.watcherCount, compactRevision: keyspace.compactRevision.rawValue,
-            bytes: keyspace.memoryUsage.total, limit: environment.memoryBudget.limit)
+            bytes: keyspace.memoryUsage.total,
+            freeBytes: max(0, environment.memoryBudget.full - node.memoryBytes))
         return metrics.exposition(
             after: binding.replica.handle.exposition())
     }

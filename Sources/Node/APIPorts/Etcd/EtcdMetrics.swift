@@ -1,3 +1,4 @@
+import API
 import EtcdAPI
 import NodeSettings
 import Primitives
@@ -14,6 +15,7 @@ struct EtcdMetrics {
         "parley_raft_applied_index": "etcd_server_proposals_applied_total",
         "parley_requests_pending": "etcd_server_proposals_pending",
         "parley_wal_fsync_seconds": "etcd_disk_wal_fsync_duration_seconds",
+        "parley_raft_commit_seconds": "etcd_disk_backend_commit_duration_seconds",
         "parley_store_keys": "etcd_debugging_mvcc_keys_total",
         "parley_store_revision": "etcd_debugging_mvcc_current_revision",
     ]
@@ -27,6 +29,9 @@ struct EtcdMetrics {
     private var metrics = Metrics()
     private let handled: Metrics.Family
     private let durations: Metrics.Family
+    private let peerFailures: Metrics.Family
+    private let peerRoundTrips: Metrics.Family
+    private let proposalFailures: Metrics.Counter
     private var series: [Key: Series] = [:]
     private let watchers, compactRevision, size, sizeInUse, quota: Metrics.Gauge
 
@@ -45,7 +50,17 @@ struct EtcdMetrics {
         size = metrics.gauge("etcd_mvcc_db_total_size_in_bytes", help: "Memory that the store uses.")
         sizeInUse = metrics.gauge(
             "etcd_mvcc_db_total_size_in_use_in_bytes", help: "Memory that the store uses.")
-        quota = metrics.gauge("etcd_server_quota_backend_bytes", help: "The node's memory limit.")
+        quota = metrics.gauge(
+            "etcd_server_quota_backend_bytes", help: "The store's size at which writes would be rejected.")
+        peerFailures = metrics.family(
+            "etcd_network_peer_sent_failures_total", .counter,
+            help: "Requests that got no response, by peer.", labels: ["To"])
+        peerRoundTrips = metrics.family(
+            "etcd_network_peer_round_trip_time_seconds", .histogram(bounds: Metrics.latencyBounds),
+            help: "Smoothed round-trip time at each scrape, by peer.", labels: ["To"])
+        proposalFailures = metrics.counter(
+            "etcd_server_proposals_failed_total", help: "Writes on this port that were refused or timed out.")
+        for method in [EtcdMethod.range, .put, .txn] { _ = register(Key(method: method, code: nil)) }
     }
 
     mutating func record(_ method: EtcdMethod, _ code: EtcdError.Code?, duration: Instant.TimeAmount) {
@@ -59,7 +74,7 @@ struct EtcdMetrics {
         let method: EtcdMethod = key.method
         let type =
             method.streamsRequests ? "bidi_stream" : method.streamsResponses ? "server_stream" : "unary"
-        let labels: [String] = [method.route.service.rawValue, method.rawValue, type]
+        let labels: [String] = [method.route.service.rawValue, method.name, type]
         let new: Series = (
             metrics.counter(in: handled, labels + [key.code?.name ?? "OK"]),
             metrics.histogram(in: durations, labels)
@@ -68,12 +83,21 @@ struct EtcdMetrics {
         return new
     }
 
-    mutating func set(watchers count: Int, compactRevision revision: UInt64, bytes: Int, limit: Int) {
+    mutating func set(watchers count: Int, compactRevision revision: UInt64, bytes: Int, freeBytes: Int) {
         metrics.set(watchers, to: count)
         metrics.set(compactRevision, to: revision)
         metrics.set(size, to: bytes)
         metrics.set(sizeInUse, to: bytes)
-        metrics.set(quota, to: limit)
+        metrics.set(quota, to: bytes + freeBytes)
+    }
+
+    mutating func set(peers: [NodeStatus.Peer], failedProposals: UInt64) {
+        metrics.set(proposalFailures, to: failedProposals)
+        for peer in peers {
+            metrics.set(metrics.counter(in: peerFailures, [peer.name]), to: peer.failed)
+            let histogram: Metrics.Histogram = metrics.histogram(in: peerRoundTrips, [peer.name])
+            if let time = peer.roundTrip { metrics.observe(time.seconds, in: histogram) }
+        }
     }
 
     /// Returns the native metrics, followed by their aliases and the port's own.

@@ -15,7 +15,7 @@ enum EtcdProbes {
         switch path {
         case "/version":
             respond(json(200, ["etcdserver": EtcdServer.version, "etcdcluster": EtcdServer.clusterVersion]))
-        case "/livez": respond(EtcdTransport.text(200, "ok"))
+        case "/livez": respond(EtcdGateway.text(200, "ok"))
         default:
             let query = request.query.split(separator: UInt8(ascii: "&")).map {
                 String(decoding: $0, as: UTF8.self)
@@ -25,7 +25,7 @@ enum EtcdProbes {
                 ignoresSpace: path == "/readyz" || query.contains("exclude=NOSPACE")
             ) { reason in
                 let status = reason == nil ? 200 : 503
-                guard path == "/health" else { return respond(EtcdTransport.text(status, reason ?? "ok")) }
+                guard path == "/health" else { return respond(EtcdGateway.text(status, reason ?? "ok")) }
                 respond(json(status, ["health": "\(reason == nil)", "reason": reason ?? ""]))
             }
         }

@@ -11,6 +11,7 @@ import Store
 /// Gives the etcd services access to the root replica, or to a namespace's.
 final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
     private var transfers: [(target: NodeID, deadline: Instant, completion: (EtcdError?) -> Void)] = []
+    private(set) var failedProposals: UInt64 = 0
 
     var isNamespace: Bool { namespace != nil }
 
@@ -46,7 +47,8 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
             }
         }
         wake()
-        handle.submitter.submit(operation, by: caller, deadline: now + Self.timeout) { result in
+        handle.submitter.submit(operation, by: caller, deadline: now + Self.timeout) { [weak self] result in
+            if case .failure = result { self?.failedProposals += 1 }
             then(result.mapError { EtcdError($0.code) })
         }
     }

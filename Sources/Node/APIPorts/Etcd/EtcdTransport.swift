@@ -24,6 +24,9 @@ final class EtcdTransport: EnvironmentAccess {
     private final class Session {
         let id: ConnectionID, client: ClientInfo, grpc: GRPCConnection
         var isActive = false
+        /// Whether the port takes no calls, and the client may yet be a probe. Nothing is sent meanwhile,
+        /// because a gRPC client would consider the connection ready.
+        var isUndecided: Bool = false
 
         init(_ id: ConnectionID, _ client: ClientInfo, _ grpc: GRPCConnection) {
             (self.id, self.client, self.grpc) = (id, client, grpc)
@@ -37,15 +40,17 @@ final class EtcdTransport: EnvironmentAccess {
     private static let timeoutHeader: Int = 3
     /// The HTTP/2 frames that one turn parses. Small calls take about 50 ns per byte.
     private static let inputBytesPerTurn: Int = 128 << 10
+    private static let undecidedTimeout: Instant.TimeAmount = .milliseconds(200)
 
     let environment: NodeEnvironment
     let socket: APISocket
-    private let api: HTTPAPI
+    private let gateway: EtcdGateway
     private let budget: GRPCBudget
     private var inbound: [Inbound] = []
     private var sessions: [ConnectionID: Session] = [:]
     /// The sessions that may have output or events.
     private var active: [Session] = []
+    private var undecided: ArraySlice<(connection: ConnectionID, deadline: Instant)> = []
     private var gatewayCalls: [ConnectionID: (call: EtcdCall, channel: GatewayChannel)] = [:]
     /// The gateway streams that wait for their connection's buffer to drain.
     private var blocked: Set<ConnectionID> = []
@@ -54,8 +59,13 @@ final class EtcdTransport: EnvironmentAccess {
     private var frames: [UInt8] = []
 
     init(environment: NodeEnvironment, socket: APISocket, api: HTTPAPI) {
-        (self.environment, self.socket, self.api) = (environment, socket, api)
-        budget = GRPCBudget(maxPartialBytes: environment.memoryBudget.share(of: 64 << 20))
+        self.environment = environment
+        self.socket = socket
+        gateway = EtcdGateway(api: api)
+        let options: EtcdOptions = environment.configuration.etcdOptions
+        budget = GRPCBudget(
+            maxMessageBytes: options.maxMessageBytes, maxBodyBytes: options.maxBodyBytes,
+            maxPartialBytes: environment.memoryBudget.share(of: 64 << 20))
     }
 
     var unsentBytes: Int {
@@ -67,7 +77,8 @@ final class EtcdTransport: EnvironmentAccess {
     // MARK: Event loop
 
     var deadline: Instant {
-        inbound.isEmpty && active.isEmpty && unparsed.isEmpty ? socket.server.deadline : .zero
+        guard inbound.isEmpty, active.isEmpty, unparsed.isEmpty else { return .zero }
+        return min(socket.server.deadline, undecided.first?.deadline ?? .never)
     }
 
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
@@ -84,19 +95,21 @@ final class EtcdTransport: EnvironmentAccess {
         while budget > 0, let (id, bytes) = unparsed.popFirst() {
             budget -= bytes.count
             guard socket.server.isOpen(id) else { continue }
-            guard let session = sessions[id] ?? openSession(id, if: delegate.acceptsConnections) else {
-                continue
-            }
+            let session: Session = sessions[id] ?? openSession(id, acceptsCalls: delegate.acceptsConnections)
             session.grpc.receive(bytes)
-            for event in session.grpc.takeEvents() { handle(event, of: session, delegate) }
+            let events: [GRPCConnection.Event] = session.grpc.takeEvents()
+            guard admit(session, events) else { continue }
+            for event in events { handle(event, of: session, delegate) }
         }
+        closeUndecidedSessions()
         var index = 0
         // A response may append the next pipelined request.
         while index < inbound.count {
             let event = inbound[index]
             index += 1
             switch event {
-            case .request(let id, let request): route(request, on: id, delegate)
+            case .request(let id, let request):
+                gateway.serve(request, on: HTTP1Exchange(transport: self, connection: id), at: now, delegate)
             case .closed(let id):
                 forget(id)
                 socket.continueResponse(on: id, at: now, into: &inbound)
@@ -138,10 +151,12 @@ final class EtcdTransport: EnvironmentAccess {
     func beginShutdown() { for session in sessions.values { session.grpc.beginShutdown() } }
 
     func closeAll() {
-        for id in Array(sessions.keys) + gatewayCalls.keys {
-            socket.server.close(id)
-            forget(id)
-        }
+        for id in Array(sessions.keys) + gatewayCalls.keys { close(id) }
+    }
+
+    private func close(_ id: ConnectionID) {
+        socket.server.close(id)
+        forget(id)
     }
 
     private func forget(_ id: ConnectionID) {
@@ -152,27 +167,41 @@ final class EtcdTransport: EnvironmentAccess {
         cancelCalls(of: session)
     }
 
-    // MARK: gRPC
+    // MARK: HTTP/2
 
-    private func openSession(_ id: ConnectionID, if isAccepted: Bool) -> Session? {
-        guard isAccepted else {
-            socket.server.close(id)
-            return nil
-        }
+    private func openSession(_ id: ConnectionID, acceptsCalls: Bool) -> Session {
         let grpc = GRPCConnection(budget: budget, keptHeaders: Self.keptHeaders)
         let session = Session(id, ClientInfo(socket.server.connectionInfo(of: id)), grpc)
         grpc.onActivity = { [unowned self, unowned session] in activate(session) }
         sessions[id] = session
+        session.isUndecided = !acceptsCalls
+        if !acceptsCalls { undecided.append((id, now + Self.undecidedTimeout)) }
         socket.server.enableKeepalive(on: id, timeout: .seconds(120))
         return session
     }
 
-    private func deadline(after timeout: [UInt8]) -> Instant {
-        Instant.TimeAmount(grpcTimeout: timeout).map { now + $0 } ?? .never
+    /// Returns whether a session's events are served. An undecided one gets only its plain requests answered.
+    private func admit(_ session: Session, _ events: [GRPCConnection.Event]) -> Bool {
+        guard session.isUndecided, let first = events.first else { return true }
+        guard case .request = first else {
+            close(session.id)
+            return false
+        }
+        session.isUndecided = false
+        session.grpc.beginShutdown()
+        return true
+    }
+
+    private func closeUndecidedSessions() {
+        while let (id, deadline) = undecided.first, deadline <= now {
+            undecided.removeFirst()
+            if sessions[id]?.isUndecided == true { close(id) }
+        }
     }
 
     private func activate(_ session: Session) {
-        if !session.isActive { active.append(session) }
+        guard !session.isActive, !session.isUndecided else { return }
+        active.append(session)
         session.isActive = true
     }
 
@@ -196,7 +225,7 @@ final class EtcdTransport: EnvironmentAccess {
             for (index, value) in stream.metadata {
                 switch index {
                 case Self.leaderHeader: call.requiresLeader = value.elementsEqual("true".utf8)
-                case Self.timeoutHeader: call.deadline = deadline(after: value)
+                case Self.timeoutHeader: call.setTimeout(value, at: now)
                 default: call.token = value
                 }
             }
@@ -213,64 +242,23 @@ final class EtcdTransport: EnvironmentAccess {
             guard let call = stream.context as? EtcdCall else { return }
             call.halfClose()
             if !call.method.streamsRequests, call.messageCount == 0 { delegate.begin(call) }
+        case .request(let stream, let plain):
+            guard stream.isOpen else { return }
+            let request: Request? = Request(plain)
+            let exchange: HTTP2Exchange = HTTP2Exchange(
+                stream: stream, connection: session.id, client: session.client,
+                omitsBody: request?.method == .head)
+            guard let request else { return exchange.respond(EtcdGateway.text(501, "Not Implemented")) }
+            gateway.serve(request, on: exchange, at: now, delegate)
         case .cancelled(let context): (context as? EtcdCall)?.cancel()
         }
     }
 
-    // MARK: JSON gateway
+    // MARK: HTTP/1.1
 
-    private func route(_ request: Request, on id: ConnectionID, _ delegate: some EtcdTransportDelegate) {
-        let origin: String?
-        do throws(Problem) {
-            origin = try api.allowedOrigin(of: request)
-        } catch { return respond(Self.text(error.code.status, error.detail), on: id) }
-        guard let method = EtcdMethod.at(gatewayPath: request.path) else {
-            let client = ClientInfo(socket.server.connectionInfo(of: id))
-            if delegate.serve(request, from: client, respond: { [weak self] in self?.respond($0, on: id) }) {
-                return
-            }
-            return respond(Self.text(404, "Not Found"), on: id)
-        }
-        guard request.method == .post else {
-            return respond(Self.response(toOther: request.method, origin), on: id)
-        }
-        let channel = GatewayChannel(self, id, isStream: method.streamsResponses, allowedOrigin: origin)
-        let call = EtcdCall(
-            method, .json, from: ClientInfo(socket.server.connectionInfo(of: id)), on: channel)
+    func attach(_ call: EtcdCall, _ channel: GatewayChannel, to id: ConnectionID) {
         gatewayCalls[id] = (call, channel)
-        call.token = request.field("authorization").map(Array.init)
-        if let timeout = request.field("grpc-timeout") { call.deadline = deadline(after: Array(timeout)) }
-        call.requiresLeader = request.fieldText("grpc-metadata-hasleader") == "true"
-        if [.lock, .campaign, .observe, .watch].contains(method) {
-            socket.server.beginLongPoll(on: id)
-        }
-        do throws(EtcdError) {
-            for message in method.streamsRequests
-                ? try GatewayFormat.messages(in: request.body) : [request.body]
-            {
-                call.receive(message)
-            }
-        } catch { return call.finish(error) }
-        call.halfClose()
-        if !call.isFinished { delegate.begin(call) }
-    }
-
-    static func text(_ status: Int, _ text: String) -> Response {
-        var response = Response(
-            status: status, contentType: "text/plain; charset=utf-8", body: Array("\(text)\n".utf8))
-        response.addField("X-Content-Type-Options", "nosniff" as StaticString)
-        return response
-    }
-
-    private static func response(toOther method: Method, _ allowedOrigin: String?) -> Response {
-        var response = method == .options ? Response(status: 200) : text(405, "Method Not Allowed")
-        response.addField("Allow", "POST, OPTIONS" as StaticString)
-        guard let allowedOrigin else { return response }
-        response.addField("Access-Control-Allow-Origin", allowedOrigin)
-        response.addField("Access-Control-Allow-Methods", "POST, OPTIONS" as StaticString)
-        response.addField(
-            "Access-Control-Allow-Headers", "accept, content-type, authorization" as StaticString)
-        return response
+        if [.lock, .campaign, .observe, .watch].contains(call.method) { socket.server.beginLongPoll(on: id) }
     }
 
     func respond(_ response: Response, on id: ConnectionID) {

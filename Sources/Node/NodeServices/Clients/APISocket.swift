@@ -27,7 +27,8 @@ package final class APISocket {
         var limits = HTTP.Limits()
         if kind == .consul { limits.requestLine = SizeLimits.requestLineBytes }
         // The largest value, in base 64.
-        (limits.body, limits.tunnelsHTTP2) = (3 << 20, kind == .etcd)
+        limits.body = kind == .etcd ? configuration.etcdOptions.maxBodyBytes : 2 * SizeLimits.valueBytes
+        limits.tunnelsHTTP2 = kind == .etcd
         limits.partialBodies = configuration.memory.share(of: 64 << 20)
         let ports = kind == .etcd ? configuration.etcdPorts : configuration.consulPorts
         return try ports.enumerated().map { index, port in

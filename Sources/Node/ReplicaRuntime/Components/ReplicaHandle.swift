@@ -1,3 +1,4 @@
+package import API
 package import Admission
 
 /// What a port needs to serve a replica.
@@ -26,10 +27,11 @@ package final class ReplicaHandle: EnvironmentAccess {
         operations = components.operations
     }
 
+    package var status: NodeStatus { operations.statusReporter.status() }
     package var isOutOfSpace: Bool { operations.resources.shortage != nil }
 
     /// Returns the metrics in Prometheus' text format.
     package func exposition() -> [UInt8] {
-        operations.exporter.exposition(of: operations.statusReporter.status(), openMetrics: false)
+        operations.exporter.exposition(of: status, openMetrics: false)
     }
 }

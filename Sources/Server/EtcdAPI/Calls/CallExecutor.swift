@@ -12,8 +12,13 @@ final class CallExecutor {
     let replica: any EtcdReplica
     let authority: any EtcdAuthority
     let admission: AdmissionControl
+    let limits: EtcdLimits
 
-    init(replica: any EtcdReplica, authority: any EtcdAuthority, admission: AdmissionControl) {
+    init(
+        replica: any EtcdReplica, authority: any EtcdAuthority, admission: AdmissionControl,
+        limits: EtcdLimits
+    ) {
+        self.limits = limits
         self.replica = replica
         self.authority = authority
         self.admission = admission

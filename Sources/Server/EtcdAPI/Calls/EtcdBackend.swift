@@ -3,6 +3,21 @@
 package import Primitives
 package import Store
 
+/// The limits that the operator can change.
+package struct EtcdLimits {
+    /// For each list of a transaction. A nested transaction may use what its parent leaves of it.
+    let transactionOperations: Int
+    /// As in etcd, it includes the keys.
+    let requestBytes: Int
+    let progressInterval: Instant.TimeAmount
+
+    package init(transactionOperations: Int, requestBytes: Int, progressInterval: Instant.TimeAmount) {
+        self.transactionOperations = transactionOperations
+        self.requestBytes = requestBytes
+        self.progressInterval = progressInterval
+    }
+}
+
 /// A replica's view of its Raft group.
 package struct ReplicaStatus {
     package struct Member {

@@ -157,11 +157,16 @@ package final class EtcdCall: Ticket {
         send(MessageWriter.encode(encoding, capacity: capacity, fields))
     }
 
+    var isGRPCWatch: Bool { method == .watch && encoding == .protobuf }
+
     package func refuse(_ refusal: Refusal) {
         if case .denied(.denied(_, _, _, let name)) = refusal, !isMutating, !name.isEmpty {
             auditDetails.setNames([name])
         }
-        finish(EtcdError(refusal))
+        let error: EtcdError = EtcdError(refusal)
+        let isTemporary: Bool = error == .tooManyRequests || error == .noLeader && !requiresLeader
+        if !isFinished { channel.finish(isGRPCWatch && isTemporary ? error.retryable : error) }
+        end(error, isCancelled: false)
     }
 
     package func finish(_ error: EtcdError? = nil) {

@@ -22,7 +22,7 @@ extension EtcdCall: CallDescription, QueueableCall {
 
     package var declaredClass: CallClass {
         switch method {
-        case .status, .healthCheck, .memberList: return .probe
+        case .status, .healthCheck, .healthWatch, .memberList: return .probe
         // The stream is admitted before its first operation arrives.
         case .leaseKeepAlive: return .renewal
         case .watch, .observe: return .watch

@@ -41,6 +41,10 @@ package struct EtcdError: Error, Sendable, Equatable {
 
     package static func == (a: EtcdError, b: EtcdError) -> Bool { a.code == b.code && a.message == b.message }
 
+    /// The form of the error after which clients reconnect. clientv3 and jetcd give up a watch after most
+    /// other codes, and after "no leader".
+    var retryable: EtcdError { self == .noLeader ? .unhealthy : EtcdError(.unavailable, message) }
+
     static func invalidArgument(_ message: String) -> EtcdError { EtcdError(.invalidArgument, message) }
 
     static func badProtobuf(_ reason: String) -> EtcdError {

@@ -1,4 +1,4 @@
-/// A method of the etcd API. The raw value is its name in gRPC.
+/// A method of the etcd API.
 package enum EtcdMethod: String, CaseIterable, Sendable {
     case range = "Range", put = "Put", deleteRange = "DeleteRange", txn = "Txn", compact = "Compact"
     case watch = "Watch"
@@ -17,7 +17,7 @@ package enum EtcdMethod: String, CaseIterable, Sendable {
     case lock = "Lock", unlock = "Unlock"
     case campaign = "Campaign", proclaim = "Proclaim", leader = "Leader", observe = "Observe", resign =
         "Resign"
-    case healthCheck = "Check"
+    case healthCheck = "Check", healthWatch = "HealthWatch"
     case importKeys = "Import", identity = "Identity"
 
     /// The raw value is the service's name in gRPC.
@@ -27,6 +27,9 @@ package enum EtcdMethod: String, CaseIterable, Sendable {
         case auth = "etcdserverpb.Auth", lock = "v3lockpb.Lock", election = "v3electionpb.Election"
         case health = "grpc.health.v1.Health", migration = "parley.Migration"
     }
+
+    /// The name within its gRPC service.
+    package var name: String { self == .healthWatch ? "Watch" : rawValue }
 
     /// The service, and the gateway's path below `/v3`.
     package var route: (service: Service, path: String) {
@@ -79,28 +82,34 @@ package enum EtcdMethod: String, CaseIterable, Sendable {
         case .leader: (.election, "/election/leader")
         case .observe: (.election, "/election/observe")
         case .resign: (.election, "/election/resign")
-        case .healthCheck: (.health, "")
+        case .healthCheck, .healthWatch: (.health, "")
         case .importKeys: (.migration, "/parley/import")
         case .identity: (.migration, "/parley/identity")
         }
     }
 
     package var streamsRequests: Bool { self == .watch || self == .leaseKeepAlive }
-    package var streamsResponses: Bool { streamsRequests || self == .snapshot || self == .observe }
-    package var isLongLived: Bool { streamsResponses || self == .lock || self == .campaign }
+    package var streamsResponses: Bool {
+        streamsRequests || self == .snapshot || self == .observe || self == .healthWatch
+    }
+    /// Whether the call depends on the replica for long.
+    package var isLongLived: Bool {
+        streamsResponses && self != .healthWatch || self == .lock || self == .campaign
+    }
 
     /// Whether the method needs no credentials. Clients call these to find a node before they log in.
     package var isPublic: Bool {
-        self == .memberList || self == .status || self == .healthCheck || self == .authenticate
+        self == .memberList || self == .status || self == .healthCheck || self == .healthWatch
+            || self == .authenticate
     }
 
     private static let byGRPCPath = Dictionary(
         uniqueKeysWithValues: allCases.map {
-            (Array("/\($0.route.service.rawValue)/\($0.rawValue)".utf8), $0)
+            (Array("/\($0.route.service.rawValue)/\($0.name)".utf8), $0)
         })
 
     private static let byGatewayPath: [[UInt8]: EtcdMethod] = {
-        var routes = allCases.filter { $0 != .healthCheck }.map { ($0.route.path, $0) }
+        var routes = allCases.filter { $0.route.service != .health }.map { ($0.route.path, $0) }
         routes += [EtcdMethod.leaseRevoke, .leaseTimeToLive, .leaseLeases].map { ("/kv" + $0.route.path, $0) }
         return Dictionary(
             uniqueKeysWithValues: ["/v3", "/v3beta", "/v3alpha"].flatMap { prefix in

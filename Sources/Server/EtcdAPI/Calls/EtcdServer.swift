@@ -1,6 +1,6 @@
 package import Admission
 package import Primitives
-import Store
+package import Store
 
 /// Serves the etcd API from one replica. It does no I/O.
 package final class EtcdServer {
@@ -16,11 +16,16 @@ package final class EtcdServer {
     private let cluster: ClusterService
     private let maintenance: MaintenanceService
     private let auth: AuthService
+    private let health: HealthService = HealthService()
+    private let unauthenticated: UnauthenticatedWatches
     /// The calls that may stay open for long.
     private var longCalls: [ObjectIdentifier: EtcdCall] = [:]
 
-    package init(replica: any EtcdReplica, authority: any EtcdAuthority, admission: AdmissionControl) {
-        executor = CallExecutor(replica: replica, authority: authority, admission: admission)
+    package init(
+        replica: any EtcdReplica, authority: any EtcdAuthority, admission: AdmissionControl,
+        limits: EtcdLimits
+    ) {
+        executor = CallExecutor(replica: replica, authority: authority, admission: admission, limits: limits)
         kv = KVService(executor)
         watches = WatchService(executor, hub)
         leases = LeaseService(executor)
@@ -28,6 +33,7 @@ package final class EtcdServer {
         cluster = ClusterService(executor)
         maintenance = MaintenanceService(executor)
         auth = AuthService(executor)
+        unauthenticated = UnauthenticatedWatches(executor)
     }
 
     /// Serves an admitted call. Unless it streams requests, its request must have arrived.
@@ -44,12 +50,21 @@ package final class EtcdServer {
             case .lease: try leases.serve(call, request)
             case .lock, .election: try elections.serve(call, request)
             case .cluster: try cluster.serve(call, request)
-            case .maintenance, .health: try maintenance.serve(call, request)
+            case .health: try health.serve(call, request)
+            case .maintenance: try maintenance.serve(call, request)
             case .auth: try auth.serve(call, request)
             case .migration: try MigrationService(executor: executor).serve(call, request)
             case .watch: break
             }
         } catch { call.finish(error) }
+    }
+
+    /// Responds to a call that was not admitted.
+    package func refuse(_ call: EtcdCall, _ refusal: Refusal) {
+        guard call.isGRPCWatch, call.isOpen else { return call.refuse(refusal) }
+        let error: EtcdError = EtcdError(refusal)
+        guard error == .invalidToken || error == .emptyUserName else { return call.refuse(refusal) }
+        unauthenticated.begin(call, error)
     }
 
     private func track(_ call: EtcdCall) {
@@ -63,6 +78,7 @@ package final class EtcdServer {
     // MARK: Streams
 
     package var hasLongCalls: Bool { !longCalls.isEmpty }
+    package var longCallers: [ResolvedPrincipal] { longCalls.values.compactMap { $0.caller } }
     package var watcherCount: Int { hub.count }
 
     /// Whether ``deliver()`` has something to do.
@@ -77,6 +93,9 @@ package final class EtcdServer {
         watches.answerProgressRequests()
         maintenance.continueSnapshots()
     }
+
+    /// When ``tick(at:)`` is due.
+    package var deadline: Instant { watches.progressDeadline }
 
     /// Sends the periodic progress notifications.
     package func tick(at now: Instant) { watches.notifyProgress(at: now) }
@@ -94,8 +113,15 @@ package final class EtcdServer {
             guard let error = executor.admission.reauthorize(call).map(EtcdError.init) else { continue }
             if error != .permissionDenied { call.onDenial?(call, error) }
             // With this code, clients reconnect and log in again.
-            call.finish(error == .permissionDenied ? error : EtcdError(.unavailable, error.message))
+            call.finish(error == .permissionDenied ? error : error.retryable)
         }
+    }
+
+    /// Ends all streams, because the node is stopping or the replica moves away.
+    package func stop() {
+        endLongCalls { _ in .stopped }
+        unauthenticated.stop()
+        health.stop()
     }
 
     /// Ends the calls that wait for changes, because this node no longer learns of them.

@@ -1,5 +1,6 @@
 import JSON
 import Primitives
+import Store
 
 /// The encoding of messages: protobuf for gRPC, and JSON for the gateway.
 package enum MessageEncoding: Sendable { case protobuf, json }
@@ -15,8 +16,8 @@ struct MessageReader {
         let range: Range<Int>?
     }
 
-    /// Only a transaction can have more fields than this.
-    private static let maxFields = 1_024
+    /// Fits the comparisons and operations of the largest transaction.
+    private static let maxFields: Int = 2 * RangeTransaction.maxSteps
     private static let maxDepth = 40
 
     private var bytes: [UInt8] = []

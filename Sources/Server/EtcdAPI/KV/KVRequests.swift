@@ -101,16 +101,13 @@ extension RangeTransaction.Comparison {
 }
 
 struct TxnRequest {
-    /// etcd's limit for each list. A nested transaction may use what its parent leaves of it.
-    private static let maxOperations = 128
-
     private(set) var transaction = RangeTransaction(then: [])
     /// Whether all steps are reads that may be stale.
     private(set) var isSerializable = true
     private var steps = 0, comparisons = 0
 
-    init(_ fields: MessageReader) throws(EtcdError) {
-        transaction = try read(fields, allowance: Self.maxOperations, depth: 1)
+    init(_ fields: MessageReader, maxOperations: Int = RangeTransaction.maxSteps) throws(EtcdError) {
+        transaction = try read(fields, allowance: maxOperations, depth: 1)
         try Writes.check(transaction.success)
         try Writes.check(transaction.failure)
     }

@@ -4,8 +4,8 @@ import Store
 
 /// Serves Range, Put, DeleteRange, Txn and Compact.
 final class KVService {
-    /// As in etcd, the limit includes the keys.
-    static let maxRequestBytes: Int = SizeLimits.valueBytes
+    /// The store records the ranges of a transaction's writes in one row, which a checkpoint must hold.
+    private static let maxRangeBytes: Int = Limits.valueBytes / 2
     /// A read that visits more keys runs on another thread.
     private static let maxInlineKeys = 4_096
 
@@ -19,7 +19,7 @@ final class KVService {
         case .range: range(call, try RangeRequest(fields))
         case .put: try put(call, try RangeTransaction.Put(fields))
         case .deleteRange: try deleteRange(call, try DeleteRangeRequest(fields))
-        case .txn: try txn(call, try TxnRequest(fields))
+        case .txn: try txn(call, try TxnRequest(fields, maxOperations: executor.limits.transactionOperations))
         default:
             let revision = try fields.int64(1, "revision")
             guard revision >= 0 else { throw .compacted }
@@ -120,7 +120,7 @@ final class KVService {
         guard let value = put.value, put.lease != .current, !put.returnsPrevious else {
             return try write(step: .put(put), for: call)
         }
-        guard put.key.count + value.count < Self.maxRequestBytes else { throw .requestTooLarge }
+        guard put.key.count + value.count < executor.limits.requestBytes else { throw .requestTooLarge }
         call.audit([put.key])
         let operation: Operation =
             put.lease.map {
@@ -174,9 +174,21 @@ final class KVService {
         _ fields: @escaping @Sendable (inout MessageWriter, RangeTransactionResult) -> Void
     ) throws(EtcdError) {
         let size = call.encoding == .protobuf ? call.receivedBytes : transaction.putBytes
-        guard size < Self.maxRequestBytes else { throw .requestTooLarge }
         var written: [[UInt8]] = []
-        transaction.forEachRange { if $1 == .write { written.append($0.start) } }
+        var rangeBytes: Int = 0
+        transaction.forEachRange { range, permission in
+            if permission == .write { written.append(range.start) }
+            rangeBytes += range.start.count + (range.end?.count ?? 0)
+        }
+        guard size < executor.limits.requestBytes, rangeBytes <= Self.maxRangeBytes else {
+            throw .requestTooLarge
+        }
+        let level: FormatLevel = transaction.requiredLevel
+        guard level == .etcdAPI || level <= executor.replica.keyspace.agreedLevel else {
+            throw .invalidArgument(
+                "a transaction of more than \(RangeTransaction.legacyMaxSteps) operations needs format level "
+                    + "\(level): upgrade all nodes")
+        }
         call.audit(written)
         transaction.forEachStep {
             if case .delete(let range, _) = $0 { call.auditDetails.addDeletion(of: range) }

@@ -38,7 +38,7 @@ final class ElectionService {
     private static func candidates(of name: [UInt8]) -> KeyRange { .prefix(name + [UInt8(ascii: "/")]) }
 
     func serve(_ call: EtcdCall, _ fields: MessageReader) throws(EtcdError) {
-        guard call.receivedBytes < KVService.maxRequestBytes else { throw .requestTooLarge }
+        guard call.receivedBytes < executor.limits.requestBytes else { throw .requestTooLarge }
         switch call.method {
         case .unlock:
             let key = try fields.bytes(1, "key")

@@ -3,7 +3,7 @@ import Cryptography
 import Primitives
 import Store
 
-/// Serves the Maintenance service and gRPC health checks.
+/// Serves the Maintenance service.
 final class MaintenanceService {
     private static let alarmActions = ["GET", "ACTIVATE", "DEACTIVATE"],
         alarmTypes = ["NONE", "NOSPACE", "CORRUPT"]
@@ -18,12 +18,6 @@ final class MaintenanceService {
     func serve(_ call: EtcdCall, _ fields: MessageReader) throws(EtcdError) {
         let administration = [RequiredPermission(.admin, .cluster)]
         switch call.method {
-        case .healthCheck:
-            guard try fields.string(1, "service").isEmpty else {
-                throw EtcdError(.notFound, "unknown service")
-            }
-            call.send { $0.choice(1, "status", 1, of: ["UNKNOWN", "SERVING"]) }
-            call.finish()
         case .status: status(call)
         case .alarm: try alarm(call, action: fields.choice(1, "action", of: Self.alarmActions))
         case .downgrade: throw .badDowngrade

@@ -24,8 +24,9 @@ struct MigrationService {
         action.sourceRevision = Revision(try fields.uint64(3, "source_revision"))
         let expected = try fields.uint64(4, "expected_revision")
         if expected > 0 { action.expectedRevision = Revision(expected) }
-        guard action.storedBytes <= SizeLimits.keyBytes + SizeLimits.valueBytes,
-            action.items.allSatisfy({ $0.valueCount <= SizeLimits.valueBytes })
+        let maxValueBytes: Int = max(SizeLimits.valueBytes, executor.limits.requestBytes)
+        guard action.storedBytes <= SizeLimits.keyBytes + maxValueBytes,
+            action.items.allSatisfy({ $0.valueCount <= maxValueBytes })
         else { throw .requestTooLarge }
         guard action.isValid else {
             throw .invalidArgument(

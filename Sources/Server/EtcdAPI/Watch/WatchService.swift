@@ -30,7 +30,6 @@ final class WatchService {
     }
 
     private static let filters = ["NOPUT", "NODELETE"]
-    private static let progressInterval = Instant.TimeAmount.seconds(60)
     /// With `fragment`, a message is split at this size.
     private static let fragmentBytes = 3 << 19
     /// A client that sends requests while this much is unsent does not read the responses.
@@ -53,6 +52,7 @@ final class WatchService {
 
     func begin(_ call: EtcdCall) {
         let (stream, key) = (Stream(call), ObjectIdentifier(call))
+        if streams.isEmpty { nextProgress = nil }
         streams[key] = stream
         call.onInput = { [self] in handleRequests(of: stream) }
         call.cleanUp = { [self] _ in
@@ -132,11 +132,7 @@ final class WatchService {
             guard !stream.call.isFinished else { return }
             stream.isAuthorizing = false
             if let reason = reserve(request, on: stream, unless: refusal) {
-                send(on: stream, Self.noWatch) { writer in
-                    writer.bool(3, "created", true)
-                    writer.bool(4, "canceled", true)
-                    writer.string(6, "cancel_reason", reason)
-                }
+                Self.refuseWatch(on: stream.call, executor.replica.header, reason)
             } else {
                 add(request, to: stream)
             }
@@ -145,7 +141,17 @@ final class WatchService {
         isDelayed = true
     }
 
-    private static func reason(_ error: EtcdError) -> String {
+    static func refuseWatch(on call: EtcdCall, _ header: ResponseHeader, _ reason: String) {
+        call.send { writer in
+            writer.header(header)
+            writer.int64(2, "watch_id", noWatch)
+            writer.bool(3, "created", true)
+            writer.bool(4, "canceled", true)
+            writer.string(6, "cancel_reason", reason)
+        }
+    }
+
+    static func reason(_ error: EtcdError) -> String {
         "rpc error: code = \(error.code.name) desc = \(error.message)"
     }
 
@@ -276,10 +282,12 @@ final class WatchService {
         }
     }
 
+    var progressDeadline: Instant { streams.isEmpty ? .never : nextProgress ?? .zero }
+
     func notifyProgress(at now: Instant) {
-        guard let due = nextProgress else { return nextProgress = now + Self.progressInterval }
+        guard let due = nextProgress else { return nextProgress = now + executor.limits.progressInterval }
         guard due <= now else { return }
-        nextProgress = now + Self.progressInterval
+        nextProgress = now + executor.limits.progressInterval
         for stream in streams.values where stream.call.hasCapacity {
             for (id, watch) in stream.watches where watch.wantsProgress {
                 if !watch.wasActive, hub.isCurrent(watch.watcher, at: hub.revision) {

@@ -1,0 +1,61 @@
+import API
+import Admission
+import EtcdAPI
+import HTTP
+import Primitives
+
+/// Routes the plain HTTP requests of an etcd port: the JSON gateway's calls, and probes such as `/health`.
+struct EtcdGateway {
+    let api: HTTPAPI
+
+    func serve(
+        _ request: Request, on exchange: some GatewayExchange, at now: Instant,
+        _ delegate: some EtcdTransportDelegate
+    ) {
+        let origin: String?
+        do throws(Problem) {
+            origin = try api.allowedOrigin(of: request)
+        } catch { return exchange.respond(Self.text(error.code.status, error.detail)) }
+        guard let method = EtcdMethod.at(gatewayPath: request.path) else {
+            if delegate.serve(request, from: exchange.client, respond: { exchange.respond($0) }) { return }
+            return exchange.respond(Self.text(404, "Not Found"))
+        }
+        guard request.method == .post else {
+            return exchange.respond(Self.response(toOther: request.method, origin))
+        }
+        let channel: GatewayChannel = GatewayChannel(
+            exchange, isStream: method.streamsResponses, allowedOrigin: origin)
+        let call: EtcdCall = EtcdCall(method, .json, from: exchange.client, on: channel)
+        exchange.attach(call, channel)
+        call.token = request.field("authorization").map(Array.init)
+        if let timeout = request.field("grpc-timeout") { call.setTimeout(Array(timeout), at: now) }
+        call.requiresLeader = request.fieldText("grpc-metadata-hasleader") == "true"
+        do throws(EtcdError) {
+            for message in method.streamsRequests
+                ? try GatewayFormat.messages(in: request.body) : [request.body]
+            {
+                call.receive(message)
+            }
+        } catch { return call.finish(error) }
+        call.halfClose()
+        if !call.isFinished { delegate.begin(call) }
+    }
+
+    static func text(_ status: Int, _ text: String) -> Response {
+        var response = Response(
+            status: status, contentType: "text/plain; charset=utf-8", body: Array("\(text)\n".utf8))
+        response.addField("X-Content-Type-Options", "nosniff" as StaticString)
+        return response
+    }
+
+    private static func response(toOther method: Method, _ allowedOrigin: String?) -> Response {
+        var response = method == .options ? Response(status: 200) : text(405, "Method Not Allowed")
+        response.addField("Allow", "POST, OPTIONS" as StaticString)
+        guard let allowedOrigin else { return response }
+        response.addField("Access-Control-Allow-Origin", allowedOrigin)
+        response.addField("Access-Control-Allow-Methods", "POST, OPTIONS" as StaticString)
+        response.addField(
+            "Access-Control-Allow-Headers", "accept, content-type, authorization" as StaticString)
+        return response
+    }
+}
