@@ -12,7 +12,7 @@ package final class DNSListener: EnvironmentAccess, EventSource {
     private static let tokens: Range<UInt64> = (0x35 << 56)..<(0x36 << 56)
     private static let maxQueued = 256
     private static let turnBudget = Instant.TimeAmount.milliseconds(1)
-    /// How long a query waits for a quiescent namespace to wake, and how often it is retried.
+    /// How long a query waits for a replica to wake or catch up, and how often it is retried.
     private static let maxWait = Instant.TimeAmount.milliseconds(500)
     private static let retryInterval = Instant.TimeAmount.milliseconds(10)
 
@@ -94,7 +94,9 @@ package final class DNSListener: EnvironmentAccess, EventSource {
         var response = zone.respond(to: pending.query) { subject, namespace in
             directory.lookUp(subject, in: namespace, freshness: &freshness)
         }
-        if freshness.isWaking, now < pending.receivedAt + Self.maxWait, waiting.count < Self.maxQueued {
+        // A forwarder that asks all nodes passes on the first response, which should not be a failure.
+        let shouldWait: Bool = freshness.isWaking || response.code == .serverFailure
+        if shouldWait, now < pending.receivedAt + Self.maxWait, waiting.count < Self.maxQueued {
             waiting.append(pending)
             nextRetry = min(nextRetry, now + Self.retryInterval)
             return
