@@ -28,7 +28,7 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Length", "0")
         self.end_headers()
 
-    do_GET = do_POST = do_PUT = respond  # noqa: N815
+    do_GET = do_POST = do_PUT = respond
 
 
 def check(request: bytes, context: grpc.ServicerContext) -> bytes:
