@@ -3,6 +3,7 @@ import Testing
 
 @Suite struct FilterTests {
     private static let samples: [(String, String)] = [
+        ("Service.Connect.Native == false and Node.TaggedAddresses.x != y", "ab"),
         ("Service.Port == 80", "a"), ("v1.2 in Service.Tags", "a"),
         (#"Service.Tags not contains "v1.2""#, "b"),
         (#"Service.Meta["env"] != `prod-12`"#, "b"), ("env in Service.Meta", "a"),

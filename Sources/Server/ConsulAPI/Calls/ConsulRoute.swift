@@ -63,6 +63,7 @@ package enum ConsulRoute: String, CaseIterable, Sendable {
         case .serviceChecks, .nodeChecks, .checksInState, .catalogServices, .catalogNodes, .catalogNode,
             .nodeServices, .agentServices, .agentChecks:
             parameter == "filter"
+        case .agentMembers: parameter == "segment"
         default: false
         }
     }

@@ -28,6 +28,9 @@ struct FilterComparison: Sendable {
         case isEmpty
     }
 
+    /// The objects whose members are omitted because they have Go's zero values.
+    private static let zeroObjects: Set<String> = ["Connect", "Proxy", "ServiceConnect", "ServiceProxy"]
+
     let path: [String]
     let test: Test
     let isNegated: Bool
@@ -72,6 +75,9 @@ struct FilterComparison: Sendable {
         case (.equals(let text), .string(let actual)): return actual == text
         case (.equals(let text), .integer(let actual)): return actual == Int64(text)
         case (.equals(let text), .bool(let actual)): return actual == Bool(text.lowercased())
+        case (.equals(let text), .null):
+            return ["", "0", "false"].contains(text)
+                && path.dropLast().prefix(2).contains(where: Self.zeroObjects.contains)
         case (.contains(let text), .array(let elements)): return elements.contains(.string(text))
         case (.contains(let text), .object): return value[text] != nil
         case (.contains(let text), .string(let actual)):

@@ -10,6 +10,8 @@ struct CatalogQueries {
 
     /// More instances are rendered on another thread.
     static let maxInlineInstances = 64
+    /// Its host has no tagged addresses, so a filter may name any.
+    private static let example: ServiceInstance = ServiceInstance { $0.origin = .catalog }
 
     let backend: any ConsulBackend
     let datacenter: String
@@ -38,7 +40,7 @@ struct CatalogQueries {
             let listing: Listing<ServiceInstance> = try flatListing(call)
             return { instances, _ in listing.response(instances) }
         default:
-            let example: HealthEntry = (ServiceInstance(), [])
+            let example: HealthEntry = (Self.example, [.example])
             let listing: Listing<HealthEntry> = try Listing(call, example: example) {
                 [datacenter] json, entry in
                 let node: CatalogNode = CatalogNode(of: entry.instance)
@@ -55,7 +57,7 @@ struct CatalogQueries {
     }
 
     private func flatListing(_ call: ConsulCall) throws(ConsulError) -> Listing<ServiceInstance> {
-        try Listing(call, example: ServiceInstance()) { [datacenter] json, instance in
+        try Listing(call, example: Self.example) { [datacenter] json, instance in
             CatalogNode(of: instance).write(to: &json, datacenter: datacenter, metaName: "NodeMeta")
             json.service(instance, isFlat: true)
         }
@@ -100,7 +102,7 @@ struct CatalogQueries {
 
     func nodes(_ call: ConsulCall) throws(ConsulError) -> ConsulQuery {
         let filter: InstanceFilter = try InstanceFilter(call)
-        let listing: Listing<CatalogNode> = try Listing(call, example: CatalogNode(of: ServiceInstance())) {
+        let listing: Listing<CatalogNode> = try Listing(call, example: CatalogNode(of: Self.example)) {
             [datacenter] json, node in node.write(to: &json, datacenter: datacenter)
         }
         return scan(call, filter) {
