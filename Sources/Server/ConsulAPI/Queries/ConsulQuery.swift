@@ -38,7 +38,7 @@ enum Topic: Hashable {
         let retained: Revision = max(state.lastChange(in: isPrefix ? .prefix(key) : .only(key)), Revision(1))
         let last: Revision = max(retained, state.lastCompactedDeletion(of: key, isPrefix: isPrefix))
         if known >= last.rawValue, known <= state.revision.rawValue { return known }
-        // A bound that follows compaction would keep a waiting client spinning, so it gets the current revision.
+        // A bound that follows compaction would make a waiting client spin, so it gets the current revision.
         let isMoving: Bool = known > 0 || state.agreedLevel < .compactedDeletions
         return (last > retained && isMoving ? state.revision : last).rawValue
     }
