@@ -119,7 +119,7 @@ extension PeerMessage {
             self = .forward(forward)
         case "transfer":
             self = .transfer(to: try fields.member("target").isNull ? nil : try fields.counter("target"))
-        case "note", "forward_refused", "digest", "quiesce", "wake", "check_heartbeats":
+        case "note", "forward_refused", "digest", "quiesce", "wake", "check_heartbeats", "probe":
             // These message types refer to a node's own internal requests, so it makes no sense to submit
             // them as hand-written JSON.
             throw .json("messages of type '\(type)' are shown as JSON but not accepted as JSON")
