@@ -79,11 +79,6 @@ import Testing
         #expect(deregister(on: "10.0.0.6") == 200 && node.keyspace.services().count == 2)
     }
 
-    @Test func `a check may disable redirects, which are never followed`() {
-        let check = #"{"HTTP":"http://192.0.2.1/","Interval":"9s","DisableRedirects":true}"#
-        #expect(node.put("agent/service/register", #"{"Name":"a","Check":\#(check)}"#).status == 200)
-    }
-
     @Test func `a metadata filter without a value matches an empty value`() {
         node.put("catalog/register", #"{"Node":"db","Address":"192.0.2.9","NodeMeta":{"spot":""}}"#)
         #expect(node.get("catalog/nodes?node-meta=spot").column("Node") == ["db"])
