@@ -17,6 +17,8 @@ final class NoEarlyWorkExpiry: DurationInvariant {
         var time: TimedSpan
         /// The worker's lease, if the worker is registered.
         var lease: String?
+        /// The task's time limit, which heartbeats do not restart.
+        var limit: TimedSpan?
     }
 
     private struct Member {
@@ -80,7 +82,10 @@ final class NoEarlyWorkExpiry: DurationInvariant {
                     try require(delay, elapsedAt: now, "the delay of \(task.id)")
                 }
                 let time = TimedSpan(since: now.createdAt, milliseconds: task.timeout)
-                claims[task.token] = Claim(time: time, lease: lease)
+                let limit: TimedSpan? = task.timeLimit.map {
+                    TimedSpan(since: now.createdAt, milliseconds: $0)
+                }
+                claims[task.token] = Claim(time: time, lease: lease, limit: limit)
             }
         case (let action as any ClaimedTaskAction, .extended):
             claims[action.token]?.time.since = now.createdAt
@@ -143,7 +148,8 @@ final class NoEarlyWorkExpiry: DurationInvariant {
         for task in work.tasks { if case .claimed(let claim) = task.status { current.insert(claim.token) } }
         for (token, claim) in claims.sorted(by: { $0.key < $1.key }) where !current.contains(token) {
             let isWorkerGone = claim.lease.map { !leases.contains($0) } ?? false
-            if isFiring, !isWorkerGone {
+            let hasReachedLimit: Bool = claim.limit.map { hasElapsed($0, now) } ?? false
+            if isFiring, !isWorkerGone, !hasReachedLimit {
                 try require(claim.time, elapsedAt: now, "the task claim with token \(token)")
             }
             claims[token] = nil
