@@ -219,6 +219,7 @@ let package = Package(
             "Node/APIPorts",
             [
                 "API", "Admission", "Consensus", "ConsulAPI", "Cryptography", "DNS", "EtcdAPI", "GRPC",
+                "Gossip",
                 "HTTP", "HTTPServer", "JSON", "NamespaceHosting", "NamespaceRuntime", "NodeCore",
                 "NodeServices", "NodeSettings", "Platform", "Primitives", "ReplicaRuntime", "Replication",
                 "RootRuntime", "Store", "Telemetry",

@@ -61,6 +61,35 @@ extension TestNode {
         #expect(old.local(1, .get, "agent/services").json.members?.map(\.name) == ["1"])
     }
 
+    @Test func `a machine keeps its instances when its node is removed`() {
+        node.local(2, .put, "agent/service/register", web)
+        node.clusterNodes.removeLast()
+        #expect(node.send(.put, "agent/check/pass/service:web", from: "10.0.0.2").status == 200)
+        node.send(.put, "agent/service/register", web, from: "10.0.0.2")
+        #expect(node.passingHosts == ["10.0.0.2"])
+    }
+
+    @Test func `a host stays in maintenance when a node joins on it`() {
+        node.send(.put, "agent/maintenance?enable=true", from: "10.0.0.2")
+        node.local(2, .put, "agent/service/register", web)
+        #expect(node.passingHosts == [])
+        node.local(2, .put, "agent/maintenance?enable=false")
+        #expect(node.passingHosts == ["10.0.0.2"])
+    }
+
+    @Test func `localhost in the check of a host without a node is that host`() {
+        node.put("agent/service/register", #"{"Name":"web","Check":{"TCP":"localhost:80","Interval":"9s"}}"#)
+        #expect(node.keyspace.instances(of: "web").first?.checks.first?.definition.target == "192.0.2.1:80")
+    }
+
+    @Test func `agent and cached reads outlast a leader without a quorum`() {
+        node.readFailure = .noLeader
+        #expect(
+            ["agent/services", "catalog/nodes?cached", "catalog/nodes"].map { node.get($0).status } == [
+                200, 200, 500,
+            ])
+    }
+
     @Test func `new formats and effects wait for the upgrade`() {
         old.put("agent/service/register", web)
         old.put("agent/check/register", disk)

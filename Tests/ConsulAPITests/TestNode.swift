@@ -34,6 +34,8 @@ final class TestNode: ConsulBackend {
     let scheduler = TestScheduler()
     let members = [ConsulMember(name: "n1", host: "::1", port: 7071)]
     var clusterNodes: [ConsulMember] = []
+    let formerNodeNames = FormerNodeNames()
+    var readFailure: ConsulError?
     var leaderContact = (isKnown: true, age: Int64(0))
     /// Whether slow jobs wait for ``finishJobs()``.
     var holdsJobs = false
@@ -90,7 +92,7 @@ final class TestNode: ConsulBackend {
     }
 
     func row(_ key: [UInt8]) -> Row? { try? keyspace.row(key).get() }
-    func readIndex(then: @escaping (ConsulError?) -> Void) { then(nil) }
+    func readIndex(then: @escaping (ConsulError?) -> Void) { then(readFailure) }
 }
 
 /// A replica that is up to date, and whose clients have no passwords.

@@ -190,6 +190,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "APIPorts": (
             [
                 "API", "Admission", "Consensus", "ConsulAPI", "Cryptography", "DNS", "EtcdAPI", "GRPC",
+                "Gossip",
                 "HTTP", "HTTPServer", "JSON", "NamespaceHosting", "NamespaceRuntime", "NodeCore",
                 "NodeServices", "NodeSettings", "Platform", "Primitives", "ReplicaRuntime", "Replication",
                 "RootRuntime", "Store", "Telemetry",

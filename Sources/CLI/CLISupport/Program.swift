@@ -130,6 +130,8 @@ package enum Program {
         }
         if let advice = CommandAliases.advice(for: arguments) {
             message = advice
+        } else if message.contains("Unknown option '--user") {
+            message += "; to act as a user, run parley login USER"
         } else if arguments.first == "put", arguments.contains(where: looksLikeValue) {
             message += "; a value that begins with a dash must follow --, as in parley put KEY -- -1"
         }

@@ -50,7 +50,7 @@ extension Raft {
             range: peer.next..<end, commit: commit, maxBytes: options.maxBytesPerAppend)
         if peer.state == .probe { return .probe(replicate) }
         let bytes = sizedEnd == nil ? options.maxBytesPerAppend : sizes.bytes(in: replicate.range)
-        // A lagging peer's entries also wait for this node's disk, so they need a longer pipeline to catch up.
+        // A lagging peer's entries also wait for this node's disk, so catching up needs a longer pipeline.
         let limit: Int = options.maxBytesInFlight * (syncLatency.allowance > .zero ? 2 : 1)
         let fitsWindow = peer.window.isEmpty || peer.window.bytes + bytes <= limit
         return fitsWindow ? .stream(replicate, bytes: bytes, sizeIsKnown: sizedEnd != nil) : .wait

@@ -25,6 +25,8 @@ package struct ServiceZone {
     /// An instance that may receive traffic.
     package struct Instance {
         let host: Host, port: UInt16, weight: UInt16, tags: [String]
+        /// Addresses for the IP version that `host` does not have.
+        package var otherAddresses: [[UInt8]] = []
 
         package init(host: Host, port: UInt16, weight: UInt16, tags: [String]) {
             (self.host, self.port, self.weight) = (host, port, weight)
@@ -85,12 +87,29 @@ package struct ServiceZone {
                 case .instances(let instances):
                     // A node has no port.
                     if type == .srv, case .node? = readings.first?.subject, !instances.isEmpty { break }
-                    return response(with: instances, type, in: domain, maxBytes: query.maxResponseBytes)
+                    let resolved: [Instance] =
+                        type == .a || type == .aaaa ? resolvingNodes(of: instances, lookUp) : instances
+                    return response(with: resolved, type, in: domain, maxBytes: query.maxResponseBytes)
                 }
             }
             return DNSResponse(code: .noError, zone: domain, answers: records.filter { $0.type == type })
         }
         return DNSResponse(code: .refused, reason: "the name is outside --dns-domain")
+    }
+
+    /// Replaces the names of this zone's nodes by their addresses, because forwarders do not follow an alias.
+    private func resolvingNodes(of instances: [Instance], _ lookUp: (Subject, String?) -> Lookup)
+        -> [Instance]
+    {
+        instances.map { instance in
+            guard case .name(let name) = instance.host,
+                let labels = domains.lazy.compactMap({ name.labels(below: $0) }).first,
+                case .registered(let readings, let namespace) = ZoneName(labels, datacenter: datacenter),
+                let subject = readings.first?.subject, case .node = subject,
+                case .instances(let found) = lookUp(subject, namespace)
+            else { return instance }
+            return found.first ?? instance
+        }
     }
 
     /// Returns the instances of the first reading that has any.
@@ -151,7 +170,8 @@ extension ServiceZone.Instance {
         case .name(let name): type == .srv ? .service(weight: weight, port: port, target: name) : nil
         case .address(let address) where type == .srv:
             .service(weight: weight, port: port, target: ZoneName.target(for: address, in: domain))
-        case .address(let address): RecordData.address(address).type == type ? .address(address) : nil
+        case .address(let address):
+            ([address] + otherAddresses).map(RecordData.address).first { $0.type == type }
         }
     }
 }

@@ -50,6 +50,9 @@ struct UserSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
+            guard !name.contains(":") else {
+                throw CommandFailure.usage("a user name has no colon: to set a password, use --password")
+            }
             try creation.check(name, in: .item("/auth/users"), connection)
             guard !noRoles || roles.isEmpty else {
                 throw CommandFailure.usage("--role and --no-roles exclude each other")

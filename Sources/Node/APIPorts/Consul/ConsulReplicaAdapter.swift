@@ -1,6 +1,7 @@
 import API
 import Consensus
 import ConsulAPI
+import Gossip
 import HTTPServer
 import NamespaceHosting
 import NamespaceRuntime
@@ -11,11 +12,13 @@ import Platform
 import Primitives
 import ReplicaRuntime
 import Replication
+import RootRuntime
 import Store
 
 /// Gives the Consul API access to a replica.
 final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
     private let root: RootReplica
+    let formerNodeNames: FormerNodeNames = FormerNodeNames()
 
     init(
         _ handle: ReplicaHandle, namespace: NamespaceReplica?, root: RootReplica
@@ -26,10 +29,10 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
 
     var now: Instant { root.now }
 
-    var members: [ConsulMember] { Self.describe(memberList, of: core) }
-    var clusterNodes: [ConsulMember] { Self.describe(root.memberList, of: root.core) }
+    var members: [ConsulMember] { describe(memberList, of: core) }
+    var clusterNodes: [ConsulMember] { describe(root.memberList, of: root.core) }
 
-    private static func describe(_ memberList: MemberList, of core: ReplicaCore) -> [ConsulMember] {
+    private func describe(_ memberList: MemberList, of core: ReplicaCore) -> [ConsulMember] {
         let (raft, list) = (core.raft, core.keyspace.memberList)
         return memberList.members.filter { !list.hasRemoved($0.id) }.map { known in
             let authority = String(known.url.split(separator: "/").dropFirst().first ?? "")
@@ -39,15 +42,17 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
                 known.id == raft.leader, raft.configuration.isVoter(known.id)
             )
             member.isLocal = known.id == memberList.localID
+            member.isAlive =
+                member.isLocal || root.process.shared.datagrams.membership.state(of: known.id) != .dead
             return member
         }
     }
 
     var leaderContact: (isKnown: Bool, age: Int64) {
-        (
-            core.leaderHint != nil,
-            wall.milliseconds - handle.staleness.bookmarkTime.milliseconds
-        )
+        var confirmedAt: WallTime = handle.staleness.bookmarkTime
+        // After a restart, the state is only known to be as recent as its last entry.
+        if core.currentAsOf == nil { confirmedAt = min(confirmedAt, core.keyspace.lastTime) }
+        return (core.leaderHint != nil, wall.milliseconds - confirmedAt.milliseconds)
     }
 
     func row(_ key: [UInt8]) -> Row? {

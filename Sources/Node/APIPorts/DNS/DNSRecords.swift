@@ -49,6 +49,7 @@ final class DNSRecords: EnvironmentAccess {
         case .service(let name):
             let found: [ServiceZone.Instance] = source.isPublic(name) ? instances(of: name, in: source) : []
             if !found.isEmpty { return .instances(found) }
+            if name == "consul", source.isPublic(name) { return .instances(members) }
             if !names(in: source).services.names(below: name).isEmpty { return .emptyNonTerminal }
             return source.isPublic(name) ? .instances([]) : Self.unpublished
         case .node(let name):
@@ -60,6 +61,16 @@ final class DNSRecords: EnvironmentAccess {
             }
             return hosts.names(below: name).contains { address(of: $0, in: source) != nil }
                 ? .emptyNonTerminal : .instances([])
+        }
+    }
+
+    /// The cluster's own nodes, as in the catalog of the Consul API.
+    private var members: [ServiceZone.Instance] {
+        memberList.members.compactMap { member in
+            let port: UInt16 = member.url.split(separator: ":").last.flatMap { UInt16($0) } ?? 0
+            return member.hosts.first.flatMap { ServiceZone.Host($0) }.map {
+                ServiceZone.Instance(host: $0, port: port, weight: 1, tags: [])
+            }
         }
     }
 
@@ -131,5 +142,8 @@ extension ServiceZone.Instance {
         self.init(
             host: host, port: UInt16(clamping: instance.port), weight: UInt16(clamping: weight),
             tags: instance.tags)
+        otherAddresses = instance.details.taggedAddresses.filter {
+            ["lan_ipv4", "lan_ipv6"].contains($0.tag)
+        }.compactMap { parseIPAddress($0.address) }
     }
 }

@@ -6,6 +6,7 @@ package struct ConsulMember: Sendable {
     let name: String, host: String, port: UInt16
     package var isLeader = false, isVoter = true
     package var isLocal: Bool = false
+    package var isAlive: Bool = true
 
     package init(name: String, host: String, port: UInt16) {
         (self.name, self.host, self.port) = (name, host, port)
@@ -21,6 +22,7 @@ package protocol ConsulBackend: AnyObject {
     var members: [ConsulMember] { get }
     /// All nodes of the cluster, including those without this replica.
     var clusterNodes: [ConsulMember] { get }
+    var formerNodeNames: FormerNodeNames { get }
     /// Whether a leader is known, and the milliseconds since the replica was last known to be up to date.
     var leaderContact: (isKnown: Bool, age: Int64) { get }
 

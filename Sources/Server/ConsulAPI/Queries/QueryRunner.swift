@@ -59,7 +59,18 @@ final class QueryRunner {
             if isCaughtUp || options.accepts(age: executor.backend.leaderContact.age) {
                 return begin(pending)
             }
-            executor.catchUp(call) { [self] in begin(pending) }
+            guard options.maxLag == nil, let local = try? ReadOptions(call, hasLeader: false),
+                local.maxLag != nil
+            else {
+                return executor.catchUp(call) { [self] in begin(pending) }
+            }
+            // The quorum may be gone although the node still knows a leader.
+            executor.backend.readIndex { [self] error in
+                guard !call.isFinished else { return }
+                let next: PendingQuery =
+                    error == nil ? pending : PendingQuery(call, query, local, at: executor.backend.now)
+                executor.scheduler.run(call, .ordinary) { [self] in begin(next) }
+            }
         }
     }
 

@@ -36,13 +36,14 @@ struct AgentWrites {
     private func registerService() throws(ConsulError) -> any Action {
         let fields = try RequestObject(body: call.request.body)
         var instance = try ServiceInstance(fields, nameField: "Name", others: ["Check", "Checks"])
+        let host: CallerHost = self.host.followingChecks(in: state)
         instance = host.placing(instance)
         let checks = try fields.checks()
         for (position, definition) in checks.enumerated() {
             let suffix = checks.count > 1 ? ":\(position + 1)" : ""
             var check = try HealthCheck(
                 agent: definition, defaultID: "service:\(instance.id)\(suffix)", host: host.address,
-                level: level)
+                isRemote: host.isRemote, level: level)
             if check.name.isEmpty { check.name = "Service '\(instance.service)' check" }
             instance.checks.append(check)
         }
@@ -59,7 +60,7 @@ struct AgentWrites {
     {
         UpdateHost {
             $0.adopted = instances.map(\.key)
-            $0.node = host.name
+            $0.node = registration.instance.node
             $0.address = host.address
             $0.registrations = [registration]
         }
@@ -110,7 +111,7 @@ struct AgentWrites {
 
     private func registerCheck() throws(ConsulError) -> any Action {
         let fields = try RequestObject(body: call.request.body)
-        let check = try HealthCheck(agent: fields, host: host.address, level: level)
+        let check = try HealthCheck(agent: fields, host: host.address, isRemote: host.isRemote, level: level)
         if let error = check.validationError { throw .badRequest(error) }
         let service: String? = try fields.string("ServiceID")
         call.audit([Array(check.id.utf8)])

@@ -12,6 +12,8 @@ struct CallerHost: Sendable {
     /// The names under which the host may have registered before an upgrade or a change of members.
     private var formerNames: [String] = []
     private var otherMachines: [String] = []
+    /// Whether no node can reach the host's `localhost`.
+    private(set) var isRemote: Bool = false
 
     init(of call: ConsulCall) {
         let client: String = call.client.address
@@ -23,11 +25,27 @@ struct CallerHost: Sendable {
         let machine: String =
             (HostAddress.isLocalhost(client) ? nodes.first(where: \.isLocal)?.host : nil) ?? client
         let names: [String] = nodes.filter { $0.host == machine }.map(\.name).sorted()
+        formerNames = backend.formerNodeNames.names(
+            at: machine, nodes: nodes, in: backend.keyspace, now: backend.now)
+        isRemote = names.isEmpty && !CheckTarget.isLoopback(client)
         guard let first = names.first else { return }
         name = first
         address = HostAddress.published(machine) ?? client
-        formerNames = Set(names + [machine, client]).subtracting([first]).sorted()
+        formerNames = Set(formerNames + names + [machine, client]).subtracting([first]).sorted()
         otherMachines = nodes.map(\.host).filter { $0 != machine }
+    }
+
+    /// Returns the host under the name that has its checks, so that no registration escapes them.
+    func followingChecks(in state: Keyspace?) -> CallerHost {
+        guard !formerNames.isEmpty, let state else { return self }
+        var host: CallerHost = self
+        host.name =
+            ([name] + formerNames).first { candidate in
+                let entry: ServiceInstance? = state.instance(
+                    InstanceKey(service: "", id: "", node: candidate))
+                return !HostAddress.isLocalhost(candidate) && entry?.checks.isEmpty == false
+            } ?? name
+        return host
     }
 
     /// The host's node entry, without checks.

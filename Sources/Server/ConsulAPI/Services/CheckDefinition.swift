@@ -31,7 +31,10 @@ extension HealthCheck {
     }
 
     /// Reads a check that Parley runs for the host with the address `host`.
-    init(agent fields: RequestObject, defaultID: String? = nil, host: String, level: FormatLevel)
+    init(
+        agent fields: RequestObject, defaultID: String? = nil, host: String, isRemote: Bool = false,
+        level: FormatLevel
+    )
         throws(ConsulError)
     {
         try self.init(
@@ -43,7 +46,7 @@ extension HealthCheck {
             ])
         try definition.readKind(fields)
         if definition.isActive {
-            definition.normalizeTarget(on: host)
+            definition.normalizeTarget(on: host, isRemote: isRemote)
             try definition.readOptions(fields)
             // Consul's default must not make plain HTTP checks impossible during an upgrade.
             if level < .extendedProbes { definition.options.followsRedirects = false }
@@ -88,10 +91,12 @@ extension CheckDefinition {
 
     /// Go's clients send targets that libcurl would reject or misread: fabio puts an IPv4 address in
     /// brackets, and Nomad gives the wildcard address on which it listens.
-    fileprivate mutating func normalizeTarget(on host: String) {
+    fileprivate mutating func normalizeTarget(on host: String, isRemote: Bool) {
         var parts: CheckTarget.Parts = CheckTarget.Parts(of: self)
         let address: String = parts.address
         if HostAddress.published(address) == nil, !(address + parts.port).isEmpty {
+            parts.address = host
+        } else if isRemote, CheckTarget.isLoopback(address) {
             parts.address = host
         } else if !address.contains(":") {
             parts.host = address

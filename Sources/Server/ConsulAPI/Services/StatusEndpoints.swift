@@ -9,6 +9,7 @@ struct StatusEndpoints {
     private static let version = "1.12.0"
     private static let disabledPort: Int = -1
     private static let aliveStatus: Int = 1
+    private static let failedStatus: Int = 4
 
     let members: [ConsulMember]
     let datacenter: String
@@ -48,19 +49,26 @@ struct StatusEndpoints {
 
     /// Lists the cluster's members and the caller's host.
     func agents(seenBy host: CallerHost, isWAN: Bool) -> Response {
-        var agents: [NamedValue] = members.map {
-            NamedValue(isWAN ? "\($0.name).\(datacenter)" : $0.name, $0.host)
+        var agents: [(name: String, member: ConsulMember?)] = members.map {
+            (isWAN ? "\($0.name).\(datacenter)" : $0.name, $0)
         }
-        if !isWAN, !members.contains(where: { $0.name == host.name }) {
-            agents.append(NamedValue(host.name, host.address))
+        if !isWAN, !members.contains(where: { $0.name == host.name }) { agents.append((host.name, nil)) }
+        return .json {
+            $0.objects(of: agents) {
+                writeAgent($1.name, at: $1.member?.host ?? host.address, server: $1.member, to: &$0)
+            }
         }
-        return .json { $0.objects(of: agents) { writeAgent($1.name, at: $1.value, to: &$0) } }
     }
 
-    private func writeAgent(_ name: String, at address: String, to json: inout JSONWriter) {
+    private func writeAgent(
+        _ name: String, at address: String, server: ConsulMember? = nil, to json: inout JSONWriter
+    ) {
         json.field("Name", name)
         json.field("Addr", address)
-        json.pairs("Tags", [NamedValue("dc", datacenter), NamedValue("role", "node")])
-        json.field("Status", Self.aliveStatus)
+        if let server { json.field("Port", Int(server.port)) }
+        let role: NamedValue = NamedValue("role", server == nil ? "node" : "consul")
+        json.pairs(
+            "Tags", [NamedValue("dc", datacenter), role, NamedValue("build", "\(Self.version):parley")])
+        json.field("Status", server?.isAlive == false ? Self.failedStatus : Self.aliveStatus)
     }
 }
