@@ -111,7 +111,7 @@ extension ImportPlan {
             #"{"key":"","value":""}"#,
             #"{"key":"c","value":"1","ttl_ms":5}"#, #"{"key":"d","vlaue":"1"}"#,
             #"{"key":"e","value":"1"} x"#,
-            #"{"key":"f","key_b64":"Zg==","value":"1"}"#, #"{"key":"g","value":1}"#,
+            #"{"key":"f","key_b64":"Zg==","value":"1"}"#, #"{"key":"g","value":[1]}"#,
             #"{"key":"z","value":"9"}"#,
         ].joined(separator: "\n")
         let response = carryOut(try planned(body), &fixture)

@@ -52,16 +52,17 @@ check "and that of an invalid field" reports 1 "(line 3)" task batch <(printf '{
 PARLEY_AUTH_TOKEN=$(parley auth bootstrap)
 export PARLEY_AUTH_TOKEN
 for resource in user role queue 'barrier --parties 2' 'semaphore --permits 2' 'limit --requests 9' 'quota --bytes 9' 'schedule @daily k'; do
-    read -r noun options <<<"$resource"
-    check "$noun create" parley "$noun" create x $options
-    check "does not replace" reports 4 "already exists" "$noun" create x $options
+    read -ra words <<<"$resource"
+    noun=${words[0]}
+    check "$noun create" parley "$noun" create x "${words[@]:1}"
+    check "does not replace" reports 4 "already exists" "$noun" create x "${words[@]:1}"
     check "$noun show" reports 0 '"x"' "$noun" show x
 done
 
 parley role grant-permission x readwrite app/ --prefix >/dev/null
 parley role grant-permission x read app/ --prefix=true >/dev/null
 same "a grant replaces that of its prefix" '[["read","watch"]]' "$(parley role show x | jq -c '[.grants[].actions]')"
-for change in 'grant-role x admin' 'grant-role x x' 'revoke-role x admin'; do parley user $change >/dev/null; done
+for change in grant:admin grant:x revoke:admin; do parley user "${change%:*}-role" x "${change#*:}" >/dev/null; done
 same "roles are granted and revoked one by one" '["x"]' "$(parley user show x | jq -c .roles)"
 lease=$(parley lease grant 2)
 check "a lease is kept alive" exits_with 124 timeout 3 "$PARLEY_BIN" lease keep-alive "$lease" --endpoints "$P"

@@ -102,7 +102,7 @@ sees "a schedule has a page" "location.hash === '#schedules/$schedule' && $shows
 for step in Pause:true Resume:false; do
     press "${step%:*}"
     confirm
-    same "${step%:*} changes a schedule" "${step#*:}" "$(field /schedules/$schedule .paused)"
+    same "${step%:*} changes a schedule" "${step#*:}" "$(field /schedules/$schedule '.paused == true')"
 done
 press Trigger
 submit

@@ -5,7 +5,6 @@ import HTTP
 import HTTPServer
 import JSON
 import NodeServices
-import NodeSettings
 import PeerAuthentication
 import PeerTransport
 import Primitives
@@ -172,9 +171,13 @@ final class RelayCall {
         }
         if case .failure(let error)? = report.end, head != nil || !hasHead {
             if !error.reached, let node { client.recordConnectFailure(of: node) }
-            // This node is only busy, for example with TLS handshakes.
-            if !error.reached, node == client.memberList.localID, !waits {
-                retryUntil = startedAt + (deadline - startedAt - Self.grace)
+            // A live node that is slow to connect is busy, for example with TLS handshakes.
+            if !error.reached, client.now - sentAt > Self.quickRejection, let node,
+                client.gossipState(of: node) == .alive
+            {
+                retryUntil = min(
+                    client.now + Self.quickRejection,
+                    startedAt + client.root.responder.api.timeout(of: content.request))
             }
             return fail(error.reason, mayHaveExecuted: error.reached, isRunning: false)
         }

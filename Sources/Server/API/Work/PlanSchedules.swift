@@ -142,7 +142,7 @@ extension HTTPAPI {
             json.endObject()
         }
         json.field("skipped", schedule.skipped)
-        json.field("paused", schedule.isPaused)
+        if schedule.isPaused { json.field("paused", true) }
         json.name("task")
         json.beginObject()
         json.field("kind", task.kind)
