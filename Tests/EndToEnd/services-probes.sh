@@ -55,6 +55,9 @@ gives redirect-outside "critical a redirect leads outside" HTTP "http://$http/30
 check "without a request" no_match "GET $outside" "$WORK/probes"
 gives body passing HTTP "http://$http/307?/body" '"Method":"POST","Body":"ping"'
 check "which arrives" grep -q "POST $http/body 4 ping" "$WORK/probes"
+gives see-other passing HTTP "http://$http/307?/303?/other" '"Method":"PUT","Body":"ping"'
+check "a 307 repeats a PUT" grep -qF "PUT $http/303?/other 4 ping" "$WORK/probes"
+check "and a 303 makes it a GET" grep -q "GET $http/other" "$WORK/probes"
 gives empty-body passing HTTP "http://$http/empty" '"Method":"PUT"'
 check "which has a length" grep -q "PUT $http/empty 0" "$WORK/probes"
 gives brackets passing HTTP "http://[$app]:$port/"

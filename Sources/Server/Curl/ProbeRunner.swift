@@ -71,6 +71,7 @@ package final class ProbeRunner {
         private var wasRedirected: Bool = false
         private var callStatus: Int?
         private var body: [UInt8] = []
+        private var upload: UnsafeMutablePointer<FILE>?
 
         init(_ probe: Probe, allows: @escaping AddressFilter) {
             (self.probe, self.allows) = (probe, allows)
@@ -106,7 +107,15 @@ package final class ProbeRunner {
                 _ = parley_curl_set_long(
                     easy.pointer, CURLOPT_HTTP_VERSION, Int(CURL_HTTP_VERSION_2_PRIOR_KNOWLEDGE))
             }
-            if probe.sendsBody {
+            if probe.method == "PUT", let file = fmemopen(nil, probe.body.count + 1, "w+") {
+                // Unlike a custom method, an upload becomes a GET after a 303.
+                upload = file
+                fwrite(probe.body, 1, probe.body.count, file)
+                rewind(file)
+                easy.set(CURLOPT_UPLOAD, 1)
+                easy.set(CURLOPT_READDATA, UnsafeRawPointer(file))
+                easy.set(CURLOPT_INFILESIZE, probe.body.count)
+            } else if probe.sendsBody {
                 easy.set(CURLOPT_POSTFIELDSIZE, probe.body.count)
                 // The extra byte gives an empty body an address. With null, libcurl reads standard input.
                 (probe.body + [0]).withUnsafeBytes { easy.set(CURLOPT_COPYPOSTFIELDS, $0.baseAddress) }
@@ -119,9 +128,12 @@ package final class ProbeRunner {
             case nil: easy.set(CURLOPT_CONNECT_ONLY, 1)
             case "HEAD": easy.set(CURLOPT_NOBODY, 1)
             case "POST": break
+            case "PUT" where upload != nil: break
             case let method?: easy.set(CURLOPT_CUSTOMREQUEST, method)
             }
         }
+
+        deinit { if let upload { fclose(upload) } }
 
         /// libcurl calls this with each resolved address, so no name or redirect can lead past the filter.
         private static var onSocket: curl_opensocket_callback {
