@@ -90,6 +90,12 @@ extension TestNode {
             ])
     }
 
+    @Test func `the caller's agent is among the members`() throws {
+        node.clusterNodes = node.members
+        let agent = try #require(node.send(.get, "agent/self", from: "::1").json["Member"])
+        #expect(node.send(.get, "agent/members", from: "::1").json == .array([agent]))
+    }
+
     @Test func `new formats and effects wait for the upgrade`() {
         old.put("agent/service/register", web)
         old.put("agent/check/register", disk)

@@ -36,7 +36,8 @@ struct StatusEndpoints {
                 json.field("Server", false)
                 json.field("Version", Self.version)
             }
-            json.object("Member") { writeAgent(host.name, at: host.address, to: &$0) }
+            let server: ConsulMember? = members.first { $0.name == host.name }
+            json.object("Member") { writeAgent(host.name, at: host.address, server: server, to: &$0) }
             json.object("DebugConfig") { json in
                 json.field("ConnectEnabled", false)
                 json.field("GRPCPort", Self.disabledPort)
@@ -61,7 +62,7 @@ struct StatusEndpoints {
     }
 
     private func writeAgent(
-        _ name: String, at address: String, server: ConsulMember? = nil, to json: inout JSONWriter
+        _ name: String, at address: String, server: ConsulMember?, to json: inout JSONWriter
     ) {
         json.field("Name", name)
         json.field("Addr", address)
