@@ -19,7 +19,7 @@ parley auth enable
 parley user create ann --role admin --password <<<'a long password'
 parley login ann <<<'a long password'
 same "a login is stored in the context" ann "$(user)"
-same "a child command inherits it" ann "$(parley lock l -- "$PARLEY_BIN" auth show | jq -r .user)"
+same "a child command inherits it" ann "$(parley lock l -- env XDG_CONFIG_HOME="$WORK/none" "$PARLEY_BIN" auth show | jq -r .user)"
 check "other endpoints do not get the token" exits_with 1 parley get k --endpoints "$(url 1)" --ca "$authority"
 check "nor do those in a variable" exits_with 1 env PARLEY_ENDPOINTS="$(url 1)" "$PARLEY_BIN" get k --ca "$authority"
 parley logout

@@ -64,8 +64,9 @@ parley role grant-permission x read app/ --prefix=true >/dev/null
 same "a grant replaces that of its prefix" '[["read","watch"]]' "$(parley role show x | jq -c '[.grants[].actions]')"
 for change in grant:admin grant:x revoke:admin; do parley user "${change%:*}-role" x "${change#*:}" >/dev/null; done
 same "roles are granted and revoked one by one" '["x"]' "$(parley user show x | jq -c .roles)"
-lease=$(parley lease grant 2)
-check "a lease is kept alive" exits_with 124 timeout 3 "$PARLEY_BIN" lease keep-alive "$lease" --endpoints "$P"
+lease=$(parley lease grant 5)
+check "a lease is kept alive" exits_with 124 timeout 6 "$PARLEY_BIN" lease keep-alive "$lease" --endpoints "$P"
+check "beyond its TTL" parley lease show "$lease"
 
 certs=$WORK/certs
 names() { openssl x509 -in "$1" -noout -subject -ext subjectAltName; }

@@ -20,7 +20,7 @@ package struct ServiceStats: DiagnosticCheck {
     }
 }
 
-/// Reports a leader that can't run its HTTP and TCP checks as registered.
+/// Reports a leader that can't run its probing checks as registered.
 package struct HealthCheckStats: DiagnosticCheck {
     private let isBlocked: Bool, delay: Instant.TimeAmount
     /// Nil for the default namespace.

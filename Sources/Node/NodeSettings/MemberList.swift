@@ -25,9 +25,12 @@ package import WAL
         package var clientURL: String { advertisedURL ?? url }
 
         /// The hosts in the peer URL and the client URL.
-        package var hosts: [String] {
-            [url, clientURL].compactMap { url in
-                url.split(separator: "/").dropFirst().first.flatMap { SocketAddress.split(String($0))?.host }
+        package var hosts: [String] { [url, clientURL].compactMap { Self.address(in: $0)?.host } }
+        package var peerAddress: (host: String, port: UInt16)? { Self.address(in: url) }
+
+        private static func address(in url: String) -> (host: String, port: UInt16)? {
+            url.split(separator: "/").dropFirst().first.map {
+                SocketAddress.split(String($0)) ?? (String($0), 0)
             }
         }
     }

@@ -8,7 +8,6 @@ import NamespaceRuntime
 import NodeCore
 import NodeServices
 import NodeSettings
-import Platform
 import Primitives
 import ReplicaRuntime
 import Replication
@@ -35,8 +34,7 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
     private func describe(_ memberList: MemberList, of core: ReplicaCore) -> [ConsulMember] {
         let (raft, list) = (core.raft, core.keyspace.memberList)
         return memberList.members.filter { !list.hasRemoved($0.id) }.map { known in
-            let authority = String(known.url.split(separator: "/").dropFirst().first ?? "")
-            let (host, port) = SocketAddress.split(authority) ?? (authority, 0)
+            let (host, port) = known.peerAddress ?? ("", 0)
             var member = ConsulMember(name: known.name, host: host, port: port)
             (member.isLeader, member.isVoter) = (
                 known.id == raft.leader, raft.configuration.isVoter(known.id)

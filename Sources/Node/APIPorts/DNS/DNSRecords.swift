@@ -66,11 +66,8 @@ final class DNSRecords: EnvironmentAccess {
 
     /// The cluster's own nodes, as in the catalog of the Consul API.
     private var members: [ServiceZone.Instance] {
-        memberList.members.compactMap { member in
-            let port: UInt16 = member.url.split(separator: ":").last.flatMap { UInt16($0) } ?? 0
-            return member.hosts.first.flatMap { ServiceZone.Host($0) }.map {
-                ServiceZone.Instance(host: $0, port: port, weight: 1, tags: [])
-            }
+        memberList.members.compactMap(\.peerAddress).compactMap { host, port in
+            ServiceZone.Host(host).map { ServiceZone.Instance(host: $0, port: port, weight: 1, tags: []) }
         }
     }
 

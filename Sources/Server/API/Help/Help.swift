@@ -234,19 +234,20 @@ enum Help {
             "tasks",
             """
             curl $P/tasks --json '{"kind":"thumb","payload":{"f":"a.png"}}'       also priority, delay_ms, run_at,
-                                      max_attempts, timeout_ms, labels, dedupe, and after: ["t-7"] for dependencies
+                                      max_attempts, timeout_ms, time_limit_ms, labels, dedupe, and after: ["t-7"]
             curl $P/tasks --json '{"tasks":[{"kind":"a","name":"x"},{"kind":"b","after":["x"]}]}'    an atomic batch
             curl -X POST "$P/tasks/claim?worker=$HOSTNAME&kinds=thumb&wait=30s"   one; max=10: several; 204 if none
             curl -X POST "$P/tasks/t-7/heartbeat?token=9"                         within timeout_ms (30s); also progress
             curl -X POST "$P/tasks/t-7/complete?token=9" -d result                fail: retry later; release: retry now
             curl "$P/tasks/t-7?wait=60s" ; curl "$P/tasks?state=failed"           wait until it finishes; list tasks
             curl -X POST $P/tasks/t-7/retry ; curl $P/tasks/counts                rerun a failed task; count by kind
+            curl -X POST "$P/tasks/retry?kind=thumb"                              rerun all failed tasks of a kind
             curl -N $P/tasks/watch                                                stream every task's state changes
             curl -X PUT "$P/workers/w1?ttl=30s&capacity=4&labels=gpu"             requeues its tasks if its lease ends
 
             Each claim has a token. Any token but the current one gets 409 not_holder, so a task is completed only once.
             A failed task is retried after 1s, 2s, 4s ... up to 5m. After max_attempts (3) attempts it stays failed.
-            Finished tasks are kept for an hour, limited to the newest 100,000 and 128 MiB.
+            Completed tasks are kept for an hour, and failed ones for a week, within 100,000 and 128 MiB.
             parley worker --kinds thumb -- ./make-thumb does all of this, and passes the payload on standard input.
 
             """
@@ -256,6 +257,7 @@ enum Help {
             """
             curl -X PUT $P/schedules/backup --json '{"cron":"30 4 * * mon-fri","task":{"kind":"backup"}}'
             curl $P/schedules/backup ; curl $P/schedules          the next run time, and the last task created
+            curl -X POST $P/schedules/backup/pause                also resume, and trigger for a run now
             curl -X DELETE $P/schedules/backup                    existing tasks are kept
 
             Five fields as in crontab(5): minute, hour, day of month, month, day of week; or @hourly, @daily,

@@ -101,7 +101,7 @@ extension ProblemCode {
         entry(
             .featureDisabled, "feature_disabled", 403, "Feature disabled",
             cause: "The feature is not enabled on this node. Fault injection needs --enable-faults, "
-                + "and HTTP and TCP health checks need --check-networks.",
+                + "and HTTP, TCP and gRPC health checks need --check-networks.",
             remedy: "Start every node with that option. Use --enable-faults only on a test cluster.",
             example: "curl $P/faults"),
         entry(
@@ -150,7 +150,8 @@ extension ProblemCode {
             example: "curl -X POST $P/queues/absent/receive"),
         entry(
             .taskNotFound, "task_not_found", 404, "Task not found",
-            cause: "No task has that id. Finished tasks are removed after an hour, or earlier if many "
+            cause: "No task has that id. Completed tasks are removed after an hour, and failed or "
+                + "cancelled ones after a week, or earlier if many "
                 + "others finish.",
             remedy: "List the tasks with /tasks.",
             example: "curl $P/tasks/t-999999999"),
