@@ -120,7 +120,7 @@ let package = Package(
             name: "COpenSSL", path: "Sources/Server/COpenSSL", pkgConfig: "openssl",
             providers: [.apt(["libssl-dev"])]),
         target("Server/TLS", ["Primitives", "Platform", "COpenSSL"]),
-        target("Server/Cryptography", ["COpenSSL"]),
+        target("Server/Cryptography", ["Primitives", "COpenSSL"]),
         .systemLibrary(
             name: "CNghttp2", path: "Sources/Server/CNghttp2", pkgConfig: "libnghttp2",
             providers: [.apt(["libnghttp2-dev"])]),

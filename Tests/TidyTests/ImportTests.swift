@@ -28,7 +28,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Store": (["Primitives", "CMemory"], []),
         "Platform": (["Primitives", "CPlatform"], ["Glibc", "Synchronization"]),
         "Curl": (["Primitives", "CCurl"], ["Glibc"]),
-        "Cryptography": (["COpenSSL"], []),
+        "Cryptography": (["Primitives", "COpenSSL"], []),
         "GRPC": (["Primitives", "CNghttp2"], []),
     ],
     [

@@ -188,7 +188,7 @@ import Testing
         "GRPC": "a thin layer over nghttp2, explained in the overview of EtcdAPI",
         "DNS": "the message format of RFC 1035, and the names that the manual explains",
         "DiskIO": "the system calls behind the Disk protocol of WAL",
-        "Cryptography": "thin wrappers for OpenSSL",
+        "Cryptography": "thin wrappers for OpenSSL, and the age format, which has a public specification",
         "Primitives": "small independent types",
         "Curl": "a thin layer over libcurl, explained in PeerTransport's overview",
         "WatchProtocol": "watch requests and events, explained in the overview of Watches",

@@ -1,17 +1,24 @@
 import COpenSSL
 
-/// AES-256-GCM. A key must never be used twice with one nonce.
+/// Authenticated encryption. A key must never be used twice with one nonce.
 public struct AEAD: ~Copyable {
+    /// The ciphers, which all have 32-byte keys and 12-byte nonces.
+    public enum Cipher {
+        case aes256GCM
+        case chaCha20Poly1305
+    }
+
     /// The length of the authentication tag that is appended to a ciphertext, in bytes.
     public static let tagLength = 16
 
     private let context: OpaquePointer?
 
     /// Creates a context that can be used with any number of keys.
-    public init() {
+    public init(_ cipher: Cipher = .aes256GCM) {
         context = EVP_CIPHER_CTX_new()
-        let isReady = context != nil && EVP_CipherInit_ex(context, EVP_aes_256_gcm(), nil, nil, nil, 1) == 1
-        precondition(isReady, "OpenSSL has no AES-256-GCM")
+        let algorithm: OpaquePointer? = cipher == .aes256GCM ? EVP_aes_256_gcm() : EVP_chacha20_poly1305()
+        let isReady = context != nil && EVP_CipherInit_ex(context, algorithm, nil, nil, nil, 1) == 1
+        precondition(isReady, "OpenSSL has no \(cipher)")
     }
 
     deinit { EVP_CIPHER_CTX_free(context) }
@@ -58,8 +65,7 @@ public struct AEAD: ~Copyable {
         return isDone ? output : nil
     }
 
-    /// Finalizes the cipher operation and returns whether it succeeded. GCM produces no further output in
-    /// this step.
+    /// Finalizes the cipher operation and returns whether it succeeded. This step produces no further output.
     private func finish() -> Bool {
         var (unused, count): (UInt8, Int32) = (0, 0)
         return EVP_CipherFinal_ex(context, &unused, &count) == 1
