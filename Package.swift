@@ -155,7 +155,10 @@ let package = Package(
         // The running node
         target(
             "Node/NodeSettings",
-            ["BackupStorage", "DNS", "Links", "Platform", "Primitives", "Store", "TLS", "WAL"]),
+            [
+                "BackupStorage", "Cryptography", "DNS", "Links", "Platform", "Primitives", "Store", "TLS",
+                "WAL",
+            ]),
         target(
             "Node/NodeStorage",
             [
@@ -249,7 +252,7 @@ let package = Package(
             "CLI/Commands",
             [
                 "Primitives", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport", "Bench",
-                "EtcdMigration", arguments,
+                "EtcdMigration", "Cryptography", arguments,
             ],
             common + unoptimized),
         program(
@@ -257,7 +260,8 @@ let package = Package(
             [
                 "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
                 "Commands",
-                arguments, log, "TLS", "ClusterDiscovery", "NodeRuntime", "NodeSettings", "NodeStorage",
+                arguments, log, "TLS", "Cryptography", "ClusterDiscovery", "NodeRuntime", "NodeSettings",
+                "NodeStorage",
                 "PeerAuthentication",
             ]),
 

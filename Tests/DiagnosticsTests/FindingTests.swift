@@ -64,6 +64,10 @@ private func backup(_ failure: String?, age: Instant.TimeAmount) -> BackupStats 
     BackupStats(destination: "/backups", interval: minute, failure: failure, age: age, uptime: day)
 }
 
+private func lagging(by lag: Instant.TimeAmount, uptime: Instant.TimeAmount) -> BackupStats {
+    BackupStats(destination: "/b", interval: minute * 60, failure: nil, age: minute, uptime: uptime, lag: lag)
+}
+
 private func key(_ writes: Int, of all: Int, bytes: Int) -> KeyStats {
     KeyStats(key: "a", writes: writes, total: all, bytes: bytes, span: .seconds(20))
 }
@@ -171,6 +175,9 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
                 destination: "/backups", interval: minute, failure: nil, age: minute, uptime: day,
                 retentionFailure: "AccessDenied"), [.backupRetentionFailed]
         ),
+        (lagging(by: minute * 3, uptime: day), []),
+        (lagging(by: minute * 5, uptime: day), [.backupOverdue]),
+        (lagging(by: day, uptime: minute), []),
         (placement { _ in }, []),
         (placement { $0.isPaused = true }, [.placementBlocked]),
         (placement { $0.suspendsRepairs = true }, [.placementBlocked]),

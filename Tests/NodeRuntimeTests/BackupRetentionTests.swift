@@ -1,4 +1,5 @@
 import Consensus
+import Cryptography
 import DiskIO
 import Platform
 import Primitives
@@ -66,7 +67,10 @@ private final class MemoryDestination: BackupDestination {
 
     /// Writes a backup of 100 entries at minute 100; returns why retention failed.
     @discardableResult
-    private func copy(to destination: any BackupDestination, keep: Int = 1, isDamaged: Bool = false) throws
+    private func copy(
+        to destination: any BackupDestination, keep: Int = 1, isDamaged: Bool = false,
+        members: Set<String> = ["n1", "n2"], keys: [String] = []
+    ) throws
         -> String?
     {
         let store = CheckpointStore(disk: PosixDisk(), directory: directory.path)
@@ -78,10 +82,11 @@ private final class MemoryDestination: BackupDestination {
         var file = try store.write(position, from: .own)
         try file.append(bytes)
         _ = try file.finish()
+        var plan = try ScheduledBackups(to: "x", every: .seconds(600), count: keep) { _ in nil }
+        plan.recipients = try keys.map { try AgeRecipient($0) }
         let job = BackupJob(
-            position: position,
-            plan: try ScheduledBackups(to: "x", every: .seconds(600), count: keep) { _ in nil },
-            owner: owner, time: minute(100), changesSince: minute(99))
+            position: position, plan: plan, owner: owner, directory: directory.path, members: members,
+            time: minute(100), changesSince: minute(99))
         let copy = BackupCopy(source: try store.read(position), job: job, reports: try Reports().mailbox)
         var transfer: BackupCopy.Transfer = try copy.begin(in: destination)
         while try transfer.upload?.advance(from: copy.source) != nil {}
@@ -156,6 +161,38 @@ private final class MemoryDestination: BackupDestination {
         }
         #expect(try copy(to: destination) == nil)
         #expect(try Set(destination.list()) == Set(staying + [full(100, at: 100).text]))
+    }
+
+    @Test func `a former replica's files expire when a newer backup covers the span`() throws {
+        let former = BackupOwner(node: "n3", writer: 3, history: HistoryID(2))
+        let expired = [
+            full(10, at: 10, by: former), former.name(.changes(first: 11, last: 20), at: minute(20)),
+        ]
+        // The span begins at minute 80, and only the former replica's files reach back to it.
+        let kept = [
+            full(20, at: 70, by: former), former.name(.changes(first: 21, last: 30), at: minute(75)),
+            full(30, at: 90), full(5, at: 5, by: BackupOwner(node: "n2", writer: 4, history: HistoryID(2))),
+            full(5, at: 5, by: BackupOwner(node: "n3", writer: 5, history: HistoryID(9))),
+        ]
+        let destination = MemoryDestination()
+        for file in expired + kept { destination.sizes[file.text] = 1 }
+        try copy(to: destination, keep: 3)
+        #expect(Set(destination.list()) == Set((kept + [full(100, at: 100)]).map(\.text)))
+        destination.sizes[full(30, at: 80).text] = 1
+        try copy(to: destination, keep: 3)
+        #expect(kept.map { destination.sizes[$0.text] != nil } == [false, false, true, true, true])
+    }
+
+    @Test func `an unchanged store is backed up again only when the recipients change`() throws {
+        let destination = MemoryDestination()
+        let both: [String] = [AgeTestKeys.firstPublic, AgeTestKeys.secondPublic]
+        let steps: [[String]] = [[], [both[0]], [both[0]], both, both.reversed(), [], []]
+        let uploads: [Bool] = try steps.map { keys in
+            destination.sizes = [full(100, at: 50).text: 1]
+            try copy(to: destination, keep: 9, keys: keys)
+            return destination.sizes.count == 2
+        }
+        #expect(uploads == [false, true, false, true, false, true, false])
     }
 
     @Test func `backing up a corrupt snapshot writes no file and deletes none`() throws {

@@ -1,4 +1,5 @@
 import Consensus
+import Cryptography
 import DiskIO
 import NodeCore
 import Platform
@@ -34,7 +35,9 @@ private func entries(_ range: ClosedRange<UInt64>, term: UInt64 = 1) -> [Entry] 
     init() throws { directory = try TemporaryDirectory() }
 
     /// Creates the directory of a replica. If the log does not begin at 1, a checkpoint has the rest.
-    private func replica(_ node: String, _ log: [Entry], committed: UInt64) throws -> FinalBackup {
+    private func replica(_ node: String, _ log: [Entry], committed: UInt64, key: String? = nil) throws
+        -> FinalBackup
+    {
         let identity = DirectoryIdentity(
             cluster: cluster, node: NodeID(1), nodeName: node, group: .first, salt: 9)
         var data = try DataDirectory(disk: PosixDisk(), path: "\(directory.path)/\(node)")
@@ -54,10 +57,10 @@ private func entries(_ range: ClosedRange<UInt64>, term: UInt64 = 1) -> [Entry] 
         }
         try wal.append(hardState: HardState(term: Term(9), commit: LogIndex(committed)), entries: log)
         try wal.sync()
+        var plan = try ScheduledBackups(to: destination, every: .seconds(60), count: 3) { _ in nil }
+        if let key { plan.recipients = [try AgeRecipient(key)] }
         return FinalBackup(
-            directory: data.path, cluster: cluster, node: node, logLimits: smallLog,
-            plan: try ScheduledBackups(
-                to: destination, every: .seconds(60), count: 3, variables: { _ in nil }),
+            directory: data.path, cluster: cluster, node: node, logLimits: smallLog, plan: plan,
             source: BackupSource(namespace: "shop", history: HistoryID(5)))
     }
 
@@ -89,6 +92,21 @@ private func entries(_ range: ClosedRange<UInt64>, term: UInt64 = 1) -> [Entry] 
         try replica("n2", entries(5...9), committed: 9).run()
         #expect(try files().map(\.first) == [0, 3, 6])
         #expect(try restore(to: 7, assumesIdle: false).keys == 7)
+    }
+
+    @Test func `a new recipient gets a full backup, the changes and the tail`() throws {
+        try replica("n1", entries(3...5), committed: 5).run()
+        try replica("n2", entries(5...9), committed: 7, key: AgeTestKeys.firstPublic).run()
+        let written: [BackupFileName] = try files().filter { $0.node == "n2" }
+        #expect(
+            written.map(\.content) == [
+                .full(index: 4, term: 1), .changes(first: 5, last: 7), .tail(first: 8, last: 9),
+            ])
+        for name in written {
+            let bytes: [UInt8] = try Files.open("\(destination)/\(name.text)", .read).read(
+                at: 0, count: 1 << 20)
+            #expect(try !AgeTestKeys.decrypt(bytes).isEmpty)
+        }
     }
 
     @Test func `a restore says what it leaves out or assumes`() throws {

@@ -72,7 +72,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Commands": (
             [
                 "Primitives", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport", "Bench",
-                "EtcdMigration", "ArgumentParser",
+                "EtcdMigration", "Cryptography", "ArgumentParser",
             ],
             ["Glibc", "Synchronization"]
         )
@@ -108,7 +108,10 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     ],
     [
         "NodeSettings": (
-            ["BackupStorage", "DNS", "Links", "Platform", "Primitives", "Store", "TLS", "WAL"], ["Glibc"]
+            [
+                "BackupStorage", "Cryptography", "DNS", "Links", "Platform", "Primitives", "Store", "TLS",
+                "WAL",
+            ], ["Glibc"]
         )
     ],
     [
@@ -217,7 +220,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "parley": (
             [
                 "Primitives", "JSON", "Links", "Platform", "ClusterDiscovery", "NodeRuntime", "NodeSettings",
-                "NodeStorage", "PeerAuthentication", "Telemetry", "TLS",
+                "NodeStorage", "PeerAuthentication", "Telemetry", "TLS", "Cryptography",
                 "ParleyClient", "CLISupport",
                 "Commands", "ArgumentParser", "Logging",
             ], ["Glibc"]

@@ -115,6 +115,9 @@ public struct Replica: Sendable {
     /// The members as of the last applied entry.
     public internal(set) var configuration: Configuration
 
+    /// Returns a log entry if it is still in memory.
+    package func cachedEntry(at index: LogIndex) -> Entry? { cache[index] }
+
     var cache = EntryCache()
     var writes = PendingWrites()
     var reads = PendingReads()

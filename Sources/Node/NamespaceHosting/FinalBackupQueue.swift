@@ -13,9 +13,14 @@ package final class FinalBackupQueue: EnvironmentAccess {
         let backup: FinalBackup
         var retry: FinalBackupRetry
         var failure: String?
+        /// The replica's backup lag when it closed; nil if this process has not run it.
+        let initialLag: Instant.TimeAmount?
+        let queuedAt: Instant
 
-        init(_ backup: FinalBackup, at now: Instant) {
+        init(_ backup: FinalBackup, lag: Instant.TimeAmount?, at now: Instant) {
             self.backup = backup
+            initialLag = lag
+            queuedAt = now
             retry = FinalBackupRetry(at: now)
         }
 
@@ -74,6 +79,21 @@ package final class FinalBackupQueue: EnvironmentAccess {
         configuration.scheduledBackups != nil && !released.contains(directory.path)
     }
 
+    /// Returns an upper bound of the age of the oldest write that the backups lack of a closed replica.
+    func lag(of directory: ReplicaDirectory, catalogue: some Sequence<Namespace>) -> Instant.TimeAmount {
+        guard isHolding(directory) else { return .zero }
+        let job: Job? = jobs[directory.path]
+        if let job, let lag = job.initialLag { return lag == .zero ? .zero : lag + (now - job.queuedAt) }
+        let namespace: Namespace? = catalogue.first { $0.group == directory.group }
+        guard directory.exists,
+            let plan: ScheduledBackups = job?.backup.plan
+                ?? configuration.forReplica(of: namespace?.name ?? "", in: directory).scheduledBackups
+        else { return .zero }
+        let since: WallTime? =
+            BackupWatermark.read(from: directory.path, for: plan)?.time ?? namespace?.createdAt
+        return .milliseconds(Int(max(0, wall.milliseconds - (since?.milliseconds ?? 0))))
+    }
+
     func forget(_ directory: ReplicaDirectory) {
         jobs[directory.path] = nil
         released.remove(directory.path)
@@ -129,7 +149,7 @@ package final class FinalBackupQueue: EnvironmentAccess {
         let backup: FinalBackup = FinalBackup(
             directory: settings.dataDirectory, cluster: cluster, node: settings.name,
             logLimits: settings.logLimits, plan: plan, source: source)
-        jobs[backup.directory] = Job(backup, at: now)
+        jobs[backup.directory] = Job(backup, lag: source.lag, at: now)
     }
 
     private func startAttempts(_ candidates: [Job]) {

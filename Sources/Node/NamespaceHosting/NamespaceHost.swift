@@ -197,6 +197,18 @@ package final class NamespaceHost: EnvironmentAccess {
         root.backups.flush()
     }
 
+    /// The age of the oldest write in any replica's directory that the scheduled backups lack.
+    var backupLag: Instant.TimeAmount {
+        guard configuration.scheduledBackups != nil else { return .zero }
+        let open: [NamespaceReplica] = replicas + closing
+        let closed: Set<ReplicaDirectory> = Set(ReplicaDirectory.all(in: configuration.dataDirectory))
+            .subtracting(open.map(\.directory))
+        let lags: [Instant.TimeAmount] =
+            open.compactMap { $0.backups.lag?.age }
+            + closed.map { finalBackups.lag(of: $0, catalogue: catalogue.values) }
+        return lags.max() ?? .zero
+    }
+
     private func backUpUnusedDirectories() {
         for directory in ReplicaDirectory.all(in: configuration.dataDirectory) where !isInUse(directory) {
             finalBackups.request(directory, catalogue: catalogue.values)
@@ -212,6 +224,8 @@ package final class NamespaceHost: EnvironmentAccess {
             let previous = catalogue
             catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
             if catalogue != previous { root.persistCommitIndex() }
+            // A new namespace can be restored only if the backups of the catalogue have it too.
+            if catalogue.keys.contains(where: { previous[$0] == nil }) { root.backups.flush() }
             assigned = [:]
             shares = BudgetShares()
             for namespace in namespaces {
@@ -266,7 +280,9 @@ package final class NamespaceHost: EnvironmentAccess {
                 }
             } else {
                 detachHolds(of: replica)
-                replica.drain()
+                // A new replica of the same group can open only after this one has closed.
+                let isReplaced: Bool = assigned.keys.contains { $0.group == replica.directory.group }
+                replica.drain(awaitingDownloads: !isReplaced && replica.environment.failure == nil)
             }
             guard replica.isDrained else { continue }
             // A worker that copies a backup may keep the mailbox open for much longer.

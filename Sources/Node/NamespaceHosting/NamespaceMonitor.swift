@@ -42,6 +42,7 @@ final class NamespaceMonitor: EnvironmentAccess {
             host.replicas.count {
                 $0.backups.schedule.map { $0.failure != nil || $0.isOverdue } ?? false
             } + host.finalBackups.failures.count
+        counts.backupLag = host.backupLag
         counts.quiescent = host.replicas.count(where: \.isQuiescent)
         counts.moving = host.catalogue.values.count(where: \.isMoving)
         counts.relayed = relay.client.callCount
@@ -136,7 +137,7 @@ final class NamespaceMonitor: EnvironmentAccess {
     }
 
     private func isLeaderless(_ replica: NamespaceReplica) -> Bool {
-        guard !replica.core.isReady, !replica.isWaking else { return false }
+        guard !replica.core.isReady, !replica.isWaking, !replica.environment.isStopping else { return false }
         return now - (replica.core.currentAsOf ?? replica.environment.startedAt)
             > Self.leaderTimeout
     }

@@ -101,7 +101,8 @@ package final class NamespaceReplica: EnvironmentAccess {
         let placement = PlacementFollower(
             services: services, root: root, namespace: namespace)
         services.admissionHost.authority = mirror
-        components.operations.backups.startsWhenCurrent = namespace.isReady
+        components.operations.backups.lag?.setGroup(
+            createdAt: namespace.createdAt, isReady: namespace.isReady)
         mirror.register(with: scheduler)
         placement.register(with: scheduler)
         try components.prepare()
@@ -285,10 +286,12 @@ package final class NamespaceReplica: EnvironmentAccess {
     // MARK: Stopping
 
     /// Transfers leadership, ends streams and finishes the requests in flight.
-    package func drain() {
+    package func drain(awaitingDownloads: Bool = false) {
+        components.drain.awaitsDownloads = awaitingDownloads
         guard !environment.isStopping else { return }
         recordActivity()
         components.drain.begin()
+        if awaitingDownloads { backups.flush() }
     }
 
     package var isDrained: Bool { components.drain.isDrained }

@@ -1,5 +1,6 @@
 // Backups that a node writes on a schedule, preferably to another machine.
 package import BackupStorage
+package import Cryptography
 public import Primitives
 
 /// The settings for a node's scheduled backups.
@@ -8,6 +9,8 @@ public struct ScheduledBackups: Sendable {
     /// The time between full backups.
     package let interval: Instant.TimeAmount
     package let retention: BackupRetention
+    /// The public keys for which all files are encrypted; none for plaintext.
+    package var recipients: [AgeRecipient] = []
 
     /// Creates the settings for backups to a directory, which is created if it is missing, or to a bucket
     /// URL, for which the `AWS_…` variables are read.
@@ -43,5 +46,8 @@ public struct ScheduledBackups: Sendable {
     /// The directory or URL, as the operator gave it.
     package var destination: String { target.text }
 
-    package func open() throws -> any BackupDestination { try target.open() }
+    package func open() throws -> any BackupDestination {
+        let destination: any BackupDestination = try target.open()
+        return recipients.isEmpty ? destination : EncryptedDestination(destination, for: recipients)
+    }
 }

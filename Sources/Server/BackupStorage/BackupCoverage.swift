@@ -28,12 +28,20 @@ package struct BackupCoverage: Sendable {
     }
 
     /// Returns whether a full backup, and the incremental files that follow it without a gap, reach `index`.
-    package func reaches(_ index: LogIndex) -> Bool {
-        guard var end: UInt64 = all.filter(\.isFull).map(\.last).max() else { return false }
+    package func reaches(_ index: LogIndex) -> Bool { lastRestorable.map { $0 >= index } ?? false }
+
+    /// The full backup with the most entries.
+    package var newestFull: BackupFileName? {
+        all.filter(\.isFull).max { ($0.last, $0.time) < ($1.last, $1.time) }
+    }
+
+    /// The last entry that a restore can reach; nil without a full backup.
+    package var lastRestorable: LogIndex? {
+        guard var end: UInt64 = newestFull?.last else { return nil }
         for file in all.sorted(by: { $0.first < $1.first }) where file.last > end && file.first <= end + 1 {
             end = file.last
         }
-        return end >= index.rawValue
+        return LogIndex(end)
     }
 
     /// A newer full backup does not count, because it can't restore the times before it.

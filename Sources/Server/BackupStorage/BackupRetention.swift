@@ -1,4 +1,4 @@
-// Decides which of a node's own backup files may be deleted.
+// Decides which backup files a node may delete.
 package import Primitives
 
 /// The retention policy: keep the newest `count` backups, and all files needed to restore to any time within
@@ -28,5 +28,18 @@ package struct BackupRetention: Sendable {
         guard let oldest = backups.prefix(kept).map(\.last).min() else { return [] }
         let changes = files.filter { !$0.isFull && $0.last <= oldest }
         return (Array(backups.dropFirst(kept)) + changes).sorted { ($0.last, $1.first) < ($1.last, $0.first) }
+    }
+
+    /// Returns the full backup from which the whole span can be restored, whichever node wrote it; nil if the
+    /// backups of this history do not reach back that far. All nodes that see the same files choose the same.
+    package func spanBase(among files: [BackupFileName], tag: UInt64, at now: WallTime) -> BackupFileName? {
+        files.filter { $0.isFull && $0.tag == tag && $0.time.milliseconds <= now.milliseconds - span }
+            .max { ($0.last, $0.time, $0.node) < ($1.last, $1.time, $1.node) }
+    }
+
+    /// Returns whether `base` makes a file of the same history unnecessary for every time in the span.
+    package func isSuperseded(_ file: BackupFileName, by base: BackupFileName, at now: WallTime) -> Bool {
+        file != base && file.tag == base.tag && file.last <= base.last
+            && file.time.milliseconds <= now.milliseconds - span
     }
 }

@@ -7,14 +7,63 @@ import Primitives
 
 /// A snapshot that a node has created for a backup.
 struct SnapshotDownload {
+    /// The snapshot can't be downloaded any more, but a new one may be.
+    private struct Interruption: Error {
+        let failure: CommandFailure
+    }
+
+    private static let maxSnapshots: Int = 5
+
     let size: UInt64, revision: UInt64
     /// The node's description of the snapshot.
     let response: ParleyResponse
     private let id: String, checksum: String?
 
-    /// Creates a snapshot of the store that the client's endpoints address.
-    init(stale: Bool, _ client: inout ClusterClient<CurlTransport>, _ progress: inout ProgressReporter) throws
-    {
+    /// Downloads a snapshot of the store that the client's endpoints address.
+    ///
+    /// A snapshot disappears when its replica moves, its node stops or newer ones replace it. Output can't be
+    /// taken back, so it begins only when the whole snapshot has been spooled; until then the download can
+    /// start over. Without space for a spool, the snapshot is passed on as it arrives.
+    static func fetch(
+        stale: Bool, spoolingIn directory: String?, _ client: inout ClusterClient<CurlTransport>,
+        _ progress: inout ProgressReporter, validate: () throws -> Void = {},
+        begin: (_ size: Int) throws -> Void = { _ in }, write: ([UInt8]) throws -> Void
+    ) throws -> SnapshotDownload {
+        var attempts: Int = 0
+        while true {
+            attempts += 1
+            let snapshot: SnapshotDownload = try SnapshotDownload(stale: stale, &client, &progress)
+            try validate()
+            let size: Int = Int(clamping: snapshot.size)
+            let spool: SnapshotSpool? = directory.flatMap { SnapshotSpool(for: size, in: $0) }
+            var hasBegun: Bool = false
+            func emit(_ chunk: [UInt8]) throws {
+                if !hasBegun { try begin(size) }
+                hasBegun = true
+                try write(chunk)
+            }
+            do {
+                try snapshot.download(&client, &progress) { chunk in
+                    if let spool { try spool.append(chunk) } else { try emit(chunk) }
+                }
+            } catch let interruption as Interruption {
+                if !hasBegun, attempts < maxSnapshots { continue }
+                var failure: CommandFailure = interruption.failure
+                if hasBegun, let directory {
+                    failure.message +=
+                        "; the download could start over if \(directory) had space for a temporary file"
+                }
+                throw failure
+            }
+            try spool?.forEachChunk(emit)
+            return snapshot
+        }
+    }
+
+    /// Creates a snapshot.
+    private init(
+        stale: Bool, _ client: inout ClusterClient<CurlTransport>, _ progress: inout ProgressReporter
+    ) throws {
         var request = ParleyRequest("POST", "/snapshots", query: stale ? [("consistency", "stale")] : [])
         // Retrying is safe: at worst, the node takes the snapshot twice.
         request.isIdempotent = true
@@ -32,7 +81,7 @@ struct SnapshotDownload {
     }
 
     /// Downloads the snapshot in chunks, and verifies its checksum.
-    func download(
+    private func download(
         _ client: inout ClusterClient<CurlTransport>, _ progress: inout ProgressReporter,
         write: ([UInt8]) throws -> Void
     ) throws {
@@ -45,14 +94,16 @@ struct SnapshotDownload {
             offset += UInt64(chunk.count)
         }
         guard checksum == nil || checksum == hexadecimal(UInt64(actual), digits: 8) else {
-            throw CommandFailure(.failure, "the downloaded backup failed its checksum; try again")
+            // A relay may have switched to a replica whose snapshot has the same ID.
+            throw Interruption(
+                failure: CommandFailure(.failure, "the downloaded backup failed its checksum; try again"))
         }
     }
 
     /// Downloads the chunk at `offset`, retrying a few times if the node fails.
     private func downloadChunk(
         from offset: UInt64, _ client: inout ClusterClient<CurlTransport>
-    ) throws(CommandFailure) -> [UInt8] {
+    ) throws -> [UInt8] {
         let (range, endpoint) = ("bytes=\(offset)-\(offset + 4 << 20 - 1)", response.endpoint)
         var reason = ""
         for attempt in 0..<5 {
@@ -62,11 +113,13 @@ struct SnapshotDownload {
             case .answered(let response) where response.status == 206 && !response.body.isEmpty:
                 return response.body
             case .answered(let response) where response.status < 500:
-                throw CommandFailure(.refused(Problem(response)))
+                let failure: CommandFailure = CommandFailure(.refused(Problem(response)))
+                if [404, 416].contains(response.status) { throw Interruption(failure: failure) }
+                throw failure
             case .answered(let response): reason = Problem(response).description
             case .failed(let text, _): reason = text
             }
         }
-        throw CommandFailure(.unavailable, "\(endpoint): \(reason)")
+        throw Interruption(failure: CommandFailure(.unavailable, "\(endpoint): \(reason)"))
     }
 }

@@ -1,5 +1,6 @@
 package import ArgumentParser
 package import CLISupport
+package import Cryptography
 import Glibc
 import JSON
 package import ParleyClient
@@ -15,6 +16,11 @@ package struct TakeBackup: ParsableCommand {
     var file: String
     @Flag(help: "Back up a node's local state without a quorum; it may be out of date.")
     var stale = false
+    @Option(
+        help: ArgumentHelp("Encrypt the backup for this age public key; may be repeated.", valueName: "key"))
+    var recipient: [String] = []
+    @Option(help: ArgumentHelp("Encrypt the backup for the age public keys in this file.", valueName: "file"))
+    var recipientsFile: [String] = []
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     package init() {}
@@ -26,11 +32,13 @@ package struct TakeBackup: ParsableCommand {
                 "parley: warning: '\(file)' is not a subcommand, so it names the new backup's file\n",
                 to: STDERR_FILENO)
         }
+        let recipients: [AgeRecipient] = try RecipientOptions(named: "--recipient")
+            .recipients(recipient, files: recipientsFile)
         var client = try connection.client(waiting: .seconds(60))
         let only = client.endpoints[0].namespace ?? connection.namespace ?? Environment.process["PARLEY_NS"]
         let namespaces = only == nil ? try listNamespaces(&client) : []
-        guard namespaces.isEmpty else { return try saveArchive(namespaces, &client) }
-        let saved = try Self.save(file, stale: stale, &client)
+        guard namespaces.isEmpty else { return try saveArchive(namespaces, for: recipients, &client) }
+        let saved = try Self.save(file, stale: stale, for: recipients, spoolingIn: spoolDirectory, &client)
         if connection.json, !OutputFile.isStandardOutput(file) { return printResponse(saved.answer.body) }
         let scope = only.map { ", only the namespace \($0)" } ?? ""
         OutputFile.report("\(saved.size) bytes as of revision \(saved.revision)\(scope)", beside: file)
@@ -43,23 +51,42 @@ package struct TakeBackup: ParsableCommand {
 
     /// Creates a snapshot on a node and downloads it to a file, which appears once it is complete.
     package static func save(
-        _ file: String, stale: Bool, _ client: inout ClusterClient<CurlTransport>,
+        _ file: String, stale: Bool, for recipients: [AgeRecipient] = [], spoolingIn directory: String? = nil,
+        _ client: inout ClusterClient<CurlTransport>,
         progress: ProgressReporter = ProgressReporter()
     ) throws -> (size: UInt64, revision: UInt64, answer: ParleyResponse) {
         var progress = progress
         defer { progress.finish() }
-        let snapshot = try SnapshotDownload(stale: stale, &client, &progress)
-        try write(file) { append in try snapshot.download(&client, &progress, write: append) }
+        let snapshot: SnapshotDownload = try write(file, for: recipients) { append in
+            try SnapshotDownload.fetch(stale: stale, spoolingIn: directory, &client, &progress, write: append)
+        }
         return (snapshot.size, snapshot.revision, snapshot.response)
     }
 
-    private static func write(_ file: String, _ body: (([UInt8]) throws -> Void) throws -> Void) throws {
+    private static func write<Value>(
+        _ file: String, for recipients: [AgeRecipient], _ body: (([UInt8]) throws -> Void) throws -> Value
+    ) throws -> Value {
         let context = "cannot write \(Terminal.printable(file.rawBytes))"
         var output = try withSystemErrors(context) { () throws(SystemError) in try OutputFile(file) }
-        try body { chunk in
-            try withSystemErrors(context) { () throws(SystemError) in try output.write(chunk) }
+        var encryptor: AgeEncryptor? = recipients.isEmpty ? nil : AgeEncryptor(recipients: recipients)
+        let value: Value = try body { chunk in
+            let bytes: [UInt8] = encryptor?.update(chunk) ?? chunk
+            try withSystemErrors(context) { () throws(SystemError) in try output.write(bytes) }
         }
-        try withSystemErrors(context) { () throws(SystemError) in try output.finish() }
+        let end: [UInt8] = encryptor?.finish() ?? []
+        try withSystemErrors(context) { () throws(SystemError) in
+            try output.write(end)
+            try output.finish()
+        }
+        return value
+    }
+
+    /// The directory for temporary files: `TMPDIR`, or else that of a regular output file.
+    private var spoolDirectory: String {
+        if let directory = Environment.process["TMPDIR"] { return directory }
+        // Unlike /tmp, /var/tmp is not kept in memory.
+        if file == "-" || file.hasPrefix("/dev/") { return "/var/tmp" }
+        return file.lastIndex(of: "/").map { String(file[...$0]) } ?? "."
     }
 
     /// Returns the names of the namespaces that have data.
@@ -88,30 +115,38 @@ package struct TakeBackup: ParsableCommand {
     }
 
     /// Writes a tar archive with the default namespace first. Each namespace is saved at its own revision.
-    private func saveArchive(_ names: [String], _ client: inout ClusterClient<CurlTransport>) throws {
+    private func saveArchive(
+        _ names: [String], for recipients: [AgeRecipient], _ client: inout ClusterClient<CurlTransport>
+    ) throws {
         var progress = ProgressReporter()
         let time = Clock.wallTime()
         var saved: [(name: String, size: UInt64, revision: UInt64)] = []
-        try Self.write(file) { append in
+        try Self.write(file, for: recipients) { append in
             defer { progress.finish() }
             for name in ["default"] + names {
                 var part = ClusterClient(
                     endpoints: client.endpoints.map { $0.with(namespace: name) }, timeout: client.timeout,
                     transport: CurlTransport())
+                var padding: Int = 0
                 let snapshot: SnapshotDownload
-                do { snapshot = try SnapshotDownload(stale: stale, &part, &progress) } catch let failure
-                    as CommandFailure
-                {
+                do {
+                    snapshot = try SnapshotDownload.fetch(
+                        stale: stale, spoolingIn: spoolDirectory, &part, &progress,
+                        validate: {
+                            // This snapshot lists the other namespaces, and a restore needs them all.
+                            if try name != "default" || listNamespaces(&client) == names { return }
+                            throw CommandFailure(
+                                .failure, "a namespace was created or deleted meanwhile; try again")
+                        },
+                        begin: { size in
+                            let header: TarHeader = TarHeader(name: "\(name).parley", size: size, time: time)
+                            padding = header.padding
+                            try append(header.encode())
+                        }, write: append)
+                } catch let failure as CommandFailure {
                     throw CommandFailure(failure.code, "namespace \(name): \(failure.message)")
                 }
-                // The default namespace's snapshot lists the others, and a restore needs all of them.
-                guard try name != "default" || listNamespaces(&client) == names else {
-                    throw CommandFailure(.failure, "a namespace was created or deleted meanwhile; try again")
-                }
-                let header = TarHeader(name: "\(name).parley", size: Int(snapshot.size), time: time)
-                try append(header.encode())
-                try snapshot.download(&part, &progress, write: append)
-                try append([UInt8](repeating: 0, count: header.padding))
+                try append([UInt8](repeating: 0, count: padding))
                 saved.append((name, snapshot.size, snapshot.revision))
             }
             try append(TarHeader.trailer)

@@ -151,6 +151,17 @@ struct Serve: ParsableCommand, LogsWarnings {
             help: ArgumentHelp(
                 "The number of this node's backups to keep. (default: 24)", valueName: "number"))
         var backupKeep: Int?
+
+        @Option(
+            help: ArgumentHelp(
+                "Encrypt scheduled backups for this age public key (age1…); may be repeated. (default: none)",
+                valueName: "key"))
+        var backupRecipient: [String] = []
+
+        @Option(
+            help: ArgumentHelp(
+                "A file with more such public keys, one on each line. (default: none)", valueName: "file"))
+        var backupRecipientsFile: String?
     }
 
     struct HTTPSettings: ParsableArguments {

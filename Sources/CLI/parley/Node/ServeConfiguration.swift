@@ -1,6 +1,8 @@
 // Builds a node's configuration from flags and the environment, or fails with a one-line error.
 
 import CLISupport
+import Commands
+import Cryptography
 import Glibc
 import Links
 import Logging
@@ -179,19 +181,7 @@ extension Serve {
         if let level = try environment.value(logging.logLevel, "PARLEY_LOG_LEVEL") {
             configuration.logLevel = level.rawValue
         }
-        if let destination = try environment.value(backups.backupTo, "PARLEY_BACKUP_TO") {
-            let interval = try span(environment, backups.backupEvery, "--backup-every", .seconds(3_600))
-            let count = try environment.value(backups.backupKeep, "PARLEY_BACKUP_KEEP") ?? 24
-            guard interval >= .seconds(1) else { throw .usage("--backup-every must be at least 1s") }
-            guard (1...100_000).contains(count) else {
-                throw .usage("--backup-keep \(count): it must be from 1 to 100000")
-            }
-            configuration.scheduledBackups = try withStartErrors { () throws(StartError) in
-                try ScheduledBackups(to: destination, every: interval, count: count) {
-                    environment[$0]?.trimmingWhitespace()
-                }
-            }
-        }
+        configuration.scheduledBackups = try scheduledBackups(environment)
         configuration.auditLog = try logging.audit(environment)
         configuration.enablesFaults = try environment.flag(logging.enableFaults, "PARLEY_ENABLE_FAULTS")
         if let size = try environment.value(timing.snapshotLogSize, "PARLEY_SNAPSHOT_LOG_SIZE") {
@@ -210,6 +200,32 @@ extension Serve {
             configuration.httpMaxConnections = connections
         }
         return configuration
+    }
+
+    private func scheduledBackups(_ environment: Environment) throws(CommandFailure) -> ScheduledBackups? {
+        let keys: [String] =
+            backups.backupRecipient.isEmpty
+            ? environment["PARLEY_BACKUP_RECIPIENT"].map { [$0] } ?? [] : backups.backupRecipient
+        let file: String? = try environment.value(
+            backups.backupRecipientsFile, "PARLEY_BACKUP_RECIPIENTS_FILE")
+        let recipients: [AgeRecipient] = try RecipientOptions(named: "--backup-recipient")
+            .recipients(keys, files: file.map { [$0] } ?? [])
+        guard let destination = try environment.value(backups.backupTo, "PARLEY_BACKUP_TO") else {
+            return nil
+        }
+        let interval = try span(environment, backups.backupEvery, "--backup-every", .seconds(3_600))
+        let count = try environment.value(backups.backupKeep, "PARLEY_BACKUP_KEEP") ?? 24
+        guard interval >= .seconds(1) else { throw .usage("--backup-every must be at least 1s") }
+        guard (1...100_000).contains(count) else {
+            throw .usage("--backup-keep \(count): it must be from 1 to 100000")
+        }
+        var settings: ScheduledBackups = try withStartErrors { () throws(StartError) in
+            try ScheduledBackups(to: destination, every: interval, count: count) {
+                environment[$0]?.trimmingWhitespace()
+            }
+        }
+        settings.recipients = recipients
+        return settings
     }
 
     /// Parses `n1=http://host:port,n2=…`.

@@ -27,6 +27,13 @@ extension Serve {
         if schedulesBackups, backups.backupTo ?? environment["PARLEY_BACKUP_TO"] == nil {
             warnings.append("no backups are written: --backup-every and --backup-keep need --backup-to")
         }
+        let encryptsBackups: Bool =
+            !backups.backupRecipient.isEmpty || backups.backupRecipientsFile != nil
+            || environment["PARLEY_BACKUP_RECIPIENT"] != nil
+            || environment["PARLEY_BACKUP_RECIPIENTS_FILE"] != nil
+        if encryptsBackups, backups.backupTo ?? environment["PARLEY_BACKUP_TO"] == nil {
+            warnings.append("no backups are written: backup recipients need --backup-to")
+        }
         return warnings
     }
 }

@@ -20,9 +20,9 @@ package struct BackupBase: Sendable {
 
 /// The progress of a full backup.
 package enum BackupProgress: Sendable {
-    /// The backup has started and the destination was listed. `isFirst` means that the destination has no
-    /// full backup of this node.
-    case began(BackupBase, BackupCoverage, isFirst: Bool)
+    /// The backup has started. The coverage is nil if the destination may not be listed. `isFirst` means that
+    /// the destination has no full backup of this node.
+    case began(BackupBase, BackupCoverage?, isFirst: Bool)
     /// The backup was written. `untagged` counts the files that earlier releases wrote under this node's
     /// name, without an owner tag.
     case finished(BackupBase, retentionFailure: String?, untagged: Int)
@@ -73,17 +73,19 @@ package struct BackupScheduler {
     /// Why the backups can't be relied on; nil if they can.
     package var failure: String? { staleFailure ?? copyFailure ?? incrementalFailure }
 
-    package func stats(since start: Instant, at now: Instant) -> BackupStats {
+    package func stats(since start: Instant, at now: Instant, lag: Instant.TimeAmount = .zero) -> BackupStats
+    {
         BackupStats(
             destination: plan.destination, interval: plan.interval, failure: failure,
             age: lastSuccess.map { now - $0 },
-            uptime: now - start, retentionFailure: retentionFailure)
+            uptime: now - start, retentionFailure: retentionFailure, lag: lag)
     }
 }
 
 /// The metrics of scheduled backups.
 package struct BackupMetrics {
     private let failed, retentionFailed, age, interval: Metrics.Gauge
+    private let lag: Metrics.Gauge
 
     package init(_ metrics: inout Metrics) {
         failed = metrics.gauge(
@@ -101,14 +103,19 @@ package struct BackupMetrics {
             help: "Time since the last backup, or since the node started; 0 if scheduled backups are off.")
         interval = metrics.gauge(
             "parley_backup_interval_seconds", help: "Time between scheduled backups; 0 if they are off.")
+        lag = metrics.gauge(
+            "parley_backup_lag_seconds",
+            help: "Age of the oldest applied write that the backups lack; 0 if they have all, or are off.")
     }
 
     package func set(
-        _ scheduler: BackupScheduler, since start: Instant, at now: Instant, in metrics: inout Metrics
+        _ scheduler: BackupScheduler, lag oldest: Instant.TimeAmount, since start: Instant, at now: Instant,
+        in metrics: inout Metrics
     ) {
         metrics.set(failed, to: scheduler.failure != nil || scheduler.isOverdue ? 1 : 0)
         metrics.set(retentionFailed, to: scheduler.retentionFailure != nil ? 1 : 0)
         metrics.set(age, to: (now - (scheduler.lastSuccess ?? start)).seconds)
+        metrics.set(lag, to: oldest.seconds)
         metrics.set(interval, to: scheduler.plan.interval.seconds)
     }
 }

@@ -54,6 +54,10 @@ package struct FinalBackup: Sendable {
         var tail: [Entry] = []
         try replica.forEachBatch(after: replica.committed, upTo: replica.lastIndex) { tail += $0 }
         if start < replica.lastIndex { try write(tail, of: replica, for: owner, to: destination) }
+        if replica.committed >= source.committed {
+            BackupWatermark(index: replica.committed, time: source.completeUntil).write(
+                to: directory, for: plan)
+        }
     }
 
     /// Completes the source and saves it, so that a later attempt need not load the state.
@@ -61,6 +65,7 @@ package struct FinalBackup: Sendable {
         let saved: BackupSource? = BackupSource.read(from: directory)
         var complete: BackupSource = source
         complete.copied = nil
+        complete.lag = nil
         complete.history = source.history ?? saved?.history
         if complete.history == nil, source.namespace != nil {
             complete.history = try replica.loadState().historyID
@@ -70,7 +75,8 @@ package struct FinalBackup: Sendable {
         return complete
     }
 
-    /// Writes a full backup unless the log continues one. Returns the entry after which to copy the log.
+    /// Writes a full backup unless the log continues one with the same recipients. Returns the entry after
+    /// which to copy the log.
     private func ensureFullBackup(
         of replica: ClosedReplica, for owner: BackupOwner, in destination: any BackupDestination
     ) throws -> LogIndex {
@@ -84,8 +90,11 @@ package struct FinalBackup: Sendable {
         }
         let coverage: BackupCoverage = BackupCoverage(names.compactMap { BackupFileName($0) }, for: owner)
         let start: LogIndex? = coverage.resumeIndex(logBase: replica.logBase)
-        if let start, coverage.reaches(min(start, replica.committed)) { return start }
+        let recipients: RecipientsRecord = RecipientsRecord(in: directory, for: plan)
+        if let start, coverage.reaches(min(start, replica.committed)), recipients.isCurrent { return start }
+        recipients.beginChange()
         let full: LogIndex = try writeFullBackup(of: replica, for: owner, to: destination)
+        recipients.finishChange()
         return min(start ?? full, full)
     }
 

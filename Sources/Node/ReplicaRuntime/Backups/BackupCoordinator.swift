@@ -25,9 +25,10 @@ package final class BackupCoordinator: LoopComponent {
     package private(set) var schedule: BackupScheduler?
     /// The progress of incremental backups; nil until a full backup has started.
     private var incremental: IncrementalScheduler?
-    /// Whether the first backup is due as soon as the replica has caught up. A replica that joins a busy
-    /// group could otherwise compact entries that its predecessor never received.
-    package var startsWhenCurrent: Bool = false
+    /// Nil if scheduled backups are off.
+    package let lag: BackupLagMonitor?
+    /// Whether the first backup still waits for the history ID, which tags its files.
+    private var awaitsHistory: Bool = true
     private var wasRemoved: Bool = false
 
     init(
@@ -42,9 +43,14 @@ package final class BackupCoordinator: LoopComponent {
         self.backupQueue = backupQueue
         self.uploads = uploads
         self.reasonNotCurrent = reasonNotCurrent
+        lag = services.environment.configuration.scheduledBackups.map {
+            BackupLagMonitor(services: services, plan: $0, uploads: uploads)
+        }
         // After a restart, back up immediately, before compaction drops log entries that are not backed up
-        // yet. A new cluster waits briefly, so that it can first commit its history ID (its random identity).
-        let delay: Instant.TimeAmount = core.keyspace.historyID == nil ? .seconds(10) : .zero
+        // yet. A new group first commits its history ID (its random identity), if its format level has one.
+        let expectsHistory: Bool = environment.configuration.maxFormatLevel >= .historyIdentity
+        let delay: Instant.TimeAmount =
+            core.keyspace.historyID == nil && expectsHistory ? .seconds(10) : .zero
         schedule = environment.configuration.scheduledBackups.map {
             BackupScheduler(plan: $0, next: environment.startedAt + min($0.interval, delay))
         }
@@ -53,14 +59,15 @@ package final class BackupCoordinator: LoopComponent {
 
     package func register(with scheduler: TurnScheduler) {
         guard schedule != nil else { return }
+        lag?.register(with: scheduler)
         scheduler.addDeadline { [self] in min(schedule?.next ?? .never, incremental?.next ?? .never) }
         scheduler.on(.timers) { [self] in
             if core.isRemoved, !wasRemoved {
                 wasRemoved = true
                 flush()
             }
-            if startsWhenCurrent, core.currentAsOf != nil {
-                startsWhenCurrent = false
+            if awaitsHistory, core.keyspace.historyID != nil {
+                awaitsHistory = false
                 schedule?.skipInitialDelay(at: now)
             }
             advanceFullBackup()
@@ -69,7 +76,7 @@ package final class BackupCoordinator: LoopComponent {
     }
 
     package var stats: [any DiagnosticCheck] {
-        schedule.map { [$0.stats(since: environment.startedAt, at: now)] } ?? []
+        schedule.map { [$0.stats(since: environment.startedAt, at: now, lag: lag?.age ?? .zero)] } ?? []
     }
 
     /// Under load, the next compaction could drop entries before they are due to be backed up.
@@ -88,7 +95,7 @@ package final class BackupCoordinator: LoopComponent {
             namespace: configuration.namespace, history: core.keyspace.historyID,
             committed: core.keyspace.appliedIndex,
             completeUntil: currentAsOf ?? WallTime(milliseconds: 0),
-            copied: isIntact ? incremental?.last : nil)
+            copied: isIntact ? incremental?.last : nil, lag: lag?.age)
     }
 
     /// The last time at which the replica is known to have applied everything that was committed.
@@ -143,7 +150,8 @@ package final class BackupCoordinator: LoopComponent {
         // Clear the due time. If it is set again during the copy, another backup was requested meanwhile.
         (clock.requiredIndex, clock.isCopying, clock.due) = (nil, true, .never)
         let job = BackupJob(
-            position: newest, plan: clock.plan, owner: owner(clock), time: clock.dueSince.time,
+            position: newest, plan: clock.plan, owner: owner(clock), directory: configuration.dataDirectory,
+            members: Set(memberList.members.map(\.name)), time: clock.dueSince.time,
             changesSince: incremental?.writingSince
                 ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000))
         backupQueue.deliver(.copyScheduled(job))
@@ -161,7 +169,7 @@ package final class BackupCoordinator: LoopComponent {
         }
         let since = clock.notCurrentSince ?? now
         (clock.notCurrentSince, clock.requiredIndex) = (since, nil)
-        guard now - since >= BackupScheduler.gracePeriod else { return false }
+        guard now - since >= BackupScheduler.gracePeriod, !environment.isStopping else { return false }
         let failure = "this node may not have the cluster's current state: \(reason)"
         if clock.staleFailure == nil {
             report(.warning("no backup in \(clock.plan.destination): \(failure)"))
@@ -174,6 +182,7 @@ package final class BackupCoordinator: LoopComponent {
     func recordFullBackup(_ progress: BackupProgress?, _ failure: String?) {
         guard var clock = schedule else { return }
         defer { schedule = clock }
+        if let progress { lag?.record(progress) }
         switch progress {
         case nil: fail(&clock, failure ?? "")
         case .began(let base, let coverage, let isFirst):
@@ -293,6 +302,7 @@ package final class BackupCoordinator: LoopComponent {
         schedule?.incrementalFailure = failure.map { "the incremental backup failed: \($0)" }
         if let failure { report(.warning("incremental backup to \(plan.destination) failed: \(failure)")) }
         if let last {
+            lag?.recordIncremental(after: clock.last, upTo: last)
             (clock.last, clock.link) = (last, clock.writingLink)
         } else if clock.maySkip, let written = schedule?.written, written.id.position.index > clock.last {
             return skipIncremental(after: clock.last, "the incremental files could not be written")

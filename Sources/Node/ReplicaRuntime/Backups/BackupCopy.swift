@@ -17,6 +17,10 @@ struct BackupJob: Sendable {
     let position: LogPosition
     let plan: ScheduledBackups
     let owner: BackupOwner
+    /// The replica's data directory.
+    let directory: String
+    /// The names of the nodes that have a replica of the group. Each of them expires its own files.
+    let members: Set<String>
     /// The time at which the backup became due.
     let time: WallTime
     /// Partial incremental files dated at or after this time may still be being written, and must not be
@@ -78,30 +82,38 @@ struct BackupCopy: ~Copyable, PoolWorker {
             retentionFailure = error.description
         }
         destination.restrictPermissions()
-        destination.removeUnfinished { BackupFileName($0).map(job.isAbandoned) ?? false }
+        let spanBase: BackupFileName? = job.spanBase(among: present)
+        destination.removeUnfinished {
+            BackupFileName($0).map { job.isAbandoned($0) || job.isExpiredOrphan($0, base: spanBase) } ?? false
+        }
         var ownFiles = present.filter(job.owner.owns)
         let name = job.owner.name(
             .full(index: job.position.index.rawValue, term: job.position.term.rawValue), at: job.time)
-        let coverage: BackupCoverage = BackupCoverage(present, for: job.owner)
+        let coverage: BackupCoverage? =
+            retentionFailure == nil ? BackupCoverage(present, for: job.owner) : nil
         reports.deliver(
             .scheduledBackup(
                 .began(base, coverage, isFirst: !ownFiles.contains(where: \.isFull)), failure: nil))
         var upload: SnapshotUpload?
         // If the destination could not be listed, the backup is uploaded again, because a bucket lifecycle
         // rule may have deleted the earlier copy.
-        if !ownFiles.contains(where: { $0.content == name.content }) {
+        if !ownFiles.contains(where: { $0.content == name.content }) || !job.recipients.isCurrent {
+            job.recipients.beginChange()
             try freeSpace(in: destination, among: &ownFiles)
             upload = try SnapshotUpload(name.text, in: destination)
-            ownFiles.append(name)
+            if !ownFiles.contains(name) { ownFiles.append(name) }
         }
+        let orphans: [BackupFileName] = present.filter { job.isExpiredOrphan($0, base: spanBase) }
         return Transfer(
             destination: destination, base: base, upload: upload,
-            expired: job.plan.retention.expired(ownFiles, at: job.time), retentionFailure: retentionFailure,
+            expired: job.plan.retention.expired(ownFiles, at: job.time) + orphans,
+            retentionFailure: retentionFailure,
             untagged: present.count { $0.tag == nil && $0.node == job.owner.node })
     }
 
     /// Applies the retention policy after the file has been written.
     func finish(_ transfer: Transfer) -> BackupProgress {
+        job.recipients.finishChange()
         let failure: String? =
             transfer.retentionFailure ?? Self.remove(transfer.expired, from: transfer.destination)
         return .finished(transfer.base, retentionFailure: failure, untagged: transfer.untagged)
@@ -144,6 +156,18 @@ struct BackupCopy: ~Copyable, PoolWorker {
 }
 
 extension BackupJob {
+    var recipients: RecipientsRecord { RecipientsRecord(in: directory, for: plan) }
+
+    func spanBase(among files: [BackupFileName]) -> BackupFileName? {
+        plan.retention.spanBase(among: files, tag: owner.tag, at: time)
+    }
+
+    /// Whether a node that no longer has a replica wrote the file, and no restore in the span needs it.
+    func isExpiredOrphan(_ file: BackupFileName, base: BackupFileName?) -> Bool {
+        guard let base, file.node != owner.node, !members.contains(file.node) else { return false }
+        return plan.retention.isSuperseded(file, by: base, at: time)
+    }
+
     /// Whether an unfinished file with this name will never be completed, and this node may delete it.
     func isAbandoned(_ file: BackupFileName) -> Bool {
         if owner.owns(file) { return file.isFull || file.time < changesSince }

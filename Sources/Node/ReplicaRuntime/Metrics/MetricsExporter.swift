@@ -2,6 +2,7 @@ import API
 import Admission
 import NodeCore
 import NodeServices
+import Primitives
 import Store
 import TLS
 
@@ -58,7 +59,8 @@ package final class MetricsExporter: EnvironmentAccess {
         metrics.record(clocks.wallClock)
         metrics.record(consistency.stats, count: core.node.consistency.comparisons, core.outOfService)
         metrics.record(resources.memoryBreakdown)
-        metrics.record(namespaceCounts())
+        let namespaces: NamespaceMetrics.Counts = namespaceCounts()
+        metrics.record(namespaces)
         metrics.record(auditTrail, auditFile)
         metrics.record(core.keyspace.coordination)
         metrics.record(core.keyspace.registry.counts)
@@ -66,7 +68,10 @@ package final class MetricsExporter: EnvironmentAccess {
         metrics.record(datagrams.status(memberList, at: now))
         if let faultControl { metrics.record(faultControl.table) }
         if let serverSecrets { metrics.record(serverSecrets) }
-        if let schedule = backups.schedule { metrics.record(schedule, since: environment.startedAt, at: now) }
+        if let schedule = backups.schedule {
+            let lag: Instant.TimeAmount = max(backups.lag?.age ?? .zero, namespaces.backupLag)
+            metrics.record(schedule, lag: lag, since: environment.startedAt, at: now)
+        }
         let sample = StatusMetrics.Sample(
             status: status, server: transport.counters, connections: transport.openConnections,
             connectionLimit: transport.maxConnections, requests: core.pending.count, waiters: waiters.count)

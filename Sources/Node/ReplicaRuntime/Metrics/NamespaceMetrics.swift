@@ -1,3 +1,4 @@
+package import Primitives
 import Telemetry
 
 /// The metrics of the namespaces. They name none, because `/metrics` is public.
@@ -6,6 +7,8 @@ package struct NamespaceMetrics {
         package var namespaces = 0, replicas = 0, unhealthy = 0, failedBackups = 0, quiescent = 0, moving = 0,
             relayed = 0, unavailablePorts = 0
         package var full: Int = 0
+        /// The largest backup lag of the node's namespace replicas, whether open or closed.
+        package var backupLag: Instant.TimeAmount = .zero
 
         package init() {}
     }

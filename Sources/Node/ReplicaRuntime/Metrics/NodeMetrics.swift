@@ -195,8 +195,8 @@ package final class NodeMetrics {
     func record(_ secrets: TLSCredentials) { certificates.set(secrets, in: &metrics) }
 
     /// Records the scheduled backup metrics.
-    func record(_ clock: BackupScheduler, since start: Instant, at now: Instant) {
-        backups.set(clock, since: start, at: now, in: &metrics)
+    func record(_ clock: BackupScheduler, lag: Instant.TimeAmount, since start: Instant, at now: Instant) {
+        backups.set(clock, lag: lag, since: start, at: now, in: &metrics)
     }
 
     /// Records the numbers of audit records written and lost.

@@ -9,6 +9,7 @@ package final class DrainCoordinator: LoopComponent {
     package static let transferTimeout: Instant.TimeAmount = .seconds(2)
     /// When requests still in flight are failed. Supervisors often kill a process after ten seconds.
     private static let requestTimeout: Instant.TimeAmount = .seconds(8)
+    private static let downloadTimeout: Instant.TimeAmount = .seconds(600)
     private static let checkInterval: Instant.TimeAmount = .milliseconds(20)
 
     package let environment: NodeEnvironment
@@ -22,6 +23,8 @@ package final class DrainCoordinator: LoopComponent {
     /// Whether all requests have ended.
     package private(set) var isDrained: Bool = false
     package var areDependentsDrained: () -> Bool = { true }
+    /// Whether backup downloads get more time than other requests. No other replica could continue them.
+    package var awaitsDownloads: Bool = false
 
     init(services: RequestServices, hostedReplica: HostedReplica, downloads: BackupDownloads) {
         environment = services.environment
@@ -61,6 +64,7 @@ package final class DrainCoordinator: LoopComponent {
         let isLate: Bool = now >= began + Self.requestTimeout
         if isLate { failPendingRequests() }
         guard !isDrained else { return }
+        if awaitsDownloads, !downloads.isEmpty, now < began + Self.downloadTimeout { return }
         isDrained =
             isLate || hostedReplica.isIdle && buffers.isEmpty && downloads.isEmpty && areDependentsDrained()
     }

@@ -332,6 +332,15 @@ groups:
           summary: "Scheduled backups on {{ $labels.instance }} are failing or overdue."
           impact: None. If all nodes are lost, so are all writes since the last backup.
           action: The node's log gives the reason. Check the --backup-to destination.
+      # Incremental files are due sixty times per interval, so this allows for three of them and a minute.
+      - alert: ParleyBackupLag
+        expr: parley_backup_lag_seconds > parley_backup_interval_seconds / 20 + 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backups of {{ $labels.instance }} lack the writes of the last {{ $value | humanizeDuration }}."
+          impact: None. If all nodes are lost, so are these writes.
+          action: Run parley doctor, which names the destination. Check that it is reachable and fast enough.
       - alert: ParleyNamespaceBackupFailed
         expr: parley_namespace_backups_failed > 0
         for: 10m

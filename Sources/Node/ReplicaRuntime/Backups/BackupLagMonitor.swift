@@ -1,0 +1,127 @@
+import BackupStorage
+import Consensus
+import NodeCore
+import NodeSettings
+import NodeStorage
+package import Primitives
+import Replication
+import Store
+import Workers
+
+/// Measures how much of a replica's writes the loss of all nodes would cost.
+package final class BackupLagMonitor: LoopComponent {
+    /// A lag of less than this is not worth refining.
+    private static let tolerance: Instant.TimeAmount = .seconds(1)
+    private static let maxEntriesWithoutCommand: Int = 16
+
+    package let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let uploads: WorkerPool
+    private let plan: ScheduledBackups
+    private var lag: BackupLag = BackupLag(origin: .zero)
+    /// Whether the replica begins a history, so that no write is older than its start.
+    private var isFounder: Bool
+    /// Until then a new replica of an existing group counts only from its start, because it needs a moment to
+    /// find the backups. The other replicas count the earlier writes meanwhile.
+    private var handoverEnd: Instant?
+    private var watermark: BackupWatermark?
+
+    init(services: RequestServices, plan: ScheduledBackups, uploads: WorkerPool) {
+        environment = services.environment
+        core = services.core
+        self.uploads = uploads
+        self.plan = plan
+        isFounder = services.core.raft.lastIndex == .zero || services.core.keyspace.history.isPendingRestore
+        if !isFounder { watermark = BackupWatermark.read(from: configuration.dataDirectory, for: plan) }
+        // The age of the default namespace is unknown.
+        start(origin: WallTime(milliseconds: 0))
+    }
+
+    /// Tells a namespace's replica, before its first turn, whether its group was running without it.
+    package func setGroup(createdAt: WallTime, isReady: Bool) {
+        if isReady, core.raft.lastIndex == .zero {
+            isFounder = false
+            handoverEnd = .never
+        }
+        start(origin: createdAt)
+    }
+
+    package func register(with scheduler: TurnScheduler) {
+        scheduler.on(.afterEffects) { [self] in sample() }
+    }
+
+    /// An upper bound of the age of the oldest applied write that the destination lacks.
+    package var age: Instant.TimeAmount {
+        sample()
+        refine()
+        let age: Instant.TimeAmount = lag.age(at: now)
+        return now < handoverEnd ?? .zero ? min(age, now - environment.startedAt) : age
+    }
+
+    func record(_ progress: BackupProgress) {
+        switch progress {
+        case .began(_, let coverage?, _):
+            lag.recordListing(lastRestorable: coverage.lastRestorable)
+            if let full = coverage.newestFull {
+                lag.addBound(after: LogIndex(full.last), instant(of: full.time))
+            }
+        case .began: break
+        case .finished(let base, _, _): lag.recordRestorable(base.id.position.index)
+        }
+        saveWatermark()
+    }
+
+    func recordIncremental(after previous: LogIndex, upTo last: LogIndex) {
+        lag.recordIncremental(after: previous, upTo: last)
+        saveWatermark()
+    }
+
+    private func start(origin: WallTime) {
+        lag = BackupLag(origin: isFounder ? now : instant(of: origin))
+        guard let watermark else { return }
+        lag.recordRestorable(watermark.index)
+        lag.addBound(after: watermark.index, instant(of: watermark.time))
+    }
+
+    private func sample() {
+        let applied: LogIndex = core.keyspace.appliedIndex
+        let isWaitingToBootstrap: Bool = isFounder && applied == .zero
+        let current: Instant? = core.isReady || isWaitingToBootstrap ? now : core.currentAsOf
+        let wasComplete: Bool = lag.isComplete
+        // A replica that is catching up knows only that entries are committed after those before them.
+        lag.recordApplied(applied, asOf: current ?? instant(of: core.keyspace.lastTime))
+        if wasComplete, !lag.isComplete { refine() }
+        if handoverEnd == .never, current != nil { handoverEnd = now + BackupScheduler.gracePeriod }
+        if isFounder, watermark == nil, applied > .zero { saveWatermark() }
+    }
+
+    /// Uses the time of the first missing command, if that is still in memory. Otherwise a restart, an
+    /// election or the first write to a quiescent group would count the idle time before it.
+    private func refine() {
+        guard lag.age(at: now) > Self.tolerance else { return }
+        var index: LogIndex = lag.restorable
+        for _ in 0..<Self.maxEntriesWithoutCommand {
+            guard index < core.keyspace.appliedIndex else { return lag.skipToApplied() }
+            index = index.next
+            guard let entry: Entry = core.node.replica.cachedEntry(at: index) else { return }
+            guard entry.kind == .command else { continue }
+            if let time = entry.commandTime { lag.addBound(after: lag.restorable, instant(of: time)) }
+            return
+        }
+    }
+
+    private func saveWatermark() {
+        guard lag.restorable != watermark?.index else { return }
+        let time: WallTime = WallTime(
+            milliseconds: wall.milliseconds - (now - lag.completeUntil).milliseconds)
+        let saved: BackupWatermark = BackupWatermark(index: lag.restorable, time: time)
+        watermark = saved
+        uploads.run { [plan, directory = configuration.dataDirectory] in saved.write(to: directory, for: plan)
+        }
+    }
+
+    private func instant(of time: WallTime) -> Instant {
+        let age: Instant.TimeAmount = .milliseconds(Int(max(0, wall.milliseconds - time.milliseconds)))
+        return Instant(nanoseconds: now.nanoseconds - age.nanoseconds)
+    }
+}
