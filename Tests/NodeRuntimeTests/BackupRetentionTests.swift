@@ -136,6 +136,12 @@ private final class MemoryDestination: BackupDestination {
         #expect(retention.expired(files, at: minute(30)) == [files[0]])
     }
 
+    @Test func `the files that continue a predecessor's stay until a later backup covers the span`() {
+        let files = [changes(11, 20, at: 10), full(20, at: 10), full(30, at: 20)]
+        #expect(retention.expired(files, at: minute(29)).isEmpty)
+        #expect(retention.expired(files, at: minute(30)) == [files[0]])
+    }
+
     @Test func `future-dated files are not deleted and do not displace new backups`() {
         let future = [full(1, at: 900), full(2, at: 910), full(3, at: 920), changes(2, 3, at: 915)]
         #expect(retention.expired(future + [full(4, at: 30)], at: minute(30)).isEmpty)

@@ -23,8 +23,10 @@ package struct BackupRetention: Sendable {
         let files = files.filter { $0.time <= now }
         let backups = files.filter(\.isFull).sorted { ($0.time, $0.last) > ($1.time, $1.last) }
         let start = WallTime(milliseconds: now.milliseconds - span)
-        let covering = backups.firstIndex { $0.time <= start }.map { $0 + 1 } ?? backups.count
-        let kept = max(count, covering)
+        // Until a backup covers the span, even older incremental files are needed: after a move, they
+        // continue those of the previous replica.
+        guard let covering = backups.firstIndex(where: { $0.time <= start }) else { return [] }
+        let kept = max(count, covering + 1)
         guard let oldest = backups.prefix(kept).map(\.last).min() else { return [] }
         let changes = files.filter { !$0.isFull && $0.last <= oldest }
         return (Array(backups.dropFirst(kept)) + changes).sorted { ($0.last, $1.first) < ($1.last, $0.first) }

@@ -27,7 +27,7 @@ package final class BackupCoordinator: LoopComponent {
     private var incremental: IncrementalScheduler?
     /// Nil if scheduled backups are off.
     package let lag: BackupLagMonitor?
-    /// Whether the first backup still waits for the history ID, which tags its files.
+    /// Whether the first backup still waits for the replica to catch up, and for the history ID that tags it.
     private var awaitsHistory: Bool = true
     private var wasRemoved: Bool = false
 
@@ -66,7 +66,7 @@ package final class BackupCoordinator: LoopComponent {
                 wasRemoved = true
                 flush()
             }
-            if awaitsHistory, core.keyspace.historyID != nil {
+            if awaitsHistory, core.keyspace.historyID != nil, core.currentAsOf != nil {
                 awaitsHistory = false
                 schedule?.skipInitialDelay(at: now)
             }
