@@ -134,6 +134,18 @@ class Store(http.server.BaseHTTPRequestHandler):
             else:
                 self.answer(200, "<CompleteMultipartUploadResult/>")
 
+    def get_object(self, name):
+        if "deny-get" in faults:
+            return self.refuse(403, "AccessDenied")
+        if once("slow-get"):
+            return self.refuse(503, "SlowDown")
+        if name not in files or not self.headers["Range"]:
+            return self.refuse(404, "NoSuchKey")
+        first, last = map(int, self.headers["Range"].removeprefix("bytes=").split("-"))
+        if first >= len(files[name]):
+            return self.refuse(416, "InvalidRange")
+        return self.answer(206, files[name][first : last + 1])
+
     def route(self, path, query, body):
         is_virtual = "virtual-host" in faults or self.headers["Host"].startswith("bucket.")
         bucket, _, name = unquote(f"bucket{path}" if is_virtual else path[1:]).partition("/")
@@ -143,7 +155,7 @@ class Store(http.server.BaseHTTPRequestHandler):
         elif bucket != "bucket":
             self.refuse(404, "NoSuchBucket")
         elif self.command == "GET" and name:
-            self.refuse(404, "NoSuchKey")
+            self.get_object(name)
         elif self.command == "GET" and ("deny-list-uploads" if "uploads" in query else "deny-list") in faults:
             self.refuse(403, "AccessDenied")
         elif self.command == "GET":

@@ -72,7 +72,7 @@ private func entries(_ range: ClosedRange<UInt64>, term: UInt64 = 1) -> [Entry] 
     private func restore(to index: UInt64?, assumesIdle: Bool = true) throws -> BackupSummary {
         let path: String = "\(destination)/\(try files().filter(\.isFull)[0].text)"
         var backup: LoadedBackup = try loadBackup(path) { _, _, _ in }
-        let point: RestorePoint? = index.map { RestorePoint(time: time($0), assumesIdle: assumesIdle) }
+        let point: RestorePoint? = index.map { RestorePoint(time: .time(time($0)), assumesIdle: assumesIdle) }
         try backup.move(to: point, from: path, changes: nil, completeUntil: nil)
         return backup.summary
     }

@@ -9,63 +9,9 @@ import Testing
 @testable import NodeStorage
 @testable import ReplicaRuntime
 
-/// A log whose entry number `n` sets the key `n` to `label`, at second `n` after `start`.
-private struct History {
-    var label: String
-    var writer: UInt64?
-    var identity: HistoryID?
-    var term: UInt64 = 1
-    var start: Int64 = 0
-    var node = "n1"
-
-    func time(_ index: UInt64) -> WallTime {
-        WallTime(milliseconds: 1_800_000_000_000 + (start + Int64(index)) * 1_000)
-    }
-
-    func entry(_ index: UInt64) -> Entry {
-        let command = Command(
-            requestID: RequestID(high: 1, low: index), time: time(index),
-            operation: .put(
-                key: Array("\(index)".utf8), value: Array(label.utf8), guard: nil, returnPrevious: false))
-        return Entry(index: LogIndex(index), term: Term(term), kind: .command, payload: command.encode())
-    }
-
-    func state(_ last: UInt64) -> Keyspace {
-        var keyspace = Keyspace()
-        for entry in (1...last).map(entry) {
-            _ = keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
-        }
-        return keyspace
-    }
-
-    func name(_ content: BackupFileName.Content, at index: UInt64) -> BackupFileName {
-        BackupFileName(time: time(index), tag: identity?.rawValue ?? writer, content, node: node)
-    }
-
-    /// Without a writer, the file has the format of an earlier release.
-    func file(_ range: ClosedRange<UInt64>, base: UInt64 = 2) throws -> IncrementalFile {
-        let id = BaseID(try checkpoint(state(base)).header)
-        let origin = writer.map {
-            IncrementalFile.Origin(
-                writer: $0, history: identity, base: id, previous: .init(entry(range.lowerBound - 1)))
-        }
-        return IncrementalFile(
-            header: .init(cluster: ClusterID(7), until: time(range.upperBound), origin: origin),
-            entries: range.map(entry))
-    }
-}
-
-private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header: CheckpointHeader) {
-    var (writer, reader) = (CheckpointWriter(keyspace, cluster: ClusterID(7)), CheckpointReader())
-    var bytes: [UInt8] = []
-    while let chunk = writer.next() { bytes += chunk }
-    try reader.receive(bytes)
-    return (bytes, try #require(reader.header))
-}
-
 @Suite struct IncrementalBackupTests {
     private let directory: TemporaryDirectory
-    private let ours = History(label: "ours", writer: 1)
+    private let ours = TestLog(label: "ours", writer: 1)
 
     init() throws { directory = try TemporaryDirectory() }
 
@@ -74,7 +20,7 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
     }
 
     @discardableResult
-    private func write(_ history: History, _ range: ClosedRange<UInt64>, base: UInt64 = 2) throws
+    private func write(_ history: TestLog, _ range: ClosedRange<UInt64>, base: UInt64 = 2) throws
         -> BackupFileName
     {
         let name = history.name(
@@ -85,12 +31,12 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
 
     /// Replays from the backup at `base`: "valid" if that gives the history's own state, else the error.
     private func replay(
-        _ history: History, from base: UInt64 = 2, to last: UInt64, at time: WallTime? = nil,
+        _ history: TestLog, from base: UInt64 = 2, to last: UInt64, at time: WallTime? = nil,
         isRenamed: Bool = false, assumesIdle: Bool = false
     ) throws -> String {
         var keyspace = history.state(base)
         var replay = IncrementalReplay(
-            after: try checkpoint(keyspace).header, of: history.identity,
+            after: try encodeBackup(keyspace).header, of: history.identity,
             named: isRenamed ? nil : history.name(.full(index: base, term: history.term), at: base),
             in: directory.path, until: time ?? history.time(last))
         replay.assumesIdle = assumesIdle
@@ -100,7 +46,7 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
 
     @Test(arguments: [nil, 1] as [UInt64?])
     func `an incremental file round-trips, and corruption or truncation is detected`(writer: UInt64?) throws {
-        let file = try History(label: "a", writer: writer, identity: HistoryID(.max)).file(5...6)
+        let file = try TestLog(label: "a", writer: writer, identity: HistoryID(.max)).file(5...6)
         let bytes = file.encode()
         let read = try IncrementalFile(decoding: bytes)
         #expect(read.header == file.header && read.entries == file.entries)
@@ -116,7 +62,7 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
 
     @Test(arguments: [false, true])
     func `files of another history with the same indexes are never applied`(isRenamed: Bool) throws {
-        let other = History(label: "other", writer: 2, start: -1)
+        let other = TestLog(label: "other", writer: 2, start: -1)
         try write(other, 3...9)
         try write(ours, 3...4)
         try write(ours, 5...6)
@@ -141,17 +87,17 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
     }
 
     @Test func `a manual backup is matched to its history by its last change`() throws {
-        try write(History(label: "other", writer: 2, start: -1), 3...9)
+        try write(TestLog(label: "other", writer: 2, start: -1), 3...9)
         try write(ours, 3...6)
         try write(ours, 7...9)
         #expect(try replay(ours, from: 4, to: 8, isRenamed: true) == "valid")
     }
 
     @Test func `incremental files from different nodes of one history can be combined`() throws {
-        let first = History(label: "ours", writer: 1, identity: HistoryID(9))
+        let first = TestLog(label: "ours", writer: 1, identity: HistoryID(9))
         try write(first, 3...4)
-        try write(History(label: "ours", writer: 2, identity: HistoryID(9), node: "n2"), 4...8)
-        try write(History(label: "other", writer: 3, identity: HistoryID(8), start: -1), 3...8)
+        try write(TestLog(label: "ours", writer: 2, identity: HistoryID(9), node: "n2"), 4...8)
+        try write(TestLog(label: "other", writer: 3, identity: HistoryID(8), start: -1), 3...8)
         #expect(try replay(first, to: 7, isRenamed: true) == "valid")
         // The backup was written before the history had an ID.
         #expect(try replay(ours, to: 7) == "valid")
@@ -159,7 +105,7 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
 
     @Test func `a copied data directory that diverged is detected`() throws {
         try write(ours, 3...4)
-        try write(History(label: "fork", writer: 1, start: 10), 5...6)
+        try write(TestLog(label: "fork", writer: 1, start: 10), 5...6)
         #expect(try replay(ours, to: 4) == "valid")
         #expect(try replay(ours, to: 16).contains("different histories"))
     }
@@ -175,22 +121,22 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
     }
 
     @Test func `files of earlier releases are applied, unless they contradict each other`() throws {
-        let old = History(label: "old")
+        let old = TestLog(label: "old")
         try write(old, 3...4)
         try write(old, 5...8)
         #expect(try replay(old, to: 7) == "valid")
-        #expect(try replay(History(label: "old", writer: 1), to: 7).contains("its incremental files end at"))
-        try write(History(label: "restored", term: 2, start: 20), 6...12)
+        #expect(try replay(TestLog(label: "old", writer: 1), to: 7).contains("its incremental files end at"))
+        try write(TestLog(label: "restored", term: 2, start: 20), 6...12)
         #expect(try replay(old, to: 7) == "valid")
         #expect(try replay(old, to: 30).contains("different histories"))
     }
 
     @Test func `files that an earlier release wrote after a restore are excluded`() throws {
-        let (old, restored) = (History(label: "old"), History(label: "restored", term: 2, start: 20))
+        let (old, restored) = (TestLog(label: "old"), TestLog(label: "restored", term: 2, start: 20))
         try write(old, 3...4)
         var state = restored.state(4)
         state.beginNewHistory(maxLevel: .members)
-        try store(try checkpoint(state).bytes, as: restored.name(.full(index: 4, term: 2), at: 4))
+        try store(try encodeBackup(state).bytes, as: restored.name(.full(index: 4, term: 2), at: 4))
         try write(restored, 5...8)
         #expect(try replay(old, to: 27).contains("belong to another history"))
     }

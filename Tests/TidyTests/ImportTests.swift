@@ -254,8 +254,9 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "ReplicaRuntime": ["Synchronization": ["DigestJob.swift"]],
     "NodeRuntime": ["Curl": ["RunNode.swift"]],
     "BackupStorage": [
-        "Glibc": ["BackupDirectory.swift", "S3Credentials.swift"], "Curl": ["S3Client.swift"],
-        "Synchronization": ["BackupDirectory.swift", "S3Bucket.swift"],
+        "Glibc": ["BackupDirectory.swift", "BackupFileSource.swift", "S3Credentials.swift"],
+        "Curl": ["S3Client.swift"],
+        "Synchronization": ["BackupDirectory.swift", "BackupMarker.swift", "S3Bucket.swift"],
     ],
     // Reads the process environment.
     "Curl": ["Glibc": ["ClientFiles.swift"]],

@@ -129,7 +129,7 @@ extension ProgressReporter {
     }
 
     /// Formats bytes in the largest unit that fits, as in `9.8 MiB`.
-    private static func size(_ bytes: Int) -> String {
+    package static func size(_ bytes: Int) -> String {
         var (number, unit) = (Double(bytes), 0)
         while number >= 1_024, unit < 4 { (number, unit) = (number / 1_024, unit + 1) }
         let hasTenths = unit > 0 && number < 9.95

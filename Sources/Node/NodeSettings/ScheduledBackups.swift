@@ -11,6 +11,8 @@ public struct ScheduledBackups: Sendable {
     package let retention: BackupRetention
     /// The public keys for which all files are encrypted; none for plaintext.
     package var recipients: [AgeRecipient] = []
+    /// Shared by the settings of all of a node's replicas.
+    package let claims: BackupClaims = BackupClaims()
 
     /// Creates the settings for backups to a directory, which is created if it is missing, or to a bucket
     /// URL, for which the `AWS_…` variables are read.

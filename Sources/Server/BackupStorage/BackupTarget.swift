@@ -21,6 +21,11 @@ package struct BackupTarget: Sendable {
         return target
     }
 
+    package func openForReading() -> any BackupFileSource {
+        if let bucket { return S3Bucket(bucket) }
+        return DirectorySource(text)
+    }
+
     /// Creates the directory if it is missing.
     package func open() throws -> any BackupDestination {
         if let bucket { return S3Bucket(bucket) }

@@ -23,7 +23,7 @@ final class S3BucketSettings: Sendable {
 }
 
 /// A key prefix in a bucket. A small file takes one request; a larger one is streamed as a multipart upload.
-final class S3Bucket: BackupDestination {
+final class S3Bucket: BackupDestination, BackupFileSource {
     fileprivate struct Upload: Sendable {
         let name, id: String
     }
@@ -50,9 +50,13 @@ final class S3Bucket: BackupDestination {
 
     // MARK: Listing
 
-    func list() throws -> [String] { try list(startingWith: "") }
+    func list() throws -> [String] { try list(startingWith: "").files.keys.sorted() }
 
-    private func list(startingWith start: String) throws(S3Error) -> [String] {
+    func listing(of directory: String) throws -> BackupListing? {
+        try list(startingWith: directory.isEmpty ? "" : "\(directory)/")
+    }
+
+    private func list(startingWith start: String) throws(S3Error) -> BackupListing {
         let first = address ?? settings.location.address
         do throws(S3Error) {
             return try list(startingWith: start, at: first)
@@ -64,23 +68,35 @@ final class S3Bucket: BackupDestination {
                 ? (300..<500).contains(error.status)
                 : error.code == "NoSuchKey" || error.code == "AccessDenied"
             guard address == nil, mayBeOtherStyle, let other = settings.location.alternative,
-                let names = try? list(startingWith: start, at: other)
+                let listing = try? list(startingWith: start, at: other)
             else { throw error }
-            return names
+            return listing
         }
     }
 
-    private func list(startingWith start: String, at address: S3Location.Address) throws(S3Error) -> [String]
+    private func list(startingWith start: String, at address: S3Location.Address) throws(S3Error)
+        -> BackupListing
     {
         var request = S3Client.Request(
             action: "ListObjectsV2", method: "GET", url: address.bucketURL,
             query: ["delimiter": "/", "list-type": "2", "prefix": address.prefix + start])
-        var names: [String] = []
+        let directory: String = address.prefix + (start.hasSuffix("/") ? start : "")
+        var listing: BackupListing = BackupListing()
         try forEachPage(of: &request, markers: ["NextContinuationToken": "continuation-token"]) { page in
-            names += page.values("Key").compactMap { Self.name(of: $0, at: address) }
+            let sizes: [Int] = page.values("Size").map { Int($0) ?? 0 }
+            // Some stores list nested keys despite the delimiter, rather than their common prefixes.
+            let keys: [String] = page.values("Key") + page.values("Prefix").filter { $0.hasSuffix("/") }
+            for (index, key) in keys.enumerated() where key.hasPrefix(directory) {
+                let name: Substring = key.dropFirst(directory.count)
+                if let slash = name.firstIndex(of: "/") {
+                    listing.directories.insert(String(name[..<slash]))
+                } else if !name.isEmpty {
+                    listing.files[String(name)] = index < sizes.count ? sizes[index] : 0
+                }
+            }
         }
         self.address = address
-        return names
+        return listing
     }
 
     /// Calls `body` for each page of a listing. `markers` maps each XML element that points to the next page
@@ -109,6 +125,20 @@ final class S3Bucket: BackupDestination {
     private static func name(of key: String, at address: S3Location.Address) -> String? {
         let name = key.dropFirst(address.prefix.count)
         return key.hasPrefix(address.prefix) && !name.contains("/") ? String(name) : nil
+    }
+
+    // MARK: Reading
+
+    func read(_ path: String, at offset: Int, count: Int) throws -> [UInt8]? {
+        var request: S3Client.Request = request("GetObject", "GET", path)
+        request.range = offset..<(offset + count)
+        do throws(S3Error) {
+            return try client.send(request).body
+        } catch {
+            if error.status == 416 { return [] }
+            guard error.status == 404 else { throw error }
+            return nil
+        }
     }
 
     // MARK: Deleting
@@ -225,7 +255,7 @@ final class S3Bucket: BackupDestination {
                 description: "the S3 server did not confirm the upload (CompleteMultipartUpload)")
         } catch { failure = error }
         // The upload may have completed even though its response was lost, so check whether the file exists.
-        guard (try? list(startingWith: upload.name))?.contains(upload.name) == true else { throw failure }
+        guard (try? list(startingWith: upload.name))?.files[upload.name] != nil else { throw failure }
     }
 
     private func request(

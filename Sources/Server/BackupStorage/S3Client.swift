@@ -74,6 +74,15 @@ final class S3Client {
         var body: [UInt8]?
         /// The maximum number of attempts while the store throttles or fails.
         var attempts = 7
+        /// The bytes of an object to download.
+        var range: Range<Int>?
+    }
+
+    struct Response {
+        let body: [UInt8]
+        let etag: String?
+
+        var document: S3Document { S3Document(text: String(decoding: body, as: UTF8.self)) }
     }
 
     /// The maximum number of attempts that get no response. Each may take the whole timeout.
@@ -101,7 +110,7 @@ final class S3Client {
     }
 
     @discardableResult
-    func send(_ request: Request) throws(S3Error) -> (document: S3Document, etag: String?) {
+    func send(_ request: Request) throws(S3Error) -> Response {
         var attempt = 0
         while true {
             attempt += 1
@@ -119,7 +128,7 @@ final class S3Client {
         }
     }
 
-    private func sendOnce(_ request: Request) throws(S3Error) -> (document: S3Document, etag: String?) {
+    private func sendOnce(_ request: Request) throws(S3Error) -> Response {
         let response: CurlResponse
         do {
             let current = try source.load()
@@ -130,8 +139,14 @@ final class S3Client {
             }
             response = try client.perform(Self.httpRequest(for: request, token: current.token))
         } catch { throw S3Error(description: "\(error) (\(request.action))") }
-        let document = S3Document(text: String(decoding: response.body, as: UTF8.self))
-        if response.status < 300, !document.has("Error") { return (document, response.field("etag")) }
+        if response.status < 300, let range = request.range {
+            // A server may ignore the range, and send the whole object.
+            let skipped: Int = response.status == 206 ? 0 : range.lowerBound
+            return Response(body: Array(response.body.dropFirst(skipped).prefix(range.count)), etag: nil)
+        }
+        let result: Response = Response(body: response.body, etag: response.field("etag"))
+        let document: S3Document = result.document
+        if response.status < 300, !document.has("Error") { return result }
         let code = document.value("Code")
         var parts = ["\(response.status)", code, document.value("Message").map { String($0.prefix(300)) }]
         parts.append("(\(request.action))")
@@ -152,6 +167,9 @@ final class S3Client {
         var httpRequest = CurlRequest(request.method, url, body: request.body)
         httpRequest.headers = [("x-amz-content-sha256", "UNSIGNED-PAYLOAD")]
         if let token { httpRequest.headers.append(("x-amz-security-token", token)) }
+        if let range = request.range {
+            httpRequest.headers.append(("Range", "bytes=\(range.lowerBound)-\(range.upperBound - 1)"))
+        }
         if request.body != nil { httpRequest.headers.append(("Content-Type", "application/octet-stream")) }
         // The S3 server verifies the Content-MD5 header, and Object Lock requires that header.
         if request.method == "PUT", let digest = request.body.flatMap(Crypto.md5) {

@@ -10,10 +10,11 @@ import Primitives
 
 struct Backup: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Save a backup to a file, or verify one.",
+        abstract: "Save a backup to a file, verify one, or list scheduled backups.",
         discussion: """
               parley backup cluster.parley
               parley backup verify cluster.parley
+              parley backup list s3://my-bucket/parley
               parley restore cluster.parley --name n1 --data-dir ./n1
               parley backup - | gzip >cluster.parley.gz
 
@@ -22,17 +23,18 @@ struct Backup: ParsableCommand {
             If the cluster has namespaces, the file is a tar archive with one backup for each. With --ns, \
             it is the backup of that namespace alone.
             """,
-        subcommands: [TakeBackup.self, Verify.self], defaultSubcommand: TakeBackup.self)
+        subcommands: [TakeBackup.self, Verify.self, ListBackups.self], defaultSubcommand: TakeBackup.self)
 
     struct Verify: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Verify a backup file and summarize its contents. Needs no cluster.")
         @Argument(help: "The file; - for standard input.") var file: String
+        @OptionGroup var keys: BackupKeyOptions
 
         func run() throws {
             var progress = ProgressReporter()
             let backup = try withStartErrors { () throws(StartError) in
-                try verifyBackup(file) { progress.show($0, $1, of: $2) }
+                try verifyBackup(file, identityFiles: keys.identityFiles) { progress.show($0, $1, of: $2) }
             }
             progress.finish()
             Terminal.line(
@@ -47,13 +49,14 @@ struct Backup: ParsableCommand {
 /// Creates a new cluster's data directory from a backup.
 struct Restore: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Create the data directory of a new cluster from a backup.",
+        abstract: "Create the data directory of a new cluster from backups.",
         discussion: """
-            A single node:
+            A single node, from the location of --backup-to or from a file:
+              parley restore s3://my-bucket/parley --name n1 --data-dir ./n1
               parley restore cluster.parley --name n1 --data-dir ./n1
               parley serve --name n1 --data-dir ./n1
 
-            Several nodes, each with the same file and the same --cluster:
+            Several nodes, each with the same source, --at and --cluster:
               parley restore cluster.parley --name n1 --data-dir /data \\
                 --cluster-name second \\
                 --cluster n1=http://10.0.0.1:7071,n2=http://10.0.0.2:7071
@@ -64,13 +67,14 @@ struct Restore: ParsableCommand {
             their full TTL.
             """)
 
-    @Argument(help: "The backup file; - for standard input.") var file: String
+    @Argument(help: "A directory or bucket with scheduled backups, or a backup file; - for standard input.")
+    var file: String
     @Option(
         help: ArgumentHelp(
             """
-            Restore to this time, such as 2026-11-22T10:00:00Z. A time after the backup's last change \
-            restores all state by replaying incremental files. An earlier time rolls back only the keys; all \
-            other state stays as in the backup.
+            Restore to this time, such as 2026-11-22T10:00:00Z, or to 'latest', which is the default for a \
+            directory or bucket. With a file, a time after its last change restores all state by replaying \
+            incremental files. An earlier time rolls back only the keys; all other state stays as in the file.
             """,
             valueName: "time"))
     var at: String?
@@ -96,6 +100,13 @@ struct Restore: ParsableCommand {
         name: .customLong("without-namespace"),
         help: ArgumentHelp("Leave out this namespace. Repeatable.", valueName: "name"))
     var omittedNamespaces: [String] = []
+    @Option(
+        name: .customLong("history"),
+        help: ArgumentHelp(
+            "Use this history if several share the location; 'parley backup list' shows them. Repeatable.",
+            valueName: "id"))
+    var histories: [String] = []
+    @OptionGroup var keys: BackupKeyOptions
     @OptionGroup(title: "Identity") var identity: Serve.Identity
 
     private func namespaceBackups() throws(CommandFailure) -> NamespaceBackups {
@@ -110,25 +121,85 @@ struct Restore: ParsableCommand {
         return backups
     }
 
+    private func options(isLocation: Bool) throws(CommandFailure) -> RestoreOptions {
+        var options: RestoreOptions = RestoreOptions()
+        options.namespaces = try namespaceBackups()
+        options.time = at.flatMap { RestoreTime($0) }
+        options.changes = changes
+        options.assumesIdle = assumeIdle
+        options.identityFiles = keys.identityFiles
+        options.histories = histories.compactMap { UInt64($0, radix: 16) }.map { HistoryID($0) }
+        if let at, options.time == nil {
+            throw .usage("--at \"\(at)\" is not a time such as 2026-11-22T10:00:00Z, nor 'latest'")
+        }
+        guard options.histories.count == histories.count else {
+            throw .usage("--history takes an ID that parley backup list shows, such as 5f1c0e9a7b3d2c41")
+        }
+        guard histories.isEmpty || isLocation else { throw .usage("--history needs a directory or a bucket") }
+        guard changes == nil || !isLocation else { throw .usage("--changes needs a single backup file") }
+        guard changes == nil || at != nil else { throw .usage("--changes needs --at") }
+        guard !assumeIdle || at != nil else { throw .usage("--assume-idle needs --at") }
+        return options
+    }
+
     func run() throws {
-        let namespaces = try namespaceBackups()
-        guard changes == nil || at != nil else { throw CommandFailure.usage("--changes needs --at") }
-        guard !assumeIdle || at != nil else { throw CommandFailure.usage("--assume-idle needs --at") }
-        let configuration = try identity.configuration(.process)
-        var progress = ProgressReporter()
-        let backup = try withStartErrors { () throws(StartError) in
-            try restoreBackup(
-                file, into: configuration, at: at, changes: changes, assumesIdle: assumeIdle,
-                namespaces: namespaces
-            ) {
-                progress.show($0, $1, of: $2)
+        let isLocation: Bool = BackupRepository.isLocation(file)
+        let options: RestoreOptions = try options(isLocation: isLocation)
+        let configuration: NodeConfiguration = try identity.configuration(.process)
+        let repository: BackupRepository? = isLocation ? try keys.repository(file) : nil
+        var progress: ProgressReporter = ProgressReporter()
+        let backup: BackupSummary = try withStartErrors { () throws(StartError) in
+            let show: BackupProgressHandler = { progress.show($0, $1, of: $2) }
+            guard let repository else {
+                return try restoreBackup(file, into: configuration, options, progress: show)
             }
+            return try restoreLocation(
+                repository, into: configuration, options, onPlan: printPlan, progress: show)
         }
         progress.finish()
+        let point: String = (options.time == .latest ? nil : at) ?? "revision \(backup.revision)"
         Terminal.line(
             "\(configuration.dataDirectory) is ready for parley serve: \(formatCount(backup.keys, "key")) "
-                + "as of " + (at ?? "revision \(backup.revision)"))
+                + "as of \(point)")
         printDetails(of: backup)
+    }
+
+    private func printPlan(_ stores: [PlannedStore]) {
+        let titles: [String] = [
+            "NAMESPACE", "HISTORY", "COMPLETE UNTIL", "FULL BACKUP", "LATER FILES", "SIZE", "HERE",
+        ]
+        let rows: [[String]] = stores.map {
+            [
+                $0.name, "\($0.history)", $0.completeUntil.rfc3339, Terminal.printable(Array($0.backup.utf8)),
+                "\($0.incrementalFiles)", ProgressReporter.size($0.bytes), $0.isHosted ? "yes" : "no",
+            ]
+        }
+        Terminal.write(Terminal.table([titles] + rows), to: STDOUT_FILENO)
+        guard let end = stores.map(\.completeUntil).min() else { return }
+        Terminal.line("the files confirm that no write before \(end.rfc3339) is missing")
+    }
+}
+
+/// The keys of encrypted backups.
+struct BackupKeyOptions: ParsableArguments {
+    @Option(
+        name: .customLong("identity"),
+        help: ArgumentHelp("Decrypt backups with the age keys in this file. Repeatable.", valueName: "file"))
+    var identityFiles: [String] = []
+
+    /// Opens a bucket, a directory, a backup file or an archive.
+    func repository(_ text: String) throws(CommandFailure) -> BackupRepository {
+        do throws(BackupReadError) {
+            return try BackupRepository(text, identityFiles: identityFiles) {
+                Environment.process[$0]?.trimmingWhitespace()
+            }
+        } catch { throw .usage(error.message) }
+    }
+}
+
+extension CommandFailure {
+    init(_ error: BackupReadError) {
+        self.init(error.kind == .notFound ? .notFound : .failure, error.message)
     }
 }
 

@@ -58,6 +58,18 @@ package struct FinalBackup: Sendable {
             BackupWatermark(index: replica.committed, time: source.completeUntil).write(
                 to: directory, for: plan)
         }
+        writeMarker(after: replica.committed, for: owner, to: destination)
+    }
+
+    /// Records that the store was idle from its last entry until it closed. Only the length of its span
+    /// depends on that, so a failure does not keep the directory.
+    private func writeMarker(
+        after index: LogIndex, for owner: BackupOwner, to destination: any BackupDestination
+    ) {
+        guard let history = owner.history, index >= source.committed else { return }
+        let claim: BackupMarker.Claim = .init(history: history, index: index, until: source.completeUntil)
+        plan.claims.record(claim)
+        try? BackupMarker(history: history, claims: [claim]).write(to: destination, node: node, isFinal: true)
     }
 
     /// Completes the source and saves it, so that a later attempt need not load the state.
@@ -102,9 +114,10 @@ package struct FinalBackup: Sendable {
     private func writeFullBackup(
         of replica: ClosedReplica, for owner: BackupOwner, to destination: any BackupDestination
     ) throws -> LogIndex {
-        // The name has the time of the last change, so that an outdated replica's backup does not look new.
+        // The name has the time at which the replica was current, so that an outdated one does not look new.
         func name(_ index: LogIndex, _ term: Term, _ time: WallTime) -> String {
-            owner.name(.full(index: index.rawValue, term: term.rawValue), at: time).text
+            owner.name(.full(index: index.rawValue, term: term.rawValue), at: max(time, source.completeUntil))
+                .text
         }
         guard let position = replica.checkpoint else {
             let state: Keyspace = try replica.loadState()

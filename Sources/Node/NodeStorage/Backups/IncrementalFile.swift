@@ -1,5 +1,6 @@
 // The format of an incremental backup file: committed log entries, and a header that identifies the cluster
 // that wrote them.
+import BackupStorage
 package import Consensus
 package import Primitives
 package import Store
@@ -115,6 +116,14 @@ extension IncrementalFile {
         try reader.expectEnd()
         self.init(header: header, entries: entries)
     }
+
+    /// Returns nil if the file is damaged, or its entries do not match its name.
+    init?(_ bytes: [UInt8], named name: BackupFileName) {
+        guard let file = try? IncrementalFile(decoding: bytes), name.first > 0,
+            file.entries.first?.index.rawValue == name.first, file.entries.last?.index.rawValue == name.last
+        else { return nil }
+        self = file
+    }
 }
 
 extension IncrementalFile.Header {
@@ -165,13 +174,31 @@ extension Entry {
 }
 
 extension Keyspace {
-    /// Applies an entry outside a running replica, where no client waits for notifications.
-    mutating func replay(_ entry: Entry) {
-        switch entry.kind {
-        case .command:
-            _ = apply(encoded: entry.payload, index: entry.index, term: entry.term)
-            _ = takeNotifications()
-        case .noop, .configuration: skip(index: entry.index, term: entry.term)
+    /// Applies an entry outside a running replica, where no client waits for notifications. Returns whether
+    /// it has changed the catalogue of namespaces.
+    @discardableResult
+    mutating func replay(_ entry: Entry) -> Bool {
+        guard entry.kind == .command else {
+            skip(index: entry.index, term: entry.term)
+            return false
         }
+        _ = apply(encoded: entry.payload, index: entry.index, term: entry.term)
+        return takeNotifications().contains {
+            if case .changed(let row) = $0 { row.isNamespace } else { false }
+        }
+    }
+
+    /// Returns the tail that would have won a Raft election, which has the committed entries of all others.
+    func newestTail(of tails: [IncrementalFile]) -> [Entry] {
+        var newest: [Entry] = []
+        for file in tails {
+            let shared: Entry? = file.entries.first { $0.index == appliedIndex }
+            guard let last = file.entries.last,
+                shared?.term ?? file.header.origin?.previous.term == appliedTerm
+            else { continue }
+            if let best = newest.last, (best.term, best.index) >= (last.term, last.index) { continue }
+            newest = file.entries
+        }
+        return newest
     }
 }

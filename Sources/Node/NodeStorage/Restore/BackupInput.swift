@@ -4,11 +4,12 @@ import Platform
 import WAL
 
 /// A file that is read once, sequentially.
-struct BackupInput: ~Copyable {
+final class BackupInput {
     /// Its length in bytes; nil for a pipe.
     let size: Int?
     private let path: String
     private let descriptor: Descriptor
+    private var offset: Int = 0
 
     /// Opens the file at `path`, or standard input if `path` is `-`.
     init(_ path: String) throws(DiskError) {
@@ -26,6 +27,7 @@ struct BackupInput: ~Copyable {
 
     /// Returns the next bytes: fewer than `count` only at the end.
     func read(upTo count: Int) throws(DiskError) -> [UInt8] {
+        let count: Int = min(count, size.map { $0 - offset } ?? count)
         var (buffer, done) = ([UInt8](repeating: 0, count: count), 0)
         let number = descriptor.number
         while done < count {
@@ -43,6 +45,7 @@ struct BackupInput: ~Copyable {
                 throw DiskError(.read, path, code: errno)
             }
         }
+        offset += done
         buffer.removeLast(count - done)
         return buffer
     }

@@ -1,97 +1,113 @@
 import BackupStorage
-import NodeSettings
-import Platform
+import Cryptography
 import Primitives
 import Store
 
 /// Reads a backup file: one store's snapshot, or a tar archive with a snapshot for each namespace.
-struct BackupReader: ~Copyable {
+struct BackupReader {
     private static let suffix = ".parley"
+    private static let chunkBytes: Int = 1 << 20
 
-    private let path: String
-    private let input: BackupInput
+    private let input: BackupStream
     /// The first bytes of a file that is no archive; nil once they have been used.
     private var start: [UInt8]?
     /// The header of the archive's next file.
     private var header: TarHeader?
-    private var offset = 0
+    private var isAtStart: Bool = true
     /// When the archive was written; nil if the file is no archive.
     let archivedAt: WallTime?
 
-    init(_ path: String) throws(StartError) {
-        do {
-            let input = try BackupInput(path)
-            let block = try input.read(upTo: TarHeader.blockSize)
-            let header = TarHeader(decoding: block)
-            (self.path, self.header, archivedAt) = (path, header, header?.time)
-            start = header == nil ? block : nil
-            self.input = input
-        } catch {
-            throw Self.failure(error, reading: path)
-        }
+    init(_ input: BackupStream) throws(BackupReadError) {
+        let block: [UInt8] = try input.read(upTo: TarHeader.blockSize)
+        self.input = input
+        header = TarHeader(decoding: block)
+        archivedAt = header?.time
+        start = header == nil ? block : nil
     }
 
-    /// Reads and verifies the first snapshot, which in an archive is that of the default namespace.
-    mutating func first(_ progress: BackupProgressHandler) throws(StartError) -> LoadedBackup {
-        guard let first = try next(progress) else {
-            preconditionFailure("the first snapshot was read already")
-        }
-        return first.backup
+    init(path: String, identities: [AgeIdentity]) throws(BackupReadError) {
+        try self.init(try BackupStream(path: path, identities: identities))
     }
 
-    /// Reads and verifies the next snapshot. Returns nil after the last.
-    mutating func next(
-        _ progress: BackupProgressHandler
-    ) throws(StartError) -> (namespace: String, backup: LoadedBackup)? {
-        do {
-            if let start = start.take() {
-                return (Namespace.defaultName, try load(after: start, size: .max, progress))
-            }
-            guard let header = header.take() else { return nil }
-            let name = String(header.name.dropLast(Self.suffix.count))
-            guard header.name.hasSuffix(Self.suffix), Namespace.isValidName(Namespace.split(name).namespace),
-                (name == Namespace.defaultName) == (offset == 0)
-            else { throw BackupError("it is a tar archive, but was not written by parley backup") }
-            let backup = try load(after: [], size: header.size, progress)
-            let rest = try input.read(upTo: header.padding + TarHeader.blockSize).dropFirst(header.padding)
-            self.header = TarHeader(decoding: Array(rest))
-            guard rest.count == TarHeader.blockSize else { throw CheckpointError.truncated }
-            guard self.header != nil || rest.allSatisfy({ $0 == 0 }) else {
-                throw BackupError("the archive is damaged after \(header.name)")
-            }
-            return (name, backup)
-        } catch {
-            throw Self.failure(error, reading: path)
-        }
+    /// The name and size of the archive's next snapshot; nil after the last, and if the file is no archive.
+    var nextPart: (name: String, bytes: Int)? {
+        header.map { (String($0.name.dropLast(Self.suffix.count)), $0.size) }
     }
 
-    private mutating func load(
-        after start: [UInt8], size: Int, _ progress: BackupProgressHandler
-    ) throws -> LoadedBackup {
-        var (reader, chunk, count) = (Store.CheckpointReader(), start, 0)
+    /// Reads and verifies the next snapshot. The first one in an archive is that of the default namespace.
+    mutating func load() throws(BackupReadError) -> LoadedBackup {
+        var reader: Store.CheckpointReader = Store.CheckpointReader()
+        var count: Int = 0
         reader.allowsEtcdTrailer = archivedAt == nil
-        repeat {
-            if !chunk.isEmpty { try reader.receive(chunk) }
-            (count, offset) = (count + chunk.count, offset + chunk.count)
-            progress("read", offset, input.size)
-            chunk = try input.read(upTo: min(1 << 20, size - count))
-        } while !chunk.isEmpty
-        let keyspace = try reader.finish()
-        guard let header = reader.header else { throw CheckpointError.truncated }
-        return LoadedBackup(
-            keyspace: keyspace, header: header,
-            summary: BackupSummary(
-                bytes: count, revision: header.revision, time: header.lastTime, keys: keyspace.count))
+        do {
+            try readPart { chunk in
+                try reader.receive(chunk)
+                count += chunk.count
+            }
+            let keyspace: Keyspace = try reader.finish()
+            guard let header = reader.header else { throw CheckpointError.truncated }
+            return LoadedBackup(
+                keyspace: keyspace, header: header,
+                summary: BackupSummary(
+                    bytes: count, revision: header.revision, time: header.lastTime, keys: keyspace.count))
+        } catch { throw failure(error) }
     }
 
-    private static func failure(_ error: any Error, reading path: String) -> StartError {
-        switch error {
-        case let error as CheckpointError: .failure("\(path) is not a valid backup: \(describe(error))")
-        case let error as BackupError: .failure("\(path) is not a valid backup: \(error)")
-        case _ where (try? Files.list(path)) != nil:
-            .failure("\(path) is a directory: name one of the .parley files in it")
-        default: .failure("can't read the backup: \(error)")
+    /// Skips the next snapshot without verifying it.
+    mutating func skip() throws(BackupReadError) {
+        do { try readPart { _ in } } catch { throw failure(error) }
+    }
+
+    /// Reads only the header of a file that is no archive.
+    func snapshotHeader() throws(BackupReadError) -> CheckpointHeader {
+        var reader: Store.CheckpointReader = Store.CheckpointReader()
+        do { try reader.receive((start ?? []) + (try input.read(upTo: BackupStream.headerBytes))) } catch {
+            guard reader.header != nil else { throw failure(error) }
         }
+        guard let header = reader.header else { throw failure(CheckpointError.truncated) }
+        return header
+    }
+
+    private mutating func readPart(_ body: ([UInt8]) throws -> Void) throws {
+        if let start = start.take() {
+            try body(start)
+            return try read(.max, body)
+        }
+        guard let name = nextPart?.name, let header = header.take() else {
+            preconditionFailure("the last snapshot was read already")
+        }
+        guard header.name.hasSuffix(Self.suffix), Namespace.isValidName(Namespace.split(name).namespace),
+            (name == Namespace.defaultName) == isAtStart
+        else { throw invalid(.foreign, "it is a tar archive, but was not written by parley backup") }
+        isAtStart = false
+        try read(header.size, body)
+        let rest = try input.read(upTo: header.padding + TarHeader.blockSize).dropFirst(header.padding)
+        self.header = TarHeader(decoding: Array(rest))
+        guard rest.count == TarHeader.blockSize else { throw CheckpointError.truncated }
+        guard self.header != nil || rest.allSatisfy({ $0 == 0 }) else {
+            throw invalid(.damaged, "the archive is damaged after \(header.name)")
+        }
+    }
+
+    private func read(_ size: Int, _ body: ([UInt8]) throws -> Void) throws {
+        var remaining: Int = size
+        while remaining > 0 {
+            let chunk: [UInt8] = try input.read(upTo: min(Self.chunkBytes, remaining))
+            if chunk.isEmpty { return }
+            try body(chunk)
+            remaining -= chunk.count
+        }
+    }
+
+    private func failure(_ error: any Error) -> BackupReadError {
+        guard let error = error as? CheckpointError else {
+            return error as? BackupReadError ?? invalid(.damaged, "\(error)")
+        }
+        return invalid(error == .notACheckpoint ? .foreign : .damaged, Self.describe(error))
+    }
+
+    private func invalid(_ kind: BackupReadError.Kind, _ reason: String) -> BackupReadError {
+        BackupReadError(kind, "\(input.name) is not a valid backup: \(reason)")
     }
 
     private static func describe(_ error: CheckpointError) -> String {

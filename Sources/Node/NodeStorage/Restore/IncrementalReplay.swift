@@ -1,33 +1,11 @@
 // Rolls a full backup forward to a later time, by replaying incremental files from the same cluster.
 import BackupStorage
 import Consensus
+import Cryptography
 import DiskIO
 import NodeSettings
 import Primitives
 import Store
-
-extension LoadedBackup {
-    /// Applies the entries committed after the backup at `path`, up to `instant`. The incremental files are
-    /// in `directory`, or else beside the backup.
-    mutating func rollForward(
-        to instant: WallTime, from path: String, in directory: String?, assumesIdle: Bool
-    ) throws {
-        let location: BackupLocation = BackupLocation(path)
-        var replay = IncrementalReplay(
-            after: header, of: keyspace.historyID, named: location.name, in: directory ?? location.directory,
-            until: instant)
-        replay.assumesIdle = assumesIdle
-        try replay.run(on: &keyspace)
-        if replay.completeUntil < instant {
-            summary.warnings.append(
-                "the files end at \(max(replay.completeUntil, keyspace.lastTime).rfc3339); any later writes "
-                    + "are missing (--assume-idle)")
-        }
-        (summary.revision, summary.time, summary.keys) = (
-            keyspace.revision, keyspace.lastTime, keyspace.count
-        )
-    }
-}
 
 /// Selects and applies the incremental files that follow a backup.
 ///
@@ -46,6 +24,7 @@ struct IncrementalReplay {
 
     /// Whether files that end before the restore time mean that nothing was written after them.
     var assumesIdle = false
+    var identities: [AgeIdentity] = []
 
     private let base: BaseID
     private let cluster: ClusterID
@@ -97,6 +76,8 @@ struct IncrementalReplay {
         guard completeUntil < instant else { return }
         let next = keyspace.appliedIndex.rawValue + 1
         if let file = damaged.first(where: { $0.first <= next && next <= $0.last }) {
+            // Reading the file again throws if it only lacks a key.
+            _ = try read(file, upTo: 1)
             throw StartError.failure(
                 "\(file.text) is damaged or unreadable; the files before it end at \(completeUntil.rfc3339)")
         }
@@ -112,10 +93,11 @@ struct IncrementalReplay {
             the backup and its incremental files end at \(completeUntil.rfc3339): use a later backup, or \
             more incremental files
             """
+        if let locked = damaged.first(where: { $0.last >= next }) { _ = try read(locked, upTo: 1) }
         if let later {
             text += "; \(later.text) has changes that they lack"
         } else if pending.isEmpty, !assumesIdle {
-            text += "; if nothing was written since, pass that time to --at, or add --assume-idle"
+            text += "; if nothing was written since, use --at latest, or add --assume-idle"
         }
         if !pending.isEmpty {
             text += "; among the incremental files, the file with entry \(next) is missing"
@@ -268,19 +250,14 @@ struct IncrementalReplay {
         completeUntil = max(completeUntil, file.header.until)
     }
 
-    /// Applies the tail that would have won a Raft election, which has the committed entries of all others.
     private func applyNewest(of tails: [Candidate], to keyspace: inout Keyspace) throws {
-        var newest: [Entry] = []
-        for tail in tails {
-            guard let file = try load(tail.name), let last = file.entries.last else {
+        let files: [IncrementalFile] = try tails.map { tail in
+            guard let file = try load(tail.name) else {
                 throw StartError.failure("\(tail.name.text) is damaged or unreadable")
             }
-            let shared: Entry? = file.entries.first { $0.index == keyspace.appliedIndex }
-            guard shared?.term ?? file.header.origin?.previous.term == keyspace.appliedTerm else { continue }
-            if let best = newest.last, (best.term, best.index) >= (last.term, last.index) { continue }
-            newest = file.entries
+            return file
         }
-        for entry in newest where entry.index > keyspace.appliedIndex {
+        for entry in keyspace.newestTail(of: files) where entry.index > keyspace.appliedIndex {
             if let time = entry.commandTime, time > instant { return }
             keyspace.replay(entry)
         }
@@ -288,12 +265,7 @@ struct IncrementalReplay {
 
     /// Returns nil if the file is damaged, or its entries do not match its name.
     private func load(_ name: BackupFileName) throws -> IncrementalFile? {
-        let bytes = try read(name)
-        guard let file = try? IncrementalFile(decoding: bytes) else { return nil }
-        let matches =
-            name.first > 0 && file.entries.first?.index.rawValue == name.first
-            && file.entries.last?.index.rawValue == name.last
-        return matches ? file : nil
+        IncrementalFile(try read(name), named: name)
     }
 
     private func header(of backup: BackupFileName) -> CheckpointHeader? {
@@ -302,8 +274,14 @@ struct IncrementalReplay {
         return reader.header.flatMap { $0.cluster == cluster ? $0 : nil }
     }
 
-    private func read(_ name: BackupFileName, upTo count: Int? = nil) throws -> [UInt8] {
-        let input = try BackupInput("\(directory)/\(name.text)")
-        return try input.read(upTo: count ?? input.size ?? 0)
+    /// Returns no bytes if the file's encryption is damaged.
+    private func read(_ name: BackupFileName, upTo count: Int = .max) throws(BackupReadError) -> [UInt8] {
+        do throws(BackupReadError) {
+            return try BackupStream(path: "\(directory)/\(name.text)", identities: identities).read(
+                upTo: count)
+        } catch {
+            guard error.kind == .damaged else { throw error }
+            return []
+        }
     }
 }

@@ -40,7 +40,7 @@ public func joinCluster(
     _ configuration: NodeConfiguration, as id: UInt64, with backup: String, hasVote: Bool = true,
     progress: BackupProgressHandler
 ) throws(StartError) -> Int {
-    let backup = try loadBackup(backup, progress)
+    let backup = try asStartError { try loadBackup(backup, progress) }
     let localID = NodeID(id)
     guard
         backup.keyspace.memberList.all.contains(where: { $0.id == localID && $0.name == configuration.name })

@@ -17,7 +17,12 @@ public struct NamespaceBackups: Sendable {
 }
 
 /// Creates the directories of the namespace replicas that a node of a restored cluster hosts.
-struct NamespaceRestore {
+final class NamespaceRestore {
+    /// While this file exists beside the replicas' directories, they belong to an unfinished restore.
+    private static let lockName: String = "restoring"
+
+    private var lock: Descriptor?
+    private var isLocked: Bool = false
     private let configuration: NodeConfiguration
     private let memberList: MemberList
     /// The namespaces whose data is still needed, with their new replicas.
@@ -30,7 +35,14 @@ struct NamespaceRestore {
         _ root: inout LoadedBackup, _ choices: NamespaceBackups, _ configuration: NodeConfiguration,
         _ memberList: MemberList
     ) throws(StartError) {
-        (self.configuration, self.memberList) = (configuration, memberList)
+        guard memberList.members.count == 1 || root.header.cluster != memberList.cluster else {
+            throw .usage(
+                "the backup is from a cluster with the same name and members, so a node with old data "
+                    + "would mistake the new cluster for the old one: choose another --cluster-name, here and "
+                    + "for parley serve")
+        }
+        self.configuration = configuration
+        self.memberList = memberList
         origins = [root.header.cluster: Namespace.defaultName]
         for namespace in root.keyspace.namespaces() {
             origins[Namespace.clusterID(of: namespace.group, in: root.header.cluster)] = namespace.name
@@ -67,18 +79,64 @@ struct NamespaceRestore {
     var names: [String] { pending.keys.sorted() }
     private var parent: String { ReplicaDirectory.parent(in: configuration.dataDirectory) }
 
-    /// Throws unless the data directory is unused, so that ``discard()`` can't delete earlier data.
-    func checkDirectory() throws(StartError) {
-        guard (try? Files.list(parent))?.isEmpty ?? true, try owner(of: configuration, on: PosixDisk()) == nil
-        else {
-            throw .failure(
-                "the data directory \(configuration.dataDirectory) contains data; use an empty one")
+    /// Creates the data directory. `body` restores the namespaces. A restore that has failed or was killed
+    /// can be repeated.
+    func write(
+        root: inout LoadedBackup, _ progress: BackupProgressHandler, _ body: () throws -> Void
+    ) throws {
+        if !pending.isEmpty || (try? Files.list(parent))?.isEmpty == false { try begin() }
+        do {
+            try body()
+            try checkComplete()
+            // The root replica comes last, so that a node never starts from half a restore.
+            let settings: RestoreSettings = RestoreSettings(
+                configuration, cluster: memberList.cluster, localID: memberList.localID,
+                voters: memberList.members.map(\.id))
+            try root.seed(settings, maxLevel: configuration.maxFormatLevel, progress)
+        } catch {
+            if isLocked { try? Files.removeRecursively(parent) }
+            throw error
         }
+        if isLocked { try? Files.remove("\(parent)/\(Self.lockName)") }
+    }
+
+    /// Throws unless the data directory is unused, or has only the replicas of an unfinished restore.
+    static func checkUnused(_ configuration: NodeConfiguration) throws(StartError) {
+        let directory: String = configuration.dataDirectory
+        let replicas: [String] = (try? Files.list(ReplicaDirectory.parent(in: directory))) ?? []
+        let isInitializing: Bool = (try? Files.list(directory))?.contains("identity.tmp") ?? false
+        let hasLog: Bool = (try? Files.list("\(directory)/log"))?.contains { $0.hasSuffix(".log") } ?? false
+        guard replicas.isEmpty || replicas.contains(lockName), !hasLog || isInitializing,
+            try owner(of: configuration, on: PosixDisk()) == nil
+        else { throw .failure("the data directory \(directory) contains data; use an empty one") }
+    }
+
+    /// Locks the replicas' directory, and deletes what an unfinished restore has left in it.
+    private func begin() throws(StartError) {
+        try Self.checkUnused(configuration)
+        do throws(SystemError) {
+            try Files.createDirectory(parent)
+            let file: Descriptor = try Files.open("\(parent)/\(Self.lockName)", .createOrUpdate)
+            if try file.lock() {
+                try Files.syncDirectory(parent)
+                for name in try Files.list(parent) where name != Self.lockName {
+                    try Files.removeRecursively("\(parent)/\(name)")
+                }
+                lock = consume file
+                isLocked = true
+            }
+        } catch { throw .failure("can't prepare \(parent): \(error)") }
+        if !isLocked { throw .failure("another restore is writing to \(configuration.dataDirectory)") }
     }
 
     func needs(_ name: String) -> Bool { pending[name] != nil }
 
-    mutating func restore(
+    func isHosted(_ name: String) -> Bool { pending[name]?.replica(on: memberList.localID) != nil }
+
+    /// Accepts a namespace without its data, which only other nodes need.
+    func skip(_ name: String) { pending[name] = nil }
+
+    func restore(
         _ name: String, from backup: consuming LoadedBackup, _ progress: BackupProgressHandler
     ) throws(StartError) {
         guard let origin = origins[backup.header.cluster] else {
@@ -98,14 +156,11 @@ struct NamespaceRestore {
             configuration.forReplica(of: name, in: directory),
             cluster: Namespace.clusterID(of: namespace.group, in: memberList.cluster), localID: replica.id,
             voters: namespace.founders)
-        do throws(SystemError) { try Files.createDirectory(parent) } catch {
-            throw .failure("can't create \(parent): \(error)")
-        }
         try backup.seed(settings, maxLevel: .newest, progress)
     }
 
     /// Throws if a namespace got no data. Restoring it as empty would hide the loss.
-    func checkComplete() throws(StartError) {
+    private func checkComplete() throws(StartError) {
         guard let first = names.first else { return }
         throw .usage(
             "the backup lists namespaces whose data it does not contain "
@@ -113,7 +168,4 @@ struct NamespaceRestore {
                 + "--without-namespace \(Namespace.split(first).namespace)"
         )
     }
-
-    /// Removes what a failed restore has written, so that it can be repeated.
-    func discard() { try? Files.removeRecursively(parent) }
 }

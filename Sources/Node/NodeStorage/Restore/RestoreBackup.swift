@@ -1,10 +1,7 @@
 // Offline operations on a backup file: verification and restore.
-import API
 import BackupStorage
-import Consensus
-import DiskIO
-import NodeCore
-public import NodeSettings
+import Cryptography
+package import NodeSettings
 import Platform
 public import Primitives
 import Store
@@ -30,169 +27,140 @@ public struct BackupSummary: Sendable {
 /// Receives progress: the phase, the bytes processed, and the total if it is known.
 public typealias BackupProgressHandler = (_ work: String, _ bytes: Int, _ total: Int?) -> Void
 
+/// The options of `parley restore`. They must be the same on all nodes.
+package struct RestoreOptions {
+    /// Nil restores a file as it is, and a location to its latest state.
+    package var time: RestoreTime?
+    /// The directory with the incremental files that follow a single file.
+    package var changes: String?
+    /// Whether files that end before ``time`` mean that nothing was written after them.
+    package var assumesIdle: Bool = false
+    package var namespaces: NamespaceBackups = NamespaceBackups()
+    /// The files with the keys of encrypted backups.
+    package var identityFiles: [String] = []
+    /// The histories to use where a location has several.
+    package var histories: [HistoryID] = []
+
+    package init() {}
+}
+
+extension BackupSummary {
+    mutating func add(_ part: BackupSummary, named name: String) {
+        namespaces.append((name, part.keys))
+        warnings += part.warnings.map { "namespace \(name): \($0)" }
+    }
+}
+
 /// Reads a whole backup and verifies its checksums and counts.
-public func verifyBackup(
-    _ path: String, progress: BackupProgressHandler = { _, _, _ in }
+package func verifyBackup(
+    _ path: String, identityFiles: [String], progress: @escaping BackupProgressHandler
 ) throws(StartError) -> BackupSummary {
-    var reader = try BackupReader(path)
-    var root = try reader.first(progress)
-    root.warnOfLaterFiles(beside: path)
-    var summary = root.summary
-    summary.absentNamespaces = root.keyspace.namespaces().filter(\.isReady).map(\.name)
-    while let (name, backup) = try reader.next(progress) {
-        summary.namespaces.append((name, backup.summary.keys))
-        summary.absentNamespaces.removeAll { $0 == name }
+    try asStartError {
+        var reader: BackupReader = try openBackup(path, try readIdentities(from: identityFiles), progress)
+        var root: LoadedBackup = try reader.load()
+        try root.move(to: nil, from: path, changes: nil, completeUntil: nil)
+        var summary: BackupSummary = root.summary
+        summary.absentNamespaces = root.keyspace.namespaces().filter(\.isReady).map(\.name)
+        while let name = reader.nextPart?.name {
+            var part: LoadedBackup = try reader.load()
+            try part.move(to: nil, from: path, changes: directory(of: name, beside: path), completeUntil: nil)
+            summary.add(part.summary, named: name)
+            summary.absentNamespaces.removeAll { $0 == name }
+        }
+        return summary
     }
-    return summary
 }
 
-/// Creates the data directory of a member of a new cluster from a backup. If `time` (RFC 3339) is given, the
-/// keys are restored as of that time. `assumesIdle` accepts incremental files that end before it.
-public func restoreBackup(
-    _ path: String, into configuration: NodeConfiguration, at time: String? = nil,
-    changes: String? = nil, assumesIdle: Bool = false,
-    namespaces choices: NamespaceBackups = NamespaceBackups(),
-    progress: BackupProgressHandler = { _, _, _ in }
+/// Creates the data directory of a member of a new cluster from a backup file.
+package func restoreBackup(
+    _ path: String, into configuration: NodeConfiguration, _ options: RestoreOptions,
+    progress: @escaping BackupProgressHandler
 ) throws(StartError) -> BackupSummary {
-    let instant = time.flatMap { parseTimestamp(Array($0.utf8)) }
-    if let time, instant == nil {
-        throw .usage("--at \"\(time)\" is not a time such as 2026-11-22T10:00:00Z")
-    }
-    let memberList = try MemberList(configuration)
-    var reader = try BackupReader(path)
-    var backup = try reader.first(progress)
-    guard memberList.members.count == 1 || backup.header.cluster != memberList.cluster else {
-        throw .usage(
-            "the backup is from a cluster with the same name and members, so a node with old data "
-                + "would mistake the new cluster for the old one: choose another --cluster-name, here and "
-                + "for parley serve")
-    }
-    let point = instant.map { RestorePoint(time: $0, assumesIdle: assumesIdle) }
-    try backup.move(to: point, from: path, changes: changes, completeUntil: reader.archivedAt)
-    var namespaces = try NamespaceRestore(&backup, choices, configuration, memberList)
-    let hasNamespaces = !namespaces.names.isEmpty
-    if hasNamespaces { try namespaces.checkDirectory() }
-    var summary = backup.summary
-    func restore(_ name: String, _ part: consuming LoadedBackup, file: String, until: WallTime?)
-        throws(StartError)
-    {
-        part.isNamespace = true
-        do throws(StartError) {
-            try part.move(
-                to: point, from: file, changes: changes.map { "\($0)/ns-\(name)" }, completeUntil: until)
-        } catch { throw .failure("namespace \(name): \(error.message)") }
-        summary.namespaces.append((name, part.summary.keys))
-        summary.warnings += part.summary.warnings.map { "namespace \(name): \($0)" }
-        try namespaces.restore(name, from: part, progress)
-    }
-    do throws(StartError) {
-        for (name, file) in choices.files.sorted(by: { $0.key < $1.key }) where namespaces.needs(name) {
-            try restore(name, try loadBackup(file, progress), file: file, until: nil)
+    try asStartError {
+        let memberList: MemberList = try MemberList(configuration)
+        let identities: [AgeIdentity] = try readIdentities(from: options.identityFiles)
+        let point: RestorePoint? = options.time.map {
+            RestorePoint(time: $0, assumesIdle: options.assumesIdle, identities: identities)
         }
-        while let (name, part) = try reader.next(progress) {
-            if namespaces.needs(name) { try restore(name, part, file: path, until: reader.archivedAt) }
+        var reader: BackupReader = try openBackup(path, identities, progress)
+        var root: LoadedBackup = try reader.load()
+        try root.move(to: point, from: path, changes: options.changes, completeUntil: reader.archivedAt)
+        let namespaces: NamespaceRestore = try NamespaceRestore(
+            &root, options.namespaces, configuration, memberList)
+        var summary: BackupSummary = root.summary
+        try namespaces.write(root: &root, progress) {
+            try namespaces.restoreFiles(options, to: point, identities, into: &summary, progress)
+            while let name = reader.nextPart?.name {
+                var part: LoadedBackup = try reader.load()
+                guard namespaces.needs(name) else { continue }
+                let changes: String? = options.changes.map { "\($0)/ns-\(name)" }
+                try part.move(
+                    namespace: name, to: point, from: path,
+                    changes: changes ?? directory(of: name, beside: path), completeUntil: reader.archivedAt)
+                summary.add(part.summary, named: name)
+                try namespaces.restore(name, from: part, progress)
+            }
         }
-        try namespaces.checkComplete()
-        // The root replica comes last, so that a node never starts from half a restore.
-        let settings = RestoreSettings(
-            configuration, cluster: memberList.cluster, localID: memberList.localID,
-            voters: memberList.members.map(\.id))
-        try backup.seed(settings, maxLevel: configuration.maxFormatLevel, progress)
-    } catch {
-        if hasNamespaces { namespaces.discard() }
-        throw error
+        return summary
     }
-    return summary
 }
 
-/// The target of a point-in-time restore.
-struct RestorePoint {
-    let time: WallTime
-    let assumesIdle: Bool
+extension NamespaceRestore {
+    /// Restores the namespaces for which the operator has named files.
+    func restoreFiles(
+        _ options: RestoreOptions, to point: RestorePoint?, _ identities: [AgeIdentity],
+        into summary: inout BackupSummary, _ progress: BackupProgressHandler
+    ) throws {
+        for (name, file) in options.namespaces.files.sorted(by: { $0.key < $1.key }) where needs(name) {
+            var part: LoadedBackup = try loadBackup(file, identities: identities, progress)
+            let changes: String? = options.changes.map { "\($0)/ns-\(name)" }
+            try part.move(namespace: name, to: point, from: file, changes: changes, completeUntil: nil)
+            summary.add(part.summary, named: name)
+            try restore(name, from: part, progress)
+        }
+    }
 }
 
-struct LoadedBackup {
-    var keyspace: Keyspace
-    let header: CheckpointHeader
-    var summary: BackupSummary
-    /// Whether the state is restored as a namespace, not as a cluster's root group.
-    var isNamespace = false
-
-    /// The last log entry that the backup includes.
-    var position: LogPosition { LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm) }
-
-    /// Moves the state to `point`, if one is given. Up to `completeUntil`, no later changes exist.
-    mutating func move(
-        to point: RestorePoint?, from path: String, changes: String?, completeUntil: WallTime?
+extension LoadedBackup {
+    fileprivate mutating func move(
+        namespace name: String, to point: RestorePoint?, from path: String, changes: String?,
+        completeUntil: WallTime?
     ) throws(StartError) {
-        guard let point else { return warnOfLaterFiles(beside: path) }
-        let instant = point.time
-        guard instant > summary.time else { return try rewindKeys(to: instant) }
-        if let completeUntil, instant <= completeUntil { return }
-        do { try rollForward(to: instant, from: path, in: changes, assumesIdle: point.assumesIdle) } catch {
-            throw error as? StartError ?? .failure("\(error)")
+        isNamespace = true
+        do { try move(to: point, from: path, changes: changes, completeUntil: completeUntil) } catch {
+            throw .failure("namespace \(name): \((error as? StartError)?.message ?? "\(error)")")
         }
     }
+}
 
-    /// Adds a warning if the backup's directory has later files of the same history.
-    mutating func warnOfLaterFiles(beside path: String) {
-        let location: BackupLocation = BackupLocation(path)
-        guard let tag: UInt64 = keyspace.historyID?.rawValue ?? location.name?.tag else { return }
-        let names: [String] = (try? Files.list(location.directory)) ?? []
-        let later: [BackupFileName] = names.compactMap { BackupFileName($0) }.filter {
-            $0.tag == tag && $0.last > header.index.rawValue
-        }
-        guard let newest = later.max(by: { $0.last < $1.last }) else { return }
-        let remedy: String =
-            newest.isFull ? "restore that backup" : "restore with --at TIME, which replays incremental files"
-        summary.warnings.append(
-            "this backup leaves out the later changes in its directory, up to \(newest.text): to include "
-                + "them, \(remedy)")
-    }
+/// Returns the directory of a namespace's scheduled backups, if an archive lies in their location.
+func directory(of namespace: String, beside archive: String) -> String? {
+    let path: String = "\(BackupLocation(archive).directory)/ns-\(namespace)"
+    return (try? Files.list(path)) == nil ? nil : path
+}
 
-    /// Writes the state to a new data directory, as the start of a new history.
-    mutating func seed(
-        _ settings: RestoreSettings, maxLevel: FormatLevel, _ progress: BackupProgressHandler
-    ) throws(StartError) {
-        keyspace.beginNewHistory(maxLevel: maxLevel)
-        do throws(RestoreError) {
-            try seedDataDirectory(
-                settings, with: keyspace, at: position, members: Configuration(voters: settings.voters),
-                diskNumber: Entropy.seed(), salt: UInt32(truncatingIfNeeded: Entropy.seed()), on: PosixDisk()
-            ) { progress("written", $0, nil) }
-        } catch {
-            throw .failure(error.description)
-        }
+private func openBackup(
+    _ path: String, _ identities: [AgeIdentity], _ progress: @escaping BackupProgressHandler
+)
+    throws(BackupReadError) -> BackupReader
+{
+    let stream: BackupStream = try BackupStream(path: path, identities: identities)
+    stream.progress = { [size = stream.size] bytes in
+        progress("read", bytes, size)
+        return true
     }
-
-    private mutating func rewindKeys(to instant: WallTime) throws(StartError) {
-        // An empty store is a likely mistake only if it is the cluster's only one.
-        let isAlone = keyspace.lastGroupID == .first && !isNamespace
-        guard
-            !isAlone || keyspace.revision(notAfter: instant) != Revision(1)
-                || keyspace.revision == Revision(1)
-        else {
-            throw .failure(
-                "no key had been written by \(instant.rfc3339): the restored cluster would be empty")
-        }
-        guard keyspace.revertKeys(to: instant) else {
-            throw .failure(
-                "the revision history in the backup begins at "
-                    + "\((keyspace.oldestTime ?? summary.time).rfc3339): use an earlier backup")
-        }
-        summary.keys = keyspace.count
-        guard instant < summary.time else { return }
-        summary.warnings.append(
-            "only keys were rolled back; everything else, such as queues and the list of namespaces, is "
-                + "as of \(summary.time.rfc3339). To roll back all state, use an earlier backup")
-    }
+    return try BackupReader(stream)
 }
 
 /// Reads a file that holds one store's snapshot.
-func loadBackup(_ path: String, _ progress: BackupProgressHandler) throws(StartError) -> LoadedBackup {
-    var reader = try BackupReader(path)
-    guard reader.archivedAt == nil else {
-        throw .usage("\(path) is an archive of several namespaces: extract one with tar")
+func loadBackup(_ path: String, identities: [AgeIdentity] = [], _ progress: BackupProgressHandler) throws
+    -> LoadedBackup
+{
+    try withoutActuallyEscaping(progress) { progress in
+        var reader: BackupReader = try openBackup(path, identities, progress)
+        guard reader.archivedAt == nil else {
+            throw StartError.usage("\(path) is an archive of several namespaces: extract one with tar")
+        }
+        return try reader.load()
     }
-    return try reader.first(progress)
 }

@@ -29,6 +29,8 @@ package final class BackupCoordinator: LoopComponent {
     package let lag: BackupLagMonitor?
     /// Whether the first backup still waits for the replica to catch up, and for the history ID that tags it.
     private var awaitsHistory: Bool = true
+    /// When the root replica next writes the node's marker.
+    private var nextMarker: Instant = .zero
     private var wasRemoved: Bool = false
 
     init(
@@ -109,11 +111,31 @@ package final class BackupCoordinator: LoopComponent {
             node: configuration.name, writer: clock.writer, history: core.keyspace.historyID)
     }
 
+    /// Records how far this replica's files are complete. The root replica writes that down for all replicas.
+    private func advanceMarker(_ clock: BackupScheduler) {
+        guard clock.written != nil, let history = core.keyspace.historyID, let copied = incremental?.last
+        else { return }
+        let plan: ScheduledBackups = clock.plan
+        let until: WallTime? = copied >= core.keyspace.appliedIndex ? currentAsOf : nil
+        plan.claims.record(.init(history: history, index: copied, until: until ?? WallTime(milliseconds: 0)))
+        guard configuration.namespace == nil, !core.isRemoved, nextMarker <= now,
+            let marker = plan.claims.beginWrite(for: history)
+        else { return }
+        nextMarker = now + plan.incrementalInterval
+        let node: String = configuration.name
+        uploads.run {
+            // A failure only ends the spans earlier. The backups themselves report a failing destination.
+            try? marker.write(to: plan.open(), node: node, isFinal: false)
+            plan.claims.endWrite()
+        }
+    }
+
     /// Starts a backup when one is due. It includes everything applied by then.
     private func advanceFullBackup() {
         guard let next = schedule?.next, next <= now, var clock = schedule else { return }
         defer { schedule = clock }
         clock.next = now + .seconds(1)
+        advanceMarker(clock)
         let isOverdue = clock.stats(since: environment.startedAt, at: now).isOverdue
         if isOverdue, !clock.isOverdue, clock.failure == nil {
             report(

@@ -1,0 +1,37 @@
+import NodeSettings
+
+/// The reason why backups can't be read or restored.
+package struct BackupReadError: Error, Sendable, Equatable, CustomStringConvertible {
+    package enum Kind: Sendable {
+        case notFound
+        /// A file is truncated or corrupt, or is missing between others.
+        case damaged
+        /// A file is no backup or belongs to another store, or several clusters share the location.
+        case foreign
+        /// A file is encrypted, and no identity matches it.
+        case encrypted
+        case outsideSpan
+        /// The location can't be read at the moment, or denies access.
+        case unavailable
+        case cancelled
+    }
+
+    package let kind: Kind
+    package let message: String
+
+    package init(_ kind: Kind, _ message: String) {
+        self.kind = kind
+        self.message = message
+    }
+
+    package var description: String { message }
+
+    /// Whether another file may be readable in place of this one.
+    var affectsOneFile: Bool { kind != .unavailable && kind != .cancelled }
+
+    func about(_ store: String) -> BackupReadError { BackupReadError(kind, "namespace \(store): \(message)") }
+}
+
+func asStartError<Value>(_ body: () throws -> Value) throws(StartError) -> Value {
+    do { return try body() } catch { throw error as? StartError ?? .failure("\(error)") }
+}

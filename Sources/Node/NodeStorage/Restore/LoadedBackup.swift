@@ -1,0 +1,119 @@
+import BackupStorage
+import Consensus
+import Cryptography
+import DiskIO
+import NodeCore
+import NodeSettings
+import Platform
+import Primitives
+package import Store
+
+/// How a single backup file is moved to another time.
+struct RestorePoint {
+    let time: RestoreTime
+    var assumesIdle: Bool = false
+    var identities: [AgeIdentity] = []
+}
+
+/// One store's state, read from its backups.
+package struct LoadedBackup {
+    package var keyspace: Keyspace
+    /// The header of the full backup.
+    package let header: CheckpointHeader
+    package var summary: BackupSummary
+    /// Whether the state is restored as a namespace, not as a cluster's root group.
+    var isNamespace = false
+
+    /// The last log entry that the backup includes.
+    var position: LogPosition { LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm) }
+
+    mutating func updateSummary() {
+        summary.revision = keyspace.revision
+        summary.time = keyspace.lastTime
+        summary.keys = keyspace.count
+    }
+
+    /// Moves the state of the file at `path` to `point`, if one is given. The incremental files are in
+    /// `changes`, or else beside the file. Up to `completeUntil`, no later changes exist.
+    mutating func move(to point: RestorePoint?, from path: String, changes: String?, completeUntil: WallTime?)
+        throws
+    {
+        let location: BackupLocation = BackupLocation(path)
+        let directory: String = changes ?? location.directory
+        guard let point else { return warnOfLaterFiles(than: location.name, in: directory) }
+        let instant: WallTime = point.time.limit
+        guard instant > summary.time else { return try rewindKeys(to: instant) }
+        if let completeUntil, instant <= completeUntil { return }
+        var replay: IncrementalReplay = IncrementalReplay(
+            after: header, of: keyspace.historyID, named: location.name, in: directory, until: instant)
+        replay.assumesIdle = point.assumesIdle || point.time == .latest
+        replay.identities = point.identities
+        try replay.run(on: &keyspace)
+        updateSummary()
+        if replay.completeUntil < instant { warnOfEnd(at: replay.completeUntil) }
+    }
+
+    mutating func warnOfEnd(at time: WallTime) {
+        summary.warnings.append(
+            "the files end at \(max(time, keyspace.lastTime).rfc3339); any later writes are missing")
+    }
+
+    /// Adds a warning if `directory` has later files of the same history, or if they must be elsewhere.
+    private mutating func warnOfLaterFiles(than own: BackupFileName?, in directory: String) {
+        let tag: UInt64? = keyspace.historyID?.rawValue ?? own?.tag
+        guard tag != nil || own != nil else { return }
+        let names: [String] = (try? Files.list(directory)) ?? []
+        let files: [BackupFileName] = names.compactMap { BackupFileName($0) }
+        let later: [BackupFileName] = files.filter {
+            // A backup from before the history had an ID is followed by files with another tag.
+            let follows: Bool = keyspace.historyID == nil && own?.node == $0.node
+            return ($0.tag == tag || follows) && $0.last > header.index.rawValue
+        }
+        if let newest = later.max(by: { $0.last < $1.last }) {
+            summary.warnings.append(
+                "this backup leaves out the later changes in its directory, up to \(newest.text): to include "
+                    + "them, restore the directory, or add --at latest")
+        } else if own != nil, files.count == 1, !names.contains(where: BackupMarker.isMarker) {
+            summary.warnings.append(
+                "this scheduled backup leaves out any changes after \(summary.time.rfc3339): to include "
+                    + "them, restore the directory or bucket that it was written to")
+        }
+    }
+
+    /// Writes the state to a new data directory, as the start of a new history.
+    mutating func seed(
+        _ settings: RestoreSettings, maxLevel: FormatLevel, _ progress: BackupProgressHandler
+    ) throws(StartError) {
+        keyspace.beginNewHistory(maxLevel: maxLevel)
+        do throws(RestoreError) {
+            try seedDataDirectory(
+                settings, with: keyspace, at: position, members: Configuration(voters: settings.voters),
+                diskNumber: Entropy.seed(), salt: UInt32(truncatingIfNeeded: Entropy.seed()), on: PosixDisk()
+            ) { progress("written", $0, nil) }
+        } catch {
+            throw .failure(error.description)
+        }
+    }
+
+    private mutating func rewindKeys(to instant: WallTime) throws(StartError) {
+        // An empty store is a likely mistake only if it is the cluster's only one.
+        let isAlone = keyspace.lastGroupID == .first && !isNamespace
+        guard
+            !isAlone || keyspace.revision(notAfter: instant) != Revision(1)
+                || keyspace.revision == Revision(1)
+        else {
+            throw .failure(
+                "no key had been written by \(instant.rfc3339): the restored cluster would be empty")
+        }
+        guard keyspace.revertKeys(to: instant) else {
+            throw .failure(
+                "the revision history in the backup begins at "
+                    + "\((keyspace.oldestTime ?? summary.time).rfc3339): use an earlier backup")
+        }
+        summary.keys = keyspace.count
+        guard instant < summary.time else { return }
+        summary.warnings.append(
+            "only keys were rolled back; everything else, such as queues and the list of namespaces, is "
+                + "as of \(summary.time.rfc3339). To roll back all state, use an earlier backup")
+    }
+}

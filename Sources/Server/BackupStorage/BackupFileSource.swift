@@ -1,0 +1,52 @@
+import Glibc
+import Platform
+
+/// The contents of one directory of a backup location.
+package struct BackupListing {
+    /// The size of each file by its name; 0 if the store reports none.
+    package var files: [String: Int] = [:]
+    package var directories: Set<String> = []
+}
+
+/// Read access to a backup location. Paths are relative to it.
+package protocol BackupFileSource: AnyObject {
+    /// Lists a subdirectory, or the location itself if `directory` is empty. Returns nil if it is missing.
+    func listing(of directory: String) throws -> BackupListing?
+    /// Returns fewer than `count` bytes only at the end of the file, and nil if the file is missing.
+    func read(_ path: String, at offset: Int, count: Int) throws -> [UInt8]?
+}
+
+final class DirectorySource: BackupFileSource {
+    private let root: String
+
+    init(_ root: String) { self.root = root }
+
+    func listing(of directory: String) throws -> BackupListing? {
+        let path: String = "\(root)/\(directory)"
+        guard let names = try unlessMissing({ try Files.list(path) }) else { return nil }
+        var listing: BackupListing = BackupListing()
+        for name in names {
+            var status: stat = stat()
+            // Retention may have deleted the file meanwhile.
+            if stat("\(path)/\(name)", &status) != 0, errno == ENOENT { continue }
+            if status.st_mode & S_IFMT == S_IFDIR {
+                listing.directories.insert(name)
+            } else {
+                listing.files[name] = Int(status.st_size)
+            }
+        }
+        return listing
+    }
+
+    func read(_ path: String, at offset: Int, count: Int) throws -> [UInt8]? {
+        try unlessMissing {
+            let file: Descriptor = try Files.open("\(root)/\(path)", .read)
+            let remaining: Int = max(0, Int(try file.size()) - offset)
+            return try file.read(at: Int64(offset), count: min(count, remaining))
+        }
+    }
+
+    private func unlessMissing<Value>(_ body: () throws -> Value) throws -> Value? {
+        do { return try body() } catch let error as SystemError where error.code == ENOENT { return nil }
+    }
+}

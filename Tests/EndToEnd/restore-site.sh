@@ -1,0 +1,93 @@
+#!/usr/bin/env bash
+# The loss of a whole site, with TLS, users and backups in SeaweedFS: all nodes are killed under writes, and one command
+# per node restores every namespace. WEED names the program; without it, micromamba installs it.
+# shellcheck source=Tests/EndToEnd/lib.sh
+. "$(dirname "$0")/lib.sh"
+MAX_LOSS_MS=5000
+certs=$WORK/certs
+bucket=s3://backups/parley
+namespaces=(default carts orders)
+if [ -z "${WEED:-}" ]; then
+    micromamba create -qy -p "$WORK/tools" -c conda-forge seaweedfs
+    WEED=$WORK/tools/bin/weed
+fi
+
+url() { echo "https://127.0.0.1:$((PORT + $1 - 1))"; }
+parley() { "$PARLEY_BIN" "$@" --endpoints "$(endpoints)"; }
+milliseconds() { date +%s%3N; }
+up() { # up CLUSTER_NAME NODE...
+    local i
+    for i in "${@:2}"; do
+        start "$i" --tls-cert "$certs/n$i.crt" --tls-key "$certs/n$i.key" --tls-ca "$certs/ca.crt" --cluster-name "$1" \
+            --backup-to "$bucket" --backup-every 1m
+    done
+    wait_ready
+}
+restore() { "$PARLEY_BIN" restore "$bucket" --name "n$1" --data-dir "$WORK/n$1" --cluster "$(cluster)" --cluster-name "$2" "${@:3}"; }
+has_spans() { "$PARLEY_BIN" backup list "$bucket" --json 2>/dev/null | json_holds "[.items[] | select(.from)] | length == $1"; }
+s3() { get --aws-sigv4 aws:amz:us-east-1:s3 --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@" 2>/dev/null; }
+# Logs the time of each acknowledgement and its key, until the cluster is gone.
+writer() {
+    local n
+    for ((n = 0; n < 100000; n++)); do
+        get -m 5 -X PUT -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$(url $((n % 3 + 1)))/ns/$1/kv/w/$n" -d "$n" >/dev/null 2>&1 || continue
+        echo "w/$n $(milliseconds)" >>"$WORK/acknowledged-$1"
+    done
+}
+
+"$PARLEY_BIN" certs "$certs" --node n1=127.0.0.1 --node n2=127.0.0.1 --node n3=127.0.0.1 --node s3=127.0.0.1 >/dev/null
+unset "${!AWS_@}"
+export CURL_CA_BUNDLE=$certs/ca.crt PARLEY_CA=$certs/ca.crt AWS_CA_BUNDLE=$certs/ca.crt
+export AWS_ENDPOINT_URL=https://127.0.0.1:$((PORT + 16)) AWS_ACCESS_KEY_ID=parley AWS_SECRET_ACCESS_KEY=test-secret
+mkdir "$WORK/weed"
+jq -n '{identities: [{name: "parley", credentials: [{accessKey: env.AWS_ACCESS_KEY_ID, secretKey: env.AWS_SECRET_ACCESS_KEY}],
+    actions: ["Admin", "Read", "Write", "List"]}]}' >"$WORK/s3.json"
+"$WEED" server -dir "$WORK/weed" -ip 127.0.0.1 -ip.bind 127.0.0.1 -master.telemetry=false -master.volumeSizeLimitMB 256 -volume.max 30 \
+    -master.port $((PORT + 10)) -master.port.grpc $((PORT + 11)) -volume.port $((PORT + 12)) -volume.port.grpc $((PORT + 13)) \
+    -filer.port $((PORT + 14)) -filer.port.grpc $((PORT + 15)) -filer.localSocket "$WORK/filer.sock" \
+    -s3 -s3.ip.bind 127.0.0.1 -s3.port $((PORT + 16)) -s3.port.grpc $((PORT + 17)) -s3.port.iceberg 0 -s3.localSocket "$WORK/s3.sock" \
+    -s3.config "$WORK/s3.json" -s3.cert.file "$certs/s3.crt" -s3.key.file "$certs/s3.key" >"$WORK/weed.log" 2>&1 &
+PID[9]=$!
+check "SeaweedFS has a bucket" within 90 s3 -X PUT "$AWS_ENDPOINT_URL/backups"
+
+up first 1 2 3
+PARLEY_AUTH_TOKEN=$(parley auth bootstrap)
+export PARLEY_AUTH_TOKEN
+parley auth enable >/dev/null
+parley ns create carts --shards 4 >/dev/null
+parley ns create orders >/dev/null
+parley ns create idle >/dev/null
+# Enough data for a multipart upload and for several ranges in a download.
+head -c 900000 /dev/urandom >"$WORK/large"
+for n in $(seq 14); do parley put --ns idle "large/$n" --file "$WORK/large" >/dev/null; done
+check "every store gets a span" within 90 has_spans 7
+for name in "${namespaces[@]}"; do
+    writer "$name" &
+    PID[1${#PID[@]}]=$!
+done
+sleep "${WRITE_SECONDS:-70}"
+kill -KILL "${PID[1]}" "${PID[2]}" "${PID[3]}"
+lost_at=$(milliseconds)
+for i in "${!PID[@]}"; do [ "$i" = 9 ] || end KILL "$i"; done
+rm -r "$WORK"/n[123]
+
+began=$(milliseconds)
+check "one command restores n1" restore 1 second
+say "that took $(($(milliseconds) - began)) ms"
+check "and n2" restore 2 second >/dev/null
+up second 1 2
+check "the new cluster writes to the same location" within 90 has_spans 14
+check "a late node still chooses the old history" grep -q 'was ignored' <(restore 3 second 2>&1)
+up second 3
+
+for name in "${namespaces[@]}"; do
+    parley list --ns "$name" w/ --keys >"$WORK/restored-$name"
+    first_lost=$(awk 'NR == FNR { kept[$1]; next } !($1 in kept) { print $2; exit }' "$WORK/restored-$name" "$WORK/acknowledged-$name")
+    loss=$((lost_at - ${first_lost:-$lost_at}))
+    say "$name: $(wc -l <"$WORK/restored-$name") of $(wc -l <"$WORK/acknowledged-$name") writes restored; the oldest lost one was $loss ms old"
+    check "$name has writes" test -s "$WORK/restored-$name"
+    check "$name has lost at most $MAX_LOSS_MS ms of them" test "$loss" -le "$MAX_LOSS_MS"
+done
+check "the idle namespace is complete" cmp "$WORK/large" <(get -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$(url 3)/ns/idle/kv/large/14")
+same "authentication is still on" 401 "$(status "$(url 3)/ns/orders/kv/w/1")"
+check "all replicas agree" parley verify

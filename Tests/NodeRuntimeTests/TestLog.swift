@@ -1,0 +1,62 @@
+import Consensus
+import Primitives
+import Store
+import Testing
+
+@testable import BackupStorage
+@testable import NodeStorage
+@testable import ReplicaRuntime
+
+/// A log whose entry number `n` sets the key `n` to `label`, at second `n` after `start`.
+struct TestLog {
+    var label: String
+    var writer: UInt64?
+    var identity: HistoryID?
+    var term: UInt64 = 1
+    var start: Int64 = 0
+    var node = "n1"
+
+    func time(_ index: UInt64) -> WallTime {
+        WallTime(milliseconds: 1_800_000_000_000 + (start + Int64(index)) * 1_000)
+    }
+
+    func entry(_ index: UInt64) -> Entry {
+        let command = Command(
+            requestID: RequestID(high: 1, low: index), time: time(index),
+            operation: .put(
+                key: Array("\(index)".utf8), value: Array(label.utf8), guard: nil, returnPrevious: false))
+        return Entry(index: LogIndex(index), term: Term(term), kind: .command, payload: command.encode())
+    }
+
+    func state(_ last: UInt64) -> Keyspace {
+        var keyspace = Keyspace()
+        for entry in (1...last).map(entry) {
+            _ = keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
+        }
+        return keyspace
+    }
+
+    func name(_ content: BackupFileName.Content, at index: UInt64) -> BackupFileName {
+        BackupFileName(time: time(index), tag: identity?.rawValue ?? writer, content, node: node)
+    }
+
+    /// Without a writer, the file has the format of an earlier release.
+    func file(_ range: ClosedRange<UInt64>, base: UInt64 = 2) throws -> IncrementalFile {
+        let id = BaseID(try encodeBackup(state(base)).header)
+        let origin = writer.map {
+            IncrementalFile.Origin(
+                writer: $0, history: identity, base: id, previous: .init(entry(range.lowerBound - 1)))
+        }
+        return IncrementalFile(
+            header: .init(cluster: ClusterID(7), until: time(range.upperBound), origin: origin),
+            entries: range.map(entry))
+    }
+}
+
+func encodeBackup(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header: CheckpointHeader) {
+    var (writer, reader) = (CheckpointWriter(keyspace, cluster: ClusterID(7)), CheckpointReader())
+    var bytes: [UInt8] = []
+    while let chunk = writer.next() { bytes += chunk }
+    try reader.receive(bytes)
+    return (bytes, try #require(reader.header))
+}
