@@ -57,7 +57,7 @@ same "the list has deleted namespaces" "default:current carts:current carts:dele
 check "and is a table by default" grep -qE '^carts\.2 +[0-9a-f]{16} +deleted +20' <("$PARLEY_BIN" backup list "$backups")
 same "the latest state has the re-created namespace" "carts=5 idle=2" "$(keys "$backups")"
 same "the moment before the deletion has the old one" "carts=20 gone=3 idle=2" "$(keys "$backups" --at "$before")"
-check "the plan names the files" grep -qE '^idle +[0-9a-f]{16} .*\.n1\.parley' <(restore "$backups")
+check "the plan names the files" grep -qE '^idle +[0-9a-f]{16} .*\.n1\.parley' <<<"$(restore "$backups" || true)"
 refused "a time after the span" "outside the span: the backups end at" "$backups" --at 2200-01-01T00:00:00Z
 refused "a time before it" "outside the span: the backups begin at" "$backups" --at 2020-01-01T00:00:00Z
 refused "an unknown history" "is no history" "$backups" --history 1234
@@ -65,7 +65,7 @@ mkdir "$WORK/empty"
 refused "a directory without backups" "has no scheduled backups" "$WORK/empty"
 
 oldest=$(compgen -G "$backups/ns-carts.0/*.parley" | sort | sed -n 1p)
-check "a single file says what it leaves out" grep -q 'leaves out the later changes.*--at latest' <(restore "$oldest")
+check "a single file says what it leaves out" grep -q 'leaves out the later changes.*--at latest' <<<"$(restore "$oldest" || true)"
 same "and --at latest includes it" "$(restore "$backups" --at "$before" | sed -n 's/^namespace carts.0: //p')" \
     "$(restore "$oldest" --at latest | sed -nE 's/.*serve: ([0-9]+ keys?).*/\1/p')"
 
@@ -84,27 +84,23 @@ mkfifo "$WORK/pipe"
     --namespace "idle=$WORK/pipe" --name n1 --data-dir "$WORK/restored" >/dev/null 2>&1 &
 PID[8]=$!
 within 20 compgen -G "$WORK/restored/groups/*/identity" >/dev/null
-check "a second restore into the same directory is rejected" grep -q 'another restore' <(again "$backups")
+check "a second restore into the same directory is rejected" grep -q 'another restore' <<<"$(again "$backups" || true)"
 end KILL 8
-check "a killed restore can be repeated" grep -q 'is ready' <(again "$backups")
-check "a finished one is not overwritten" grep -q 'contains data' <(again "$backups")
+check "a killed restore can be repeated" grep -q 'is ready' <<<"$(again "$backups" || true)"
+check "a finished one is not overwritten" grep -q 'contains data' <<<"$(again "$backups" || true)"
 
-if command -v age >/dev/null; then
-    age-keygen -o "$WORK/key" 2>/dev/null
-    age-keygen -o "$WORK/wrong" 2>/dev/null
-    recipient=$(age-keygen -y "$WORK/key")
-    copy
-    while IFS= read -r file; do age -r "$recipient" -o "$WORK/copy/$file" "$backups/$file"; done < <(cd "$backups" && find . -type f)
-    age -r "$recipient" -o "$WORK/archive.age" "$WORK/list"
-    same "encrypted files are restored" "carts=20 gone=3 idle=2" "$(keys "$WORK/copy" --at "$before" --identity "$WORK/key")"
-    refused "but not without a key" "is encrypted.*--identity" "$WORK/copy"
-    refused "nor with a wrong one" "no given identity matches" "$WORK/copy" --identity "$WORK/wrong"
-    check "they are listed" grep -q '^gone .* deleted' <("$PARLEY_BIN" backup list "$WORK/copy" --identity "$WORK/key")
-    same "an encrypted archive is restored" "carts=5 idle=2" "$(keys - --identity "$WORK/key" <"$WORK/archive.age")"
-    check "and verified" grep -q '^valid: 4 keys' <("$PARLEY_BIN" backup verify "$WORK/archive.age" --identity "$WORK/key")
-else
-    skip "encrypted files need the program age"
-fi
+age-keygen -o "$WORK/key" 2>/dev/null
+age-keygen -o "$WORK/wrong" 2>/dev/null
+recipient=$(age-keygen -y "$WORK/key")
+copy
+while IFS= read -r file; do age -r "$recipient" -o "$WORK/copy/$file" "$backups/$file"; done < <(cd "$backups" && find . -type f)
+age -r "$recipient" -o "$WORK/archive.age" "$WORK/list"
+same "encrypted files are restored" "carts=20 gone=3 idle=2" "$(keys "$WORK/copy" --at "$before" --identity "$WORK/key")"
+refused "but not without a key" "is encrypted.*--identity" "$WORK/copy"
+refused "nor with a wrong one" "no given identity matches" "$WORK/copy" --identity "$WORK/wrong"
+check "they are listed" grep -q '^gone .* deleted' <("$PARLEY_BIN" backup list "$WORK/copy" --identity "$WORK/key")
+same "an encrypted archive is restored" "carts=5 idle=2" "$(keys - --identity "$WORK/key" <"$WORK/archive.age")"
+check "and verified" grep -q '^valid: 4 keys' <("$PARLEY_BIN" backup verify "$WORK/archive.age" --identity "$WORK/key")
 
 unset "${!AWS_@}"
 export AWS_ENDPOINT_URL=http://127.0.0.1:$((PORT + 50)) AWS_ACCESS_KEY_ID=KEY AWS_SECRET_ACCESS_KEY=secret

@@ -74,14 +74,14 @@ rm -r "$WORK"/n[123]
 began=$(milliseconds)
 check "one command restores n1" restore 1 second
 say "that took $(($(milliseconds) - began)) ms"
-check "and n2" restore 2 second >/dev/null
+check "and n2" restore 2 second
 up second 1 2
 check "the new cluster writes to the same location" within 90 has_spans 14
-check "a late node still chooses the old history" grep -q 'was ignored' <(restore 3 second 2>&1)
+check "a late node still chooses the old history" grep -q 'was ignored' <<<"$(restore 3 second 2>&1)"
 up second 3
 
 for name in "${namespaces[@]}"; do
-    parley list --ns "$name" w/ --keys >"$WORK/restored-$name"
+    parley list --ns "$name" --prefix w/ --keys >"$WORK/restored-$name"
     first_lost=$(awk 'NR == FNR { kept[$1]; next } !($1 in kept) { print $2; exit }' "$WORK/restored-$name" "$WORK/acknowledged-$name")
     loss=$((lost_at - ${first_lost:-$lost_at}))
     say "$name: $(wc -l <"$WORK/restored-$name") of $(wc -l <"$WORK/acknowledged-$name") writes restored; the oldest lost one was $loss ms old"

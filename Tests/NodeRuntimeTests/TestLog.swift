@@ -15,6 +15,7 @@ struct TestLog {
     var term: UInt64 = 1
     var start: Int64 = 0
     var node = "n1"
+    var cluster: ClusterID = ClusterID(7)
 
     func time(_ index: UInt64) -> WallTime {
         WallTime(milliseconds: 1_800_000_000_000 + (start + Int64(index)) * 1_000)
@@ -48,13 +49,15 @@ struct TestLog {
                 writer: $0, history: identity, base: id, previous: .init(entry(range.lowerBound - 1)))
         }
         return IncrementalFile(
-            header: .init(cluster: ClusterID(7), until: time(range.upperBound), origin: origin),
+            header: .init(cluster: cluster, until: time(range.upperBound), origin: origin),
             entries: range.map(entry))
     }
 }
 
-func encodeBackup(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header: CheckpointHeader) {
-    var (writer, reader) = (CheckpointWriter(keyspace, cluster: ClusterID(7)), CheckpointReader())
+func encodeBackup(_ keyspace: Keyspace, cluster: ClusterID = ClusterID(7)) throws -> (
+    bytes: [UInt8], header: CheckpointHeader
+) {
+    var (writer, reader) = (CheckpointWriter(keyspace, cluster: cluster), CheckpointReader())
     var bytes: [UInt8] = []
     while let chunk = writer.next() { bytes += chunk }
     try reader.receive(bytes)

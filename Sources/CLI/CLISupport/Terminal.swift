@@ -8,7 +8,7 @@ package enum Terminal {
     /// Whether the program keeps running after its standard output is closed. Set for checks that report
     /// their result through the exit code.
     // Safe without a lock: the variable is set before any other thread starts.
-    nonisolated(unsafe) static var continuesOnBrokenPipe = false
+    nonisolated(unsafe) package static var continuesOnBrokenPipe = false
 
     /// Writes all of the text, as ``write(_:to:)-([UInt8],_)`` does.
     package static func write(_ text: String, to descriptor: Int32) {

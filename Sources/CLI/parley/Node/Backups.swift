@@ -143,6 +143,8 @@ struct Restore: ParsableCommand {
     }
 
     func run() throws {
+        // A reader that takes only the plan must not end the restore with exit code 0.
+        Terminal.continuesOnBrokenPipe = true
         let isLocation: Bool = BackupRepository.isLocation(file)
         let options: RestoreOptions = try options(isLocation: isLocation)
         let configuration: NodeConfiguration = try identity.configuration(.process)

@@ -43,7 +43,7 @@ struct RestorableSpan {
             endFailure =
                 unreadable
                 ?? BackupReadError(
-                    .notFound, "the history \(history.id) has no full backup, only later files")
+                    .notFound, "the history \(history.id) has no full backup: choose another with --history")
             return
         }
         let next: UInt64 = last.indexes.upperBound + 1
