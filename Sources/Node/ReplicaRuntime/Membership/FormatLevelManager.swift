@@ -1,10 +1,13 @@
 import Consensus
 import DiskIO
 import NodeCore
+import NodeServices
 import NodeSettings
 package import Primitives
 import Store
+import Synchronization
 import WAL
+import Workers
 
 /// The highest format level that each member supports, as far as this node knows.
 package struct MemberLevels {
@@ -62,15 +65,27 @@ package struct MemberLevels {
 /// raises the cluster's level once all members support a higher one. A member that reports no level counts as
 /// level 1.
 package final class FormatLevelManager: LoopComponent {
+    /// The result of a worker's write of the format level; nil while it runs.
+    private final class PendingWrite: Sendable {
+        let result: Mutex<Result<FormatLevel, DataDirectoryError>?> = Mutex(nil)
+    }
+
+    private static let retryInterval: Instant.TimeAmount = .seconds(1)
+    private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
+
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let submitter: CommandSubmitter
+    private let pool: WorkerPool
     /// The format levels that the members support.
     package private(set) var levels: MemberLevels
     /// The format level recorded in the data directory.
     @exclusivity(unchecked) package private(set) var persistedLevel: FormatLevel
     /// The earliest time to check again whether the cluster's format level can be raised.
     private var nextAttempt = Instant.zero
+    private var pendingWrite: PendingWrite?
+    /// The earliest time to start a write, or to check for its result.
+    private var nextWriteCheck: Instant = .zero
     /// Whether a peer may run a release without peer authentication (format level 1). A node that started
     /// empty is at level 1 whatever its peers run, so it sets this only after seeing such a peer.
     @exclusivity(unchecked) package private(set) var mayHaveUnprovenPeers: Bool
@@ -81,6 +96,7 @@ package final class FormatLevelManager: LoopComponent {
         environment = services.environment
         core = services.core
         submitter = services.submitter
+        pool = services.shared.workers.maintenance
         self.persistedLevel = persistedLevel
         levels = MemberLevels(
             own: environment.configuration.maxFormatLevel, peers: environment.memberList.peers.count)
@@ -120,29 +136,48 @@ package final class FormatLevelManager: LoopComponent {
     /// When to try next to write the cluster's format level to disk, or to raise it.
     private var deadline: Instant {
         let agreed: FormatLevel = core.keyspace.agreedLevel
-        return agreed > persistedLevel || agreed < .newest && nextLevel != nil ? nextAttempt : .never
+        return min(
+            agreed > persistedLevel ? nextWriteCheck : .never,
+            agreed < .newest && nextLevel != nil ? nextAttempt : .never)
     }
 
     /// Writes the cluster's format level to disk and, on the leader, proposes the highest level that all
     /// members support.
     private func advance() {
-        // Retry in a second if this fails.
-        nextAttempt = now + .seconds(1)
-        if core.keyspace.agreedLevel > persistedLevel {
-            persist(core.keyspace.agreedLevel)
+        if core.keyspace.agreedLevel > persistedLevel, nextWriteCheck <= now {
+            nextWriteCheck = now + Self.pollInterval
+            if let pendingWrite { finish(pendingWrite) } else { persist(core.keyspace.agreedLevel) }
         }
-        if let nextLevel = nextLevel { submitter.submitInternal(.agree(nextLevel)) }
+        if let nextLevel = nextLevel, nextAttempt <= now {
+            nextAttempt = now + Self.retryInterval
+            submitter.submitInternal(.agree(nextLevel))
+        }
     }
 
     /// Records the format level in the data directory. Earlier releases, which could misread the directory,
-    /// then refuse to open it.
+    /// then refuse to open it. A worker does that, because a slow sync would hold up the heartbeats.
     private func persist(_ level: FormatLevel) {
-        assert(level > persistedLevel, "the level of a data directory only rises")
-        do throws(DataDirectoryError) {
-            try DataDirectory.raiseLevel(to: level, in: configuration.dataDirectory, on: PosixDisk())
+        let write: PendingWrite = PendingWrite()
+        let directory: String = configuration.dataDirectory
+        pendingWrite = write
+        pool.run {
+            let result: Result<FormatLevel, DataDirectoryError> = Result { () throws(DataDirectoryError) in
+                try DataDirectory.raiseLevel(to: level, in: directory, on: PosixDisk())
+                return level
+            }
+            write.result.withLock { $0 = result }
+        }
+    }
+
+    private func finish(_ write: PendingWrite) {
+        guard let result = write.result.withLock({ $0 }) else { return }
+        pendingWrite = nil
+        switch result {
+        case .success(let level):
             persistedLevel = level
             report(.level(level))
-        } catch {
+        case .failure(let error):
+            nextWriteCheck = now + Self.retryInterval
             report(.warning("can't persist the agreed format level: \(error)"))
         }
     }
