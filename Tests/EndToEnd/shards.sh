@@ -93,7 +93,7 @@ same "and so do sorting and old revisions" "200 200" "$(status "$U/kv?prefix=d1/
 spanning=$(jq -nc '{then: [range(10) | {put: {key: "t\(.)", value: "1"}}]}')
 same "a transaction across shards is refused" cross_shard "$(code "$S/txn" --json "$spanning")"
 same "and changes nothing" 1 "$(call "$S/kv?prefix=t&count" | jq .count)"
-for path in 'kv?rev=2' 'kv?sort=value' 'kv?at=2026-01-01T00:00:00Z' 'kv?after=1&wait=1s' 'diff?from=1' 'watch?from=5' leader tasks; do
+for path in 'kv?rev=2' 'kv?sort=value' 'kv?after=1&wait=1s' 'diff?from=1' 'watch?from=5' leader tasks; do
     same "so is $path" cross_shard "$(code "$S/$path")"
 done
 same "and an explicit lease" cross_shard "$(code -X POST "$S/leases?ttl=10s")"

@@ -1,15 +1,15 @@
 package import ArgumentParser
 import Bench
 
-/// The client commands, in the groups of `parley --help`.
+/// The commands on keys.
+package let keyCommands: [any ParsableCommand.Type] = [
+    Put.self, Get.self, Delete.self, List.self, CountSubcommand.self, IncrementSubcommand.self,
+    HistorySubcommand.self, CompactSubcommand.self, Diff.self, TransactionCommand.self, Watch.self,
+    Import.self, Export.self,
+]
+
+/// The other client commands, in the groups of `parley --help`.
 package let clientCommands: [CommandGroup] = [
-    CommandGroup(
-        name: "Keys and values",
-        subcommands: [
-            Put.self, Get.self, Delete.self, List.self, CountSubcommand.self, IncrementSubcommand.self,
-            HistorySubcommand.self, CompactSubcommand.self, Diff.self, TransactionCommand.self,
-            Watch.self, Import.self, Export.self,
-        ]),
     CommandGroup(
         name: "Coordination",
         subcommands: [

@@ -40,7 +40,8 @@ struct Parley: ParsableCommand {
                 name: "Nodes",
                 subcommands: [
                     Serve.self, Dev.self, Certs.self, Backup.self, Restore.self, RecoverCommand.self,
-                ])
+                ]),
+            CommandGroup(name: "Keys and values", subcommands: keyCommands + [Revert.self]),
         ]
             + clientCommands)
 }

@@ -12,7 +12,7 @@ chmod +x "$WORK/parley"
 PARLEY_BIN=$WORK/parley
 start_all
 for i in $NODES; do
-    check "n$i records the level" within 60 grep -q "now uses data format level" "$WORK/n$i.log"
+    check "n$i records the level" within 60 grep -qs "now uses data format level" "$WORK/n$i.log"
     check "with a delayed sync" grep -q DELAYED "$WORK/n$i.trace"
 done
 wait_ready

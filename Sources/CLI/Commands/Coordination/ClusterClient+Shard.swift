@@ -10,8 +10,13 @@ extension ClusterClient<CurlTransport> {
         let request = ParleyRequest("GET", path)
         let response = try withClientErrors { () throws(ClientError) in try client.perform(request) }
         guard let shard = response.header("parley-shard") else { return client }
-        return ClusterClient(
-            endpoints: endpoints.map { $0.with(namespace: shard) }, timeout: timeout,
+        return with(namespace: shard)
+    }
+
+    /// Returns a client for another namespace or shard on the same nodes.
+    func with(namespace: String?) -> Self {
+        ClusterClient(
+            endpoints: endpoints.map { $0.with(namespace: namespace) }, timeout: timeout,
             transport: CurlTransport())
     }
 }

@@ -13,6 +13,7 @@ struct Export: ParsableCommand, AcceptsRawBytes {
         discussion: """
               parley export backup.ndjson
               parley export --prefix config/ | gzip >config.ndjson.gz
+              parley export --at 2026-11-22T10:00:00Z earlier.ndjson
               parley export --to-etcd http://10.0.0.9:2379 --follow
 
             Writes one line of JSON for each key, all from the same revision. Keys with a lease include \
@@ -24,6 +25,11 @@ struct Export: ParsableCommand, AcceptsRawBytes {
 
     @Argument(help: "The output file; - or omitted for standard output.") var file = "-"
     @Option(help: ArgumentHelp("Only keys with this prefix.", valueName: "text")) var prefix = ""
+    @Option(
+        help: ArgumentHelp(
+            "Export the keys as they were at this time or revision. Shards have no common revision.",
+            valueName: "time|revision"))
+    var at: String?
     @Option(help: ArgumentHelp("The client URLs of the etcd cluster to fill.", valueName: "url,…"))
     var toEtcd: String?
     @OptionGroup(title: "Migration") var migration: MigrationOptions
@@ -31,14 +37,15 @@ struct Export: ParsableCommand, AcceptsRawBytes {
 
     func validate() throws {
         guard toEtcd != nil else { return try migration.requireUnused(without: "--to-etcd") }
-        guard file == "-", prefix.isEmpty else {
-            throw ValidationError("--to-etcd takes no file and no --prefix")
+        guard file == "-", prefix.isEmpty, at == nil else {
+            throw ValidationError("--to-etcd takes no file, no --prefix and no --at")
         }
     }
 
     func run() throws {
         if let toEtcd { return try migration.run(.toEtcd, toEtcd, connection) }
-        var export = ExportRun(client: try connection.client(), prefix: prefix.rawBytes)
+        var export = ExportRun(
+            client: try connection.client(), prefix: prefix, at: at.map { HistoryOption("--at", $0) })
         if OutputFile.isStandardOutput(file) {
             FilePermissions.closeToOthers(descriptor: STDOUT_FILENO)
             return try export.run { Terminal.write($0) }
@@ -62,45 +69,44 @@ struct Export: ParsableCommand, AcceptsRawBytes {
 
 /// Reads all keys page by page, through any available node.
 private struct ExportRun {
-    /// The approximate size of each page.
-    private static let pageBytes = 4 << 20
-
-    var client: ClusterClient<CurlTransport>
-    let prefix: [UInt8]
+    private var client: ClusterClient<CurlTransport>
+    private let prefix: String
+    private let at: HistoryOption?
     private(set) var count = 0
-    private(set) var revision: Revision?
+    private(set) var revision: UInt64?
     private var progress = ProgressReporter()
 
-    init(client: ClusterClient<CurlTransport>, prefix: [UInt8]) {
+    init(client: ClusterClient<CurlTransport>, prefix: String, at: HistoryOption?) {
         self.client = client
         self.prefix = prefix
+        self.at = at
+    }
+
+    private var atQuery: [(name: String, value: String?)] {
+        at.map { [($0.isRevision ? "rev" : "at", $0.text)] } ?? []
     }
 
     mutating func run(_ write: ([UInt8]) throws(CommandFailure) -> Void) throws(CommandFailure) {
-        var (cursor, limit): (String?, Int) = (nil, 100)
+        var pages: KeyPages = KeyPages("/kv", query: [("prefix", prefix)], start: atQuery, point: at)
         var total: Int?
         defer { progress.finish() }
-        repeat {
-            let page = try withClientErrors { () throws(ClientError) in
-                try client.list(prefix: prefix, limit: limit, cursor: cursor)
-            }
+        while let page = try pages.next(from: &client) {
             revision = page.revision ?? revision
             var lines: [UInt8] = []
-            for row in page.rows { lines += row.serialized() + [10] }
-            count += page.rows.count
+            for row in page.items { lines += row.serialized() + [10] }
+            count += page.items.count
             try write(lines)
             // Counting all keys costs an extra request, so do it only when the progress line needs the total.
             if total == nil, progress.isDue { total = countAll() }
             progress.show("exported", count, of: total, "keys")
-            cursor = page.items.isEmpty ? nil : page.next
-            limit = min(10_000, max(1, Self.pageBytes / max(1, page.body.count / max(1, page.rows.count))))
-        } while cursor != nil
+        }
     }
 
     /// Returns the number of keys, from a stale read; 0 if the request fails.
     private mutating func countAll() -> Int {
-        let query = "?prefix=\(percentEncoded(prefix))&count&consistency=stale"
-        let response = try? client.sendChecked(ParleyRequest("GET", "/kv" + query)).json()
+        let query: [(name: String, value: String?)] =
+            [("prefix", prefix), ("count", nil), ("consistency", "stale")] + atQuery
+        let response = try? client.sendChecked(ParleyRequest("GET", "/kv", query: query)).json()
         return Int(response?.number("count") ?? 0)
     }
 }

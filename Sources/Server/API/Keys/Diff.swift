@@ -15,6 +15,8 @@ public struct DiffQuery: Sendable {
     /// Lists only keys after this one.
     let after: [UInt8]?
     let withValues: Bool
+    /// Whether versions include their content type and Consul flags.
+    let withMetadata: Bool
     let link: PageLink
 
     /// Returns a hash of the diff's query. Page cursors include it, so that a cursor cannot be used with a
@@ -56,7 +58,8 @@ extension HTTPAPI {
         }
         let query = DiffQuery(
             range: range, from: from, to: to, limit: try limit(parameters) ?? settings.limits.pageCount,
-            after: after, withValues: withValues, link: PageLink(request.http))
+            after: after, withValues: withValues, withMetadata: try parameters.flag(.meta),
+            link: PageLink(request.http))
         return .read(
             ReadPlan(
                 target: .difference(query), freshness: try freshness(parameters), wait: nil,
@@ -111,7 +114,7 @@ extension HTTPAPI {
             json.field("count", items.count)
             json.name("items")
             json.beginArray()
-            for item in items { write(item, withValues: query.withValues, to: &json) }
+            for item in items { write(item, of: query, to: &json) }
             json.endArray()
             if let next { json.field("next", next) }
             json.endObject()
@@ -120,27 +123,31 @@ extension HTTPAPI {
         return response
     }
 
-    private func write(_ item: Difference, withValues: Bool, to json: inout JSONWriter) {
+    private func write(_ item: Difference, of query: DiffQuery, to json: inout JSONWriter) {
         json.beginObject()
         json.field("type", item.kind.rawValue)
         json.bytesField("key", item.key)
         json.field("revision", item.revision.rawValue)
         if let time = item.time { json.field("time", time.rfc3339) }
-        if let new = item.new { writeVersion(new, withValue: withValues, to: &json) }
+        if let new = item.new { writeVersion(new, of: query, to: &json) }
         if let old = item.old {
             json.name("old")
             json.beginObject()
             json.field("revision", old.modRevision.rawValue)
-            writeVersion(old, withValue: withValues, to: &json)
+            writeVersion(old, of: query, to: &json)
             json.endObject()
         }
         json.endObject()
     }
 
-    private func writeVersion(_ row: Row, withValue: Bool, to json: inout JSONWriter) {
+    private func writeVersion(_ row: Row, of query: DiffQuery, to json: inout JSONWriter) {
         json.field("create_revision", row.createRevision.rawValue)
         json.field("version", row.version)
         if let lease = row.lease { json.field("lease", lease) }
-        if withValue { json.bytesField("value", row.value) }
+        if query.withValues { json.bytesField("value", row.value) }
+        guard query.withMetadata else { return }
+        if let type = row.type { json.field("content_type", type) }
+        let flags: UInt64 = row.attributes.flags
+        if flags != 0 { json.field("flags", flags) }
     }
 }

@@ -49,7 +49,7 @@ extension RouteEntry {
             .queueFull),
         route(
             .compareKeys, .get, "/diff", .read(.kv, .some),
-            Parameter.range + Parameter.freshness + [.from, .to, .keys, .limit, .cursor, .explain]
+            Parameter.range + Parameter.freshness + [.from, .to, .keys, .meta, .limit, .cursor, .explain]
         )
         .errors(.badKey, .compacted),
         route(.compaction, .get, "/compaction", .read(.cluster), Parameter.freshness),

@@ -130,8 +130,12 @@ final class ListMerger: ShardMerger {
     private func request(_ index: Int) -> MergeStep {
         awaited += 1
         let bytes = min(256 << 10, context.api.settings.limits.pageBytes / 4 / shards.count)
-        let request = context.request
-            .replacingParameters([("limit", "\(shards[index].pageSize)"), ("cursor", shards[index].token)])
+        var parameters: [(name: String, value: String?)] = [
+            ("limit", "\(shards[index].pageSize)"), ("cursor", shards[index].token),
+        ]
+        // A token has the revision that the time selected for the shard's first page.
+        if shards[index].token != nil { parameters.append(("at", nil)) }
+        let request = context.request.replacingParameters(parameters)
             .replacingFields([(Self.pageBytesHeader, "\(bytes)")])
         return .request(request, shard: index)
     }

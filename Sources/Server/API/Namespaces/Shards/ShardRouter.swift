@@ -51,7 +51,9 @@ package struct ShardRouter {
         // An EventSource reconnects to its original URL, with a `Last-Event-ID` that supersedes `from`.
         let isSuperseded = !hasPosition && query["from"]?.value.first == UInt8(ascii: "p")
         let request = isSuperseded ? request.replacingParameters([("from", nil)]) : request
-        var plain = request.replacingParameters([("cursor", nil)])
+        // A diff is never merged, and its token replaces the required `from`.
+        let isDiff: Bool = request.path.elementsEqual("/diff".utf8)
+        var plain = isDiff ? request : request.replacingParameters([("cursor", nil)])
         if hasPosition {
             plain = plain.replacingParameters([("from", nil)]).replacingFields([("last-event-id", nil)])
         }
@@ -186,9 +188,7 @@ package struct ShardRouter {
         default: return needsShard(request, entry.pattern)
         }
         if let addressed { return .shard(addressed, request) }
-        if let name = [Parameter.rev, .at, .since, .after, .minRevision].first(where: {
-            parameters[$0] != nil
-        }) {
+        if let name = [Parameter.rev, .since, .after, .minRevision].first(where: { parameters[$0] != nil }) {
             return needsShard(request, "\(name.rawValue) on this range")
         }
         let context = context(request, read.traits)
@@ -199,6 +199,10 @@ package struct ShardRouter {
         if let cursor, position == nil {
             return .rejected(
                 parameters.invalid(.cursor, cursor, "must be the 'next' value from the same list"))
+        }
+        if cursor != nil, parameters[.at] != nil {
+            return .rejected(
+                Problem(.badRequest, "at cannot be combined with cursor, which includes the time"))
         }
         return .merged(ListMerger(query, after: position, context))
     }

@@ -1,0 +1,69 @@
+package import ArgumentParser
+package import CLISupport
+import ParleyClient
+
+/// The options and steps of `parley revert`, except for reading a backup, which needs a node's code.
+package struct RevertOptions: ParsableArguments {
+    /// Returns a backup's keys with the prefix, given the name of the namespace or shard, and whether the
+    /// prefix spans several of the running cluster's shards.
+    package typealias BackupReader = (_ namespace: String, _ spansShards: Bool) throws(CommandFailure) -> [(
+        key: [UInt8], version: KeyVersion
+    )]
+
+    @Option(help: ArgumentHelp("Revert the keys with this prefix.", valueName: "text"))
+    package var prefix: String?
+    @Flag(help: "Revert all keys of the namespace.") var all: Bool = false
+    @Option(
+        help: ArgumentHelp(
+            "The state to return to, such as 2026-11-22T10:00:00Z or 42. (default with --from: latest)",
+            valueName: "time|revision"))
+    package var to: String?
+    @Flag(help: "Only list the changes.") var dryRun: Bool = false
+    @Flag(help: "Apply the changes without asking.") var yes: Bool = false
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    package init() {}
+
+    package func validate() throws {
+        guard (prefix != nil) != all else { throw ValidationError("specify either --prefix or --all") }
+        // An unset shell variable must not revert every key.
+        if prefix == "" { throw ValidationError("--prefix is empty; use --all to revert every key") }
+    }
+
+    /// Reverts from the backup if there is one, and otherwise from the history.
+    package func run(backup: BackupReader?) throws(CommandFailure) {
+        guard to != nil || backup != nil else { throw .usage("specify --to, or a backup with --from") }
+        let client: ClusterClient<CurlTransport> = try connection.client()
+        let plan: RevertPlan = try plan(client, backup)
+        let batches: [RevertBatch] = RevertBatch.batches(of: plan.changes)
+        let report: RevertReport = RevertReport(isJSON: connection.json, isDryRun: dryRun)
+        try report.print(plan)
+        report.warn(plan.lostFlagsCount, lose: "Consul flags")
+        report.warn(batches.reduce(0) { $0 + $1.lostTypeCount }, lose: "content type")
+        guard !dryRun, !batches.isEmpty else { return }
+        if !yes { try confirm("Revert \(formatCount(plan.writeCount, "key"))?") }
+        let outcome: RevertWriter.Outcome = RevertWriter(batches, client: client).run()
+        try report.print(outcome)
+        if let failure = outcome.failure {
+            throw CommandFailure(
+                failure.code, "the revert is incomplete, and can be repeated: \(failure.message)")
+        }
+        guard outcome.conflicts.isEmpty else {
+            throw CommandFailure(
+                .preconditionFailed,
+                "kept the concurrent changes of \(formatCount(outcome.conflicts.count, "key")); repeating the "
+                    + "command would revert them too")
+        }
+    }
+
+    private func plan(
+        _ client: ClusterClient<CurlTransport>, _ backup: BackupReader?
+    ) throws(CommandFailure) -> RevertPlan {
+        let planner: RevertPlanner = try RevertPlanner(client: client, prefix: prefix ?? "")
+        let point: HistoryOption = HistoryOption("--to", to ?? "", ifCompacted: "use a backup with --from")
+        if point.isRevision, planner.spansShards { throw point.spansShards }
+        guard let backup else { return try planner.plan(to: point) }
+        return try planner.plan(
+            to: try backup(client.endpoints[0].namespace ?? "default", planner.spansShards))
+    }
+}
