@@ -91,7 +91,8 @@ check "a digest, an existing account and zones by machine are valid" \
 same "and apply" "parley@$digest own spec.nodeName" "$(pod '.containers[0].image, .serviceAccountName,
     (.containers[0].env[] | select(.name == "PARLEY_ZONE").valueFrom.fieldRef.fieldPath)' | xargs)"
 check "the values of an older release are enough" \
-    is_valid --set hosts=null,consul=null,dns=null,serviceAccount=null,podLabels=null,image.digest=null,fullnameOverride=null
+    is_valid --set hosts=null,consul=null,dns=null,serviceAccount=null,podLabels=null,image.digest=null,fullnameOverride=null \
+    --set generation=null,backup.recipients=null,restore.url=null,restore.at=null,restore.identitySecretName=null
 
 mkdir -p "$WORK/parent/charts"
 cp -r "$CHART" "$WORK/parent/charts/parley"
@@ -111,6 +112,20 @@ check "an empty list of clients is valid" is_valid --set-json 'networkPolicy.cli
 same "and leaves only the rule for peers" 1 "$(field NetworkPolicy '.spec.ingress | length')"
 check "one claim can serve backups and a restore" is_valid --set 'backup.claimName=a,restore.claimName=a,restore.args={b}'
 same "and is one volume" 1 "$(field StatefulSet '.spec.template.spec.volumes | length')"
+recipient=age1$(printf 'q%.0s' {1..58})
+check "recipients need a destination" fails_with "needs backup.url" render --set "backup.recipients={$recipient}"
+bucket=(--set "generation=2,backup.url=s3://a,backup.secretName=writer,backup.recipients={$recipient,$recipient}")
+variable() { pod "$1.env[] | select(.name == \"$2\").value"; } # variable CONTAINER NAME
+check "a restore from a bucket is valid" \
+    is_valid "${bucket[@]}" --set restore.url=s3://a,restore.secretName=reader,restore.identitySecretName=key
+same "the restore and the node have the same new cluster name" "parley.test.2 parley.test.2" \
+    "$(variable '(.initContainers + .containers)[]' PARLEY_CLUSTER_NAME | xargs)"
+same "only the restore has the private key and the right to read" "reader data identity writer data" \
+    "$(pod '(.initContainers + .containers)[] | .envFrom[1].secretRef.name, .volumeMounts[].name' | xargs)"
+same "the node has the recipients" "$recipient,$recipient" "$(variable '.containers[0]' PARLEY_BACKUP_RECIPIENT)"
+check "the release is valid without restore.url" is_valid "${bucket[@]}" --set restore.identitySecretName=key
+same "and keeps its cluster name, but not the key" "parley.test.2 null null" \
+    "$(variable '.containers[0]' PARLEY_CLUSTER_NAME) $(pod '.initContainers, .volumes' | xargs)"
 RELEASE=$(printf 'a%.0s' {1..44}) check "the longest release name is valid" is_valid -f "$WORK/all.yaml"
 RELEASE=$(printf 'a%.0s' {1..45}) check "a longer one is rejected" fails_with "at most 51" render
 
@@ -139,5 +154,11 @@ backup.url=s3://a,backup.claimName=b not both
 backup.secretName=a needs backup.url
 restore.claimName=a needs restore.args
 restore.args={a} needs restore.claimName
+restore.url=s3://a higher generation
+restore.url=s3://a,generation=2,restore.claimName=b,restore.args={c} not both
+restore.url=s3://a,generation=2,restore.at=yesterday pattern
+restore.claimName=a,restore.args={b},restore.at=2026-11-22T10:00:00Z needs restore.url
+generation=0 generation
+backup.url=s3://a,backup.recipients={AGE-SECRET-KEY-1} recipients
 serviceMonitor.enabled=true,tls.secretName=a clientSecretName
 END

@@ -101,14 +101,25 @@ class Pod(threading.Thread):
             f"-n {self.network} link set lo up",
         ):
             subprocess.run(["ip", *command.split()], check=True)
-        code = self.run_container()
-        while self.spec["restartPolicy"] == "Always" and not self.deleted.wait(1):
-            self.restarts += 1
-            code = self.run_container()
+        code = self.run_containers()
         subprocess.run(["ip", "netns", "delete", self.network], check=True)
         self.report("Failed" if code else "Succeeded")
         self.deleted.wait()
         self.update("", "DELETE", {"gracePeriodSeconds": 0, "preconditions": {"uid": self.metadata["uid"]}})
+
+    def run_containers(self) -> int:
+        for container in self.spec.get("initContainers", []):
+            self.container = container
+            while self.run_container("Pending") != 0:
+                if self.deleted.wait(1):
+                    return 1
+                self.restarts += 1
+        (self.container,) = self.spec["containers"]
+        code = self.run_container("Running")
+        while self.spec["restartPolicy"] == "Always" and not self.deleted.wait(1):
+            self.restarts += 1
+            code = self.run_container("Running")
+        return code
 
     def update(self, suffix: str, method: str, body: Object) -> None:
         try:
@@ -165,7 +176,8 @@ class Pod(threading.Thread):
     def write_launcher(self, variables: dict[str, str]) -> None:
         user = self.spec["securityContext"]
         command = ["nsenter", f"--net=/run/netns/{self.network}", "bwrap", "--unshare-pid", "--as-pid-1"]
-        command += ["--proc", "/proc", "--dev", "/dev", "--chdir", "/", "--ro-bind", str(ROOT / "etc"), "/etc"]
+        command += ["--proc", "/proc", "--dev", "/dev", "--ro-bind", str(ROOT / "etc"), "/etc"]
+        command += ["--chdir", self.container.get("workingDir", "/")]
         for path in ("/usr", "/bin", "/lib", "/lib64", "/opt"):
             command += ["--ro-bind-try", path, path]
         command += ["--ro-bind", str(ROOT / "images" / self.container["image"].split(":")[-1]), "/usr/local/bin"]
@@ -178,13 +190,13 @@ class Pod(threading.Thread):
         command += [f"{name}={value}" for name, value in variables.items()]
         replace_file(self.launcher, f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n', 0o700)
 
-    def run_container(self) -> int:
+    def run_container(self, phase: str) -> int:
         variables = self.environment()
         self.write_launcher(variables)
         command = [expand(word, variables) for word in self.container["command"] + self.container.get("args", [])]
         with (ROOT / "logs" / self.name).open("a") as log:
             process = subprocess.Popen(["sh", self.launcher, *command], stdout=log, stderr=log)
-        self.report("Running")
+        self.report(phase)
         self.supervise(process)
         if process.poll() is None:
             self.stop(process)

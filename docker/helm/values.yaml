@@ -8,6 +8,9 @@ hosts: 0
 # Replaces the name of the objects, for example in a subchart. Fixed after installation.
 fullnameOverride: ""
 
+# Part of the cluster's name. Increase it for each restore under the same release name, and keep it afterwards.
+generation: 1
+
 image:
   repository: parley
   # Defaults to the chart's appVersion.
@@ -49,13 +52,24 @@ backup:
   claimName: ""
   every: 1h
   keep: 24
+  # Public keys (age1…) to which the backups are encrypted.
+  recipients: []
 
-# Starts a new release from a backup. Clear `claimName` once the pods are ready.
+# Starts a new cluster from backups. Set either `url` or `claimName`, and clear it once the pods are ready.
 restore:
+  # A bucket with scheduled backups, usually the same as backup.url. Needs a new `generation`.
+  url: ""
+  # With `url`: latest, or a time such as 2026-11-22T10:00:00Z.
+  at: latest
+  # With `url`: a Secret with AWS_* variables that may read the bucket. Defaults to backup.secretName.
+  secretName: ""
   # A PersistentVolumeClaim that every pod can mount.
   claimName: ""
   # The arguments of `parley restore`, with paths relative to that volume, such as [cluster.parley].
+  # With `url`, only further options, such as [--without-namespace, cache].
   args: []
+  # A Secret whose key `identity` has the private keys for encrypted backups. Only the init container mounts it.
+  identitySecretName: ""
 
 etcd:
   # Also serves the etcd API, on port 2379.

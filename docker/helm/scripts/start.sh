@@ -4,18 +4,6 @@
 # This credential is for `kubectl exec`. Other nodes do not accept it.
 unset PARLEY_TOKEN_FILE
 
-has_data() { [ -e "$PARLEY_DATA_DIR/identity" ]; }
-
-may_restore() { [ -n "${RESTORE_DIR:-}" ] && ! has_data; }
-restore() { env --chdir "$RESTORE_DIR" parley restore "$@"; }
-
-# Whether this member has replicas although it has never run, as after a restore. A running node reports its memory.
-is_awaited() {
-    local node
-    node=$(get /placement 2 | grep -o "{\"name\":\"$PARLEY_NAME\",\"replicas\":[1-9][^}]*") &&
-        [[ $node != *memory_limit_bytes* ]]
-}
-
 # history_id RETRIES [CURL_OPTION...]
 history_id() { get /cluster "$@" | grep -o '"history":"[^"]*"'; }
 
@@ -32,10 +20,9 @@ local_history_id() {
     wait "$node"
 }
 
-# PARLEY_CLUSTER lists the voters. A new host has nothing to do until they serve, and needs them to log in.
-if [[ ,$PARLEY_CLUSTER != *",$PARLEY_NAME="* ]] && ((${PARLEY_NAME##*-} < ${POD_COUNT:-0})); then
+# A new host has nothing to do until they serve, and needs them to log in.
+if ! is_voter && ((${PARLEY_NAME##*-} < ${POD_COUNT:-0})); then
     export PARLEY_AS=host
-    unset RESTORE_DIR
     has_data || is_serving 20 || true
 fi
 
@@ -51,11 +38,6 @@ if is_serving 2; then
         else
             echo "$PARLEY_NAME is not a member at $SERVICE_URL, but the history identities differ or are unknown: keeping its data" >&2
         fi
-    elif may_restore && is_awaited; then
-        # The other pods were faster, but they cannot rebuild a namespace that has no quorum without this one.
-        restore "$@"
     fi
-elif may_restore; then
-    restore "$@"
 fi
 exec parley serve

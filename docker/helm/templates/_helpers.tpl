@@ -2,6 +2,17 @@
 {{ .Values.fullnameOverride | default (contains "parley" .Release.Name | ternary .Release.Name (print .Release.Name "-parley")) }}
 {{- end }}
 
+{{/* With --reuse-values, a release of an older chart has no generation. */}}
+{{- define "parley.generation" -}}
+{{ .Values.generation | default 1 | int }}
+{{- end }}
+
+{{/* A restored cluster needs another name than its predecessor, so that a node with old data cannot join it. */}}
+{{- define "parley.clusterName" -}}
+{{- $generation := include "parley.generation" . -}}
+{{ include "parley.name" . }}.{{ .Release.Namespace }}{{ if ne $generation "1" }}.{{ $generation }}{{ end }}
+{{- end }}
+
 {{/* Selects the nodes and the pods of the hooks. */}}
 {{- define "parley.releaseSelector" -}}
 app.kubernetes.io/name: parley

@@ -7,6 +7,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "parley.labels" . | nindent 4 }}
 data:
+  GENERATION: {{ include "parley.generation" . | quote }}
   POD_COUNT: {{ include "parley.podCount" . | quote }}
   PARLEY_CLUSTER: {{ include "parley.members" . | quote }}
   PARLEY_JOIN: {{ include "parley.endpoints" . | quote }}

@@ -1,4 +1,5 @@
-{{- $url := include "parley.podURL" (list . "$(PARLEY_NAME)") }}
+{{- $restore := .Values.restore }}
+{{- $identity := and (or $restore.url $restore.claimName) $restore.identitySecretName }}
 {{- /* A pod must not list one claim as two volumes. */}}
 {{- $restoreVolume := eq .Values.restore.claimName .Values.backup.claimName | ternary "backups" "restore" }}
 apiVersion: apps/v1
@@ -54,73 +55,49 @@ spec:
                   matchLabels: {{- include "parley.serverSelector" $ | nindent 20 }}
             {{- end }}
         {{- end }}
+      {{- if or $restore.url $restore.claimName }}
+      {{- $args := $restore.url | empty | ternary list (list $restore.url "--at" ($restore.at | default "latest")) }}
+      {{- $args = concat $args ($restore.args | default list) }}
+      {{- if $identity }}
+      {{- $args = concat $args (list "--identity" "/run/parley/identity/identity") }}
+      {{- end }}
+      # A container of its own, so that no probe limits the restore's time, and the node never has the private keys.
+      initContainers:
+        - name: restore
+          {{- include "parley.container" (list . "restore") | nindent 10 }}
+          args: {{ toJson $args | replace "$" "$$" }}
+          {{- if $restore.claimName }}
+          workingDir: /mnt/restore
+          {{- end }}
+          envFrom:
+            - configMapRef: {name: {{ include "parley.name" . }}-members}
+            {{- with and $restore.url ($restore.secretName | default .Values.backup.secretName) }}
+            - secretRef: {name: {{ quote . }}}
+            {{- end }}
+          env: {{- include "parley.nodeEnv" . | nindent 12 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/parley}
+            {{- include "parley.secretMounts" . | indent 12 }}
+            {{- if $restore.claimName }}
+            - {name: {{ $restoreVolume }}, mountPath: /mnt/restore, readOnly: true}
+            {{- end }}
+            {{- if $identity }}
+            - {name: identity, mountPath: /run/parley/identity, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      {{- end }}
       containers:
         - name: parley
           {{- include "parley.container" (list . "start") | nindent 10 }}
-          {{- if .Values.restore.claimName }}
-          args: {{ toJson .Values.restore.args | replace "$" "$$" }}
-          {{- end }}
           envFrom:
             - configMapRef: {name: {{ include "parley.name" . }}-members}
             {{- with .Values.backup.secretName }}
             - secretRef: {name: {{ quote . }}}
             {{- end }}
-          env:
-            - name: PARLEY_NAME
-              valueFrom:
-                fieldRef: {fieldPath: metadata.name}
-            - {name: PARLEY_CLUSTER_NAME, value: {{ include "parley.name" . }}.{{ .Release.Namespace }}}
-            - {name: PARLEY_LISTEN, value: ":7070"}
-            - {name: PARLEY_ADVERTISE, value: {{ quote $url }}}
-            {{- include "parley.clientEnv" . | nindent 12 }}
-            {{- if .Values.tls.secretName }}
-            - {name: PARLEY_ENDPOINTS, value: {{ quote $url }}}
-            - {name: PARLEY_TLS_CERT, value: /run/parley/tls/tls.crt}
-            - {name: PARLEY_TLS_KEY, value: /run/parley/tls/tls.key}
-            - {name: PARLEY_TLS_CLIENT_CA, value: /run/parley/tls/ca.crt}
-            - {name: PARLEY_TLS_PEER_NAME, value: "*.{{ include "parley.peerDomain" . }}"}
-            {{- end }}
-            {{- if .Values.auth.secretName }}
-            - {name: PARLEY_TOKEN_FILE, value: /var/lib/parley/data/recovery-token}
-            {{- end }}
-            {{- range $api := list "etcd" "consul" }}
-            {{- $addresses := list }}
-            {{- range include "parley.apiPorts" $ | fromYamlArray }}
-            {{- if eq .api $api }}{{ $addresses = append $addresses .listen }}{{ end }}
-            {{- end }}
-            {{- with $addresses }}
-            - {name: PARLEY_LISTEN_{{ upper $api }}, value: {{ join "," . | quote }}}
-            {{- end }}
-            {{- end }}
-            {{- with (.Values.consul).datacenter }}
-            - {name: PARLEY_CONSUL_DATACENTER, value: {{ quote . }}}
-            {{- end }}
-            {{- if (.Values.dns).enabled }}
-            - {name: PARLEY_LISTEN_DNS, value: ":8600"}
-            {{- with .Values.dns.domains }}
-            - {name: PARLEY_DNS_DOMAIN, value: {{ join "," . | quote }}}
-            {{- end }}
-            {{- with .Values.dns.publish }}
-            - {name: PARLEY_DNS_PUBLISH, value: {{ join "," . | quote }}}
-            {{- end }}
-            {{- end }}
-            {{- with .Values.zoneFrom }}
-            - name: PARLEY_ZONE
-              valueFrom:
-                fieldRef:
-                  fieldPath: {{ eq . "nodeName" | ternary "spec.nodeName" "metadata.labels['topology.kubernetes.io/zone']" }}
-            {{- end }}
-            {{- if or .Values.backup.url .Values.backup.claimName }}
-            - {name: PARLEY_BACKUP_TO, value: {{ .Values.backup.url | default "/mnt/backups" | quote }}}
-            - {name: PARLEY_BACKUP_EVERY, value: {{ .Values.backup.every | quote }}}
-            - {name: PARLEY_BACKUP_KEEP, value: {{ .Values.backup.keep | quote }}}
-            {{- end }}
-            {{- if .Values.restore.claimName }}
-            - {name: RESTORE_DIR, value: /mnt/{{ $restoreVolume }}}
-            {{- end }}
-            {{- with .Values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+          env: {{- include "parley.nodeEnv" . | nindent 12 }}
           ports:
             - {name: api, containerPort: 7070}
             - {name: gossip, containerPort: 7070, protocol: UDP}
@@ -158,9 +135,6 @@ spec:
             {{- if .Values.backup.claimName }}
             - {name: backups, mountPath: /mnt/backups}
             {{- end }}
-            {{- if and .Values.restore.claimName (eq $restoreVolume "restore") }}
-            - {name: restore, mountPath: /mnt/restore, readOnly: true}
-            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -171,6 +145,11 @@ spec:
         - name: {{ $name }}
           persistentVolumeClaim: {claimName: {{ quote $claim }}}
         {{- end }}
+        {{- end }}
+        {{- with $identity }}
+        # Optional, so that pods still start if the Secret is deleted after the restore.
+        - name: identity
+          secret: {secretName: {{ quote . }}, defaultMode: 0440, optional: true}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}

@@ -9,11 +9,25 @@
 {{- if and .Values.backup.secretName (not .Values.backup.url) }}
 {{- fail "backup.secretName needs backup.url" }}
 {{- end }}
+{{- if and .Values.backup.recipients (not (or .Values.backup.url .Values.backup.claimName)) }}
+{{- fail "backup.recipients needs backup.url or backup.claimName" }}
+{{- end }}
+{{- $generation := include "parley.generation" . | int }}
+{{- $restores := or .Values.restore.url .Values.restore.claimName }}
+{{- if and .Values.restore.url .Values.restore.claimName }}
+{{- fail "set either restore.url or restore.claimName, not both" }}
+{{- end }}
+{{- if and .Values.restore.url (eq $generation 1) }}
+{{- fail "restore.url needs a higher generation than the lost cluster had: set generation=2 for the first restore" }}
+{{- end }}
+{{- if and .Values.restore.claimName (ne (.Values.restore.at | default "latest") "latest") }}
+{{- fail "restore.at needs restore.url; with restore.claimName, put --at in restore.args" }}
+{{- end }}
 {{- if and .Values.restore.claimName (not .Values.restore.args) }}
 {{- fail "restore.claimName needs restore.args" }}
 {{- end }}
-{{- if and .Release.IsInstall .Values.restore.args (not .Values.restore.claimName) }}
-{{- fail "restore.args needs restore.claimName" }}
+{{- if and .Release.IsInstall .Values.restore.args (not $restores) }}
+{{- fail "restore.args needs restore.claimName or restore.url" }}
 {{- end }}
 {{- if and .Values.serviceMonitor.enabled .Values.tls.secretName }}
 {{- if not (or .Values.auth.secretName .Values.serviceMonitor.clientSecretName) }}
@@ -40,5 +54,9 @@
 {{- $new := include "parley.podURL" (list $ (print $name "-0")) }}
 {{- if ne $old $new }}
 {{- fail (printf "TLS and clusterDomain are fixed after installation: the member at %s cannot move to %s" $old $new) }}
+{{- end }}
+{{- $installed := .data.GENERATION | default 1 | int }}
+{{- if and (ne $generation $installed) (not $restores) }}
+{{- fail (printf "generation changes only with a restore: keep generation=%d" $installed) }}
 {{- end }}
 {{- end }}

@@ -35,6 +35,11 @@ struct StatusMetrics {
             "parley_raft_last_index", "Index of the last entry in this node's log.",
             { Double($0.status.lastIndex.rawValue) }
         ),
+        (
+            "parley_history_started",
+            "1 if the cluster has had a leader since its bootstrap or restore, according to this node's data.",
+            { $0.status.historyID == nil ? 0 : 1 }
+        ),
         ("parley_voters", "Number of voting members.", { Double($0.status.voters.count) }),
         (
             "parley_voters_alive", "Voting members that are reachable from this node.",
