@@ -262,7 +262,7 @@ let package = Package(
                 "Commands",
                 arguments, log, "TLS", "Cryptography", "ClusterDiscovery", "NodeRuntime", "NodeSettings",
                 "NodeStorage",
-                "PeerAuthentication",
+                "Store", "PeerAuthentication",
             ]),
 
         // Verification: the same state machines in virtual time, and checkers of client histories

@@ -11,7 +11,7 @@ cd "$WORK"
 parley() { "$PARLEY_BIN" "$@"; }
 instant() { sleep 0.02; date -u +%FT%T.%3NZ; sleep 0.02; }
 put() { get -X PUT "$P/kv/$1" "${@:2}" >/dev/null; }
-contents() { parley export "$@" | jq -c 'del(.revision, .create_revision, .version)' | cksum; }
+contents() { parley export "$@" | LC_ALL=C sed 's/,"revision":.*//' | cksum; }
 rejects() { # rejects CODE PATTERN ARGUMENT...
     exits_with "$1" parley "${@:3}" </dev/null >/dev/null 2>error && { grep -q -- "$2" error || { cat error; false; }; }
 }
@@ -33,7 +33,8 @@ revision=$(get "$P/kv?count" | jq .revision) before=$(contents --prefix a/) time
 parley backup before.parley >/dev/null
 damage() {
     parley delete --prefix a/deleted >/dev/null
-    parley export --prefix a/changed | jq -c '{key, key_b64, value: "new"} | with_entries(select(.value))' | parley import - >/dev/null
+    get "$P/kv?prefix=a/changed&keys" -H 'Accept: application/x-ndjson' |
+        jq -c '{key, key_b64, value: "new"} | with_entries(select(.value))' | parley import - >/dev/null
     lines a/new/ 200 new | parley import - >/dev/null
     put a/retyped -d 1
     put a/rewritten -d same
@@ -114,7 +115,22 @@ same "a time reverts all shards" "$sharded" "$(contents --ns carts)"
 damage
 parley compact --keep 1 >/dev/null
 check "a compacted time suggests a backup" rejects 1 "was compacted.*--from" revert --prefix a/ --to "$time" --yes
-#FROM
+parley revert --prefix a/ --from before.parley --yes >/dev/null
+same "a backup file reverts the keys" "$before kept" "$(contents --prefix a/) $(parley get outside)"
+same "a revision is read from the file's history" "0 to add, 0 to change, 612 to delete" \
+    "$(parley revert --prefix a/ --from before.parley --to 1 --dry-run | tail -1)"
+head -c 100000 before.parley >truncated.parley
+check "a truncated backup is rejected" rejects 1 truncated.parley revert --prefix a/ --from truncated.parley --yes
+damage_shards
+parley revert --ns carts --all --from sharded.parley --yes >/dev/null
+same "an archive reverts all shards" "$sharded" "$(contents --ns carts)"
+parley backup --ns carts.0 shard.parley >/dev/null
+check "the file of one shard does not" rejects 2 "only one shard" revert --ns carts --all --from shard.parley --yes
+scheduled_time=$(instant)
+damage_shards
+from_directory() { parley revert --ns carts --all --from backups --to "$scheduled_time" --yes >/dev/null 2>&1; }
+check "scheduled backups reach the time" within 30 from_directory
+same "and revert all shards" "$sharded" "$(contents --ns carts)"
 
 damage_shards
 parley auth bootstrap --token-file root.token >/dev/null

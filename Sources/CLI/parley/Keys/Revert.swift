@@ -1,6 +1,11 @@
 import ArgumentParser
 import CLISupport
 import Commands
+import Glibc
+import NodeStorage
+import ParleyClient
+import Primitives
+import Store
 
 struct Revert: ParsableCommand, AcceptsRawBytes {
     static let configuration: CommandConfiguration = CommandConfiguration(
@@ -15,7 +20,80 @@ struct Revert: ParsableCommand, AcceptsRawBytes {
             as a conflict, and the exit code is 4. The changes are not atomic; repeat an interrupted command.
             """)
 
+    private typealias Keys = [(key: [UInt8], version: KeyVersion)]
+
+    @Option(
+        help: ArgumentHelp(
+            "Take the keys from this backup file, directory or bucket instead of the history.",
+            valueName: "backup"))
+    var from: String?
+    @OptionGroup var keys: BackupKeyOptions
     @OptionGroup var options: RevertOptions
 
-    func run() throws { try options.run(backup: nil) }
+    /// A revision is read from the history in the backup's latest state.
+    private var revision: Revision? { options.to.flatMap { UInt64($0) }.map { Revision($0) } }
+
+    func run() throws {
+        guard let from else {
+            guard keys.identityFiles.isEmpty else { throw CommandFailure.usage("--identity needs --from") }
+            return try options.run(backup: nil)
+        }
+        guard let time = revision == nil ? RestoreTime(options.to ?? "latest") : .latest else {
+            throw CommandFailure.usage(
+                "--to takes a revision, latest, or a time such as 2026-11-22T10:00:00Z")
+        }
+        let repository: BackupRepository = try keys.repository(from)
+        try options.run { namespace, spansShards throws(CommandFailure) in
+            let plan: NamespacePlan = try reading { () throws(BackupReadError) in
+                try repository.plan(namespace: namespace, at: time)
+            }
+            // The keys of all other shards would be deleted.
+            if spansShards, plan.settings == nil {
+                throw .usage("\(from) has only one shard's keys: select that shard with --ns NAME.INDEX")
+            }
+            if revision != nil, plan.stores.count > 1 {
+                throw .usage(
+                    "the backup's shards have no common revision: specify a time, or --ns NAME.INDEX")
+            }
+            var found: Keys = []
+            for store in plan.stores { found += try read(store, at: time, from: repository) }
+            return found
+        }
+    }
+
+    private func read(
+        _ store: StorePlan, at time: RestoreTime, from repository: BackupRepository
+    ) throws(CommandFailure) -> Keys {
+        var progress: ProgressReporter = ProgressReporter()
+        defer { progress.finish() }
+        let backup: LoadedBackup = try reading { () throws(BackupReadError) in
+            try repository.load(store, at: time) { bytes in
+                progress.show("\(store.name): read", bytes, of: store.bytes)
+                return true
+            }
+        }
+        for warning in backup.summary.warnings {
+            Terminal.write("parley: warning: \(store.name): \(warning)\n", to: STDERR_FILENO)
+        }
+        var found: Keys = []
+        let range: KeyRange = .prefix(options.prefix?.rawBytes ?? [])
+        let result: Result<Void, ReadError> = backup.keyspace.forEach(in: range, at: revision) { row in
+            let version: KeyVersion = KeyVersion(
+                value: row.value, contentType: row.type, hasLease: row.lease != nil,
+                hasFlags: row.attributes.flags != 0)
+            found.append((row.key, version))
+            return true
+        }
+        guard case .success = result else {
+            throw CommandFailure(
+                .failure,
+                "the backup has only the revisions \(max(backup.keyspace.compactRevision, Revision(1))) to "
+                    + "\(backup.keyspace.revision): specify one of them, or a time")
+        }
+        return found
+    }
+
+    private func reading<Value>(_ body: () throws(BackupReadError) -> Value) throws(CommandFailure) -> Value {
+        do throws(BackupReadError) { return try body() } catch { throw CommandFailure(error) }
+    }
 }

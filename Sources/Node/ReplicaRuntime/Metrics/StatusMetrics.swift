@@ -37,7 +37,7 @@ struct StatusMetrics {
         ),
         (
             "parley_history_started",
-            "1 if the cluster has had a leader since its bootstrap or restore, according to this node's data.",
+            "1 if this node's data has had a leader since the cluster's bootstrap or restore.",
             { $0.status.historyID == nil ? 0 : 1 }
         ),
         ("parley_voters", "Number of voting members.", { Double($0.status.voters.count) }),

@@ -51,8 +51,8 @@ package struct RevertOptions: ParsableArguments {
         guard outcome.conflicts.isEmpty else {
             throw CommandFailure(
                 .preconditionFailed,
-                "kept the concurrent changes of \(formatCount(outcome.conflicts.count, "key")); repeating the "
-                    + "command would revert them too")
+                "kept the concurrent changes of \(formatCount(outcome.conflicts.count, "key")); "
+                    + "repeating the command would revert them too")
         }
     }
 

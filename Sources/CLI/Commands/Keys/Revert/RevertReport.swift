@@ -24,7 +24,8 @@ struct RevertReport {
         }
         let skipped: String = plan.count(.skipped) == 0 ? "" : "; \(plan.count(.skipped)) skipped"
         let counts: String =
-            "\(plan.count(.added)) to add, \(plan.count(.changed)) to change, \(plan.count(.deleted)) to delete"
+            "\(plan.count(.added)) to add, \(plan.count(.changed)) to change, "
+            + "\(plan.count(.deleted)) to delete"
         try write((plan.writeCount == 0 ? "nothing to revert" : counts) + skipped)
     }
 
