@@ -37,7 +37,7 @@ writer() {
 
 "$PARLEY_BIN" certs "$certs" --node n1=127.0.0.1 --node n2=127.0.0.1 --node n3=127.0.0.1 --node s3=127.0.0.1 >/dev/null
 unset "${!AWS_@}"
-export CURL_CA_BUNDLE=$certs/ca.crt PARLEY_CA=$certs/ca.crt AWS_CA_BUNDLE=$certs/ca.crt
+export PARLEY_TIMEOUT=60s CURL_CA_BUNDLE=$certs/ca.crt PARLEY_CA=$certs/ca.crt AWS_CA_BUNDLE=$certs/ca.crt
 export AWS_ENDPOINT_URL=https://127.0.0.1:$((PORT + 16)) AWS_ACCESS_KEY_ID=parley AWS_SECRET_ACCESS_KEY=test-secret
 mkdir "$WORK/weed"
 jq -n '{identities: [{name: "parley", credentials: [{accessKey: env.AWS_ACCESS_KEY_ID, secretKey: env.AWS_SECRET_ACCESS_KEY}],

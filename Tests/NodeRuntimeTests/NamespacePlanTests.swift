@@ -7,7 +7,7 @@ import Testing
 @testable import NodeStorage
 @testable import Store
 
-/// The location of a cluster in which `shop` exists from second 10 to 20 with two shards, and from 30 to 40 without.
+/// A location in which `shop` exists from second 10 to 20 with two shards, and from 30 to 40 without.
 @Suite struct NamespacePlanTests {
     private let directory: TemporaryDirectory
     private let root: TestLog = TestLog(label: "root", writer: 1, identity: HistoryID(1))

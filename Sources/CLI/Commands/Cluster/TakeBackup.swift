@@ -29,7 +29,8 @@ package struct TakeBackup: ParsableCommand {
         try Self.rejectTerminal(file)
         if ["list", "ls", "show", "create", "save", "status"].contains(file) {
             Terminal.write(
-                "parley: warning: '\(file)' is not a subcommand, so it names the new backup's file\n",
+                "parley: warning: '\(file)' is not a subcommand here, so it names the new backup's file; "
+                    + "parley backup list LOCATION shows scheduled backups\n",
                 to: STDERR_FILENO)
         }
         let recipients: [AgeRecipient] = try RecipientOptions(named: "--recipient")

@@ -134,8 +134,8 @@ private struct LocationRestore {
             guard error.affectsOneFile, error.kind != .encrypted else { throw error.about(namespace.name) }
             throw BackupReadError(
                 error.kind,
-                "namespace \(namespace.name), created at \(namespace.createdAt.rfc3339): \(error). To restore "
-                    + "only the others, add --without-namespace \(namespace.baseName)")
+                "namespace \(namespace.name), created at \(namespace.createdAt.rfc3339): \(error). To "
+                    + "restore only the others, add --without-namespace \(namespace.baseName)")
         }
     }
 }

@@ -102,15 +102,16 @@ struct RestorableSpan {
             let previous: Segment = segments[next - 1]
             throw BackupReadError(
                 .outsideSpan,
-                "\(time) is in a gap of the backups from \(previous.end.rfc3339) to \(start): the incremental "
-                    + "file with log entry \(previous.indexes.upperBound + 1) is missing")
+                "\(time) is in a gap of the backups from \(previous.end.rfc3339) to \(start): the "
+                    + "incremental file with log entry \(previous.indexes.upperBound + 1) is missing")
         }
         if let endFailure { throw endFailure }
         guard let last = segments.last else { preconditionFailure("an empty span has a failure") }
         if time == .latest || assumesIdle { return last }
         throw BackupReadError(
             .outsideSpan,
-            "\(time) is outside the span: the backups end at \(last.end.rfc3339); use that time, or --at latest"
+            "\(time) is outside the span: the backups end at \(last.end.rfc3339); use that time, "
+                + "or --at latest"
         )
     }
 

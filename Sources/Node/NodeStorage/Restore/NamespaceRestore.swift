@@ -38,8 +38,8 @@ final class NamespaceRestore {
         guard memberList.members.count == 1 || root.header.cluster != memberList.cluster else {
             throw .usage(
                 "the backup is from a cluster with the same name and members, so a node with old data "
-                    + "would mistake the new cluster for the old one: choose another --cluster-name, here and "
-                    + "for parley serve")
+                    + "would mistake the new cluster for the old one: choose another --cluster-name, here "
+                    + "and for parley serve")
         }
         self.configuration = configuration
         self.memberList = memberList
