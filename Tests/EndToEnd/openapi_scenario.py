@@ -242,6 +242,30 @@ def namespaces():
     call("PUT /ns/sharded", {"shards": 2, "depth": 1})
     call("GET /ns/sharded")
     call("DELETE /ns/sharded?confirm=sharded")
+    # With two replicas, the namespace can lose its quorum while the cluster keeps one.
+    call("PATCH /members/n3", {"drain": True})
+    call("POST /ns/restored/restore", status=[403])
+    call("POST /ns/restored/restore?dry_run", {"upload": True, "shards": 2})
+    call("POST /ns/restored/restore", {"upload": True, "source": "default"})
+    backup = call.exchange(PORT, "GET", "/snapshots/latest", None, {})[1]
+    part = 1 << 20
+    for offset in range(0, len(backup), part):
+        final = str(offset + part >= len(backup)).lower()
+        call(f"PUT /ns/restored/restore/0?offset={offset}&final={final}", backup[offset : offset + part])
+    for _ in range(300):
+        if call("GET /ns/restored/restore")["state"] == "done":
+            break
+        time.sleep(0.1)
+    call("POST /ns/restored/restore", {"upload": True}, [409])
+    call("POST /ns/restored/recover", status=[409])
+    call("POST /faults/partition?ttl=30s", {"groups": [["n1", "n3"], ["n2"]]})
+    for _ in range(100):
+        if "shards" in call("POST /ns/restored/recover?dry_run", status=[200, 409, 503]):
+            break
+        time.sleep(0.1)
+    call("DELETE /faults")
+    call("PATCH /members/n3", {"drain": False})
+    call("DELETE /ns/restored?confirm=restored")
 
 
 def services() -> None:

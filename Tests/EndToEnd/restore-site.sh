@@ -1,16 +1,14 @@
 #!/usr/bin/env bash
 # The loss of a whole site, with TLS, users and backups in SeaweedFS: all nodes are killed under writes, and one command
-# per node restores every namespace. WEED names the program; without it, micromamba installs it.
+# per node restores every namespace.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
+# shellcheck source=Tests/EndToEnd/seaweed-lib.sh
+. "$(dirname "$0")/seaweed-lib.sh"
 MAX_LOSS_MS=5000
 certs=$WORK/certs
 bucket=s3://backups/parley
 namespaces=(default carts orders)
-if [ -z "${WEED:-}" ]; then
-    micromamba create -qy -p "$WORK/tools" -c conda-forge seaweedfs
-    WEED=$WORK/tools/bin/weed
-fi
 
 url() { echo "https://127.0.0.1:$((PORT + $1 - 1))"; }
 parley() { "$PARLEY_BIN" "$@" --endpoints "$(endpoints)"; }
@@ -25,7 +23,11 @@ up() { # up CLUSTER_NAME NODE...
 }
 restore() { "$PARLEY_BIN" restore "$bucket" --name "n$1" --data-dir "$WORK/n$1" --cluster "$(cluster)" --cluster-name "$2" "${@:3}"; }
 has_spans() { "$PARLEY_BIN" backup list "$bucket" --json 2>/dev/null | json_holds "[.items[] | select(.from)] | length == $1"; }
-s3() { get --aws-sigv4 aws:amz:us-east-1:s3 --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@" 2>/dev/null; }
+lag_ms() { # the largest lag that a node reports
+    local i
+    for i in 1 2 3; do get -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$(url $i)/metrics"; done |
+        awk '$1 == "parley_backup_lag_seconds" && $2 > lag { lag = $2 } END { printf "%d", lag * 1000 + 1 }'
+}
 # Logs the time of each acknowledgement and its key, until the cluster is gone.
 writer() {
     local n
@@ -35,20 +37,9 @@ writer() {
     done
 }
 
-"$PARLEY_BIN" certs "$certs" --node n1=127.0.0.1 --node n2=127.0.0.1 --node n3=127.0.0.1 --node s3=127.0.0.1 >/dev/null
-unset "${!AWS_@}"
-export PARLEY_TIMEOUT=60s CURL_CA_BUNDLE=$certs/ca.crt PARLEY_CA=$certs/ca.crt AWS_CA_BUNDLE=$certs/ca.crt
-export AWS_ENDPOINT_URL=https://127.0.0.1:$((PORT + 16)) AWS_ACCESS_KEY_ID=parley AWS_SECRET_ACCESS_KEY=test-secret
-mkdir "$WORK/weed"
-jq -n '{identities: [{name: "parley", credentials: [{accessKey: env.AWS_ACCESS_KEY_ID, secretKey: env.AWS_SECRET_ACCESS_KEY}],
-    actions: ["Admin", "Read", "Write", "List"]}]}' >"$WORK/s3.json"
-"$WEED" server -dir "$WORK/weed" -ip 127.0.0.1 -ip.bind 127.0.0.1 -master.telemetry=false -master.volumeSizeLimitMB 256 -volume.max 30 \
-    -master.port $((PORT + 10)) -master.port.grpc $((PORT + 11)) -volume.port $((PORT + 12)) -volume.port.grpc $((PORT + 13)) \
-    -filer.port $((PORT + 14)) -filer.port.grpc $((PORT + 15)) -filer.localSocket "$WORK/filer.sock" \
-    -s3 -s3.ip.bind 127.0.0.1 -s3.port $((PORT + 16)) -s3.port.grpc $((PORT + 17)) -s3.port.iceberg 0 -s3.localSocket "$WORK/s3.sock" \
-    -s3.config "$WORK/s3.json" -s3.cert.file "$certs/s3.crt" -s3.key.file "$certs/s3.key" >"$WORK/weed.log" 2>&1 &
-PID[9]=$!
-check "SeaweedFS has a bucket" within 90 s3 -X PUT "$AWS_ENDPOINT_URL/backups"
+"$PARLEY_BIN" certs "$certs" --node n1=127.0.0.1 --node n2=127.0.0.1 --node n3=127.0.0.1 >/dev/null
+export PARLEY_TIMEOUT=60s CURL_CA_BUNDLE=$certs/ca.crt PARLEY_CA=$certs/ca.crt
+start_seaweed
 
 up first 1 2 3
 PARLEY_AUTH_TOKEN=$(parley auth bootstrap)
@@ -66,6 +57,8 @@ for name in "${namespaces[@]}"; do
     PID[1${#PID[@]}]=$!
 done
 sleep "${WRITE_SECONDS:-70}"
+scraped_at=$(milliseconds)
+lag=$(lag_ms)
 kill -KILL "${PID[1]}" "${PID[2]}" "${PID[3]}"
 lost_at=$(milliseconds)
 for i in "${!PID[@]}"; do [ "$i" = 9 ] || end KILL "$i"; done
@@ -87,6 +80,7 @@ for name in "${namespaces[@]}"; do
     say "$name: $(wc -l <"$WORK/restored-$name") of $(wc -l <"$WORK/acknowledged-$name") writes restored; the oldest lost one was $loss ms old"
     check "$name has writes" test -s "$WORK/restored-$name"
     check "$name has lost at most $MAX_LOSS_MS ms of them" test "$loss" -le "$MAX_LOSS_MS"
+    check "and none from before the reported lag of $lag ms" test "${first_lost:-$lost_at}" -ge $((scraped_at - lag))
 done
 check "the idle namespace is complete" cmp "$WORK/large" <(get -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$(url 3)/ns/idle/kv/large/14")
 same "authentication is still on" 401 "$(status "$(url 3)/ns/orders/kv/w/1")"

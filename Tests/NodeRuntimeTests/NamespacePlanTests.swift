@@ -42,7 +42,7 @@ import Testing
         let index: LogIndex = catalogue.appliedIndex.next
         let command: Command = Command(
             requestID: RequestID(high: 1, low: index.rawValue), time: root.time(second),
-            operation: .act(AnyAction(action)))
+            operation: .act(action))
         let entry: Entry = Entry(index: index, term: Term(1), kind: .command, payload: command.encode())
         catalogue.replay(entry)
         return entry
@@ -102,6 +102,18 @@ import Testing
     @Test func `the latest state of a deleted namespace is its last`() throws {
         #expect(try restore("shop") == ["shop=8"])
         #expect(try restore("shop.0") == ["shop.0=8"])
+    }
+
+    @Test mutating func `an unfinished restore does not hide the earlier backups`() throws {
+        let request = RestoreJob(restoring: "shop", from: [("shop", .zero, 1)], settings: nil)
+        try log(BeginRestore { $0.job = request }, at: 42)
+        let job = try #require(catalogue.restoreJob(of: "shop"))
+        var loaded = AdvanceRestore(job, .loaded)
+        loaded.group = job.shards[0].entry.group
+        try log(loaded, at: 43)
+        try log(AdvanceRestore(job, .install), at: 44)
+        #expect(catalogue.namespace("shop")?.isRestoring == true)
+        #expect(try restore("shop") == ["shop=8"])
     }
 
     @Test func `a store that has outlived its catalogue entry has no settings`() throws {

@@ -120,7 +120,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "API", "Admission", "BackupStorage", "Consensus", "Cryptography", "Diagnostics", "DiskIO",
                 "NodeCore", "NodeSettings", "Platform", "Primitives", "Replication", "Store", "Telemetry",
                 "WAL", "Workers",
-            ], ["Glibc"]
+            ], ["Glibc", "Synchronization"]
         )
     ],
     [

@@ -43,7 +43,7 @@ struct Parley: ParsableCommand {
                 ]),
             CommandGroup(name: "Keys and values", subcommands: keyCommands + [Revert.self]),
         ]
-            + clientCommands)
+            + clientCommands(namespaces: NamespaceCommand.self))
 }
 
 @main

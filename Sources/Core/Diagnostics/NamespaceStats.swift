@@ -11,6 +11,7 @@ package struct NamespaceStats: DiagnosticCheck {
     package var voters: [String] = [], unreachable: [String] = []
     /// The nodes whose replicas have not become voters yet, and for how long this node has seen that.
     package var joining: [String] = [], changeDuration = Instant.TimeAmount.zero
+    package var isRestoring: Bool = false
     /// Whether this node's replica is a voter and has been without a leader for several seconds.
     package var hasNoLeader = false
     /// Why this node's replica, which should be a voter, has had no vote for several seconds.
@@ -28,6 +29,16 @@ package struct NamespaceStats: DiagnosticCheck {
     }
 
     private var evidence: [Evidence] { [Evidence("namespace", name)] }
+
+    /// The commands for a lost quorum, in order. The members can be removed only after the first.
+    private var recoverySteps: String {
+        let namespace: Substring = name.prefix { $0 != "." }
+        let first: String =
+            unreachable.count < voters.count
+            ? "recover \(namespace)" : "restore \(name) --confirm \(namespace)"
+        return (["parley ns \(first)"] + unreachable.sorted().map { "parley members remove \($0)" })
+            .joined(separator: ", then ")
+    }
 
     private func quorumFinding(_ reporter: ReportingNode) -> Finding? {
         if hasNoLeader, unreachable.count * 2 < voters.count {
@@ -53,7 +64,8 @@ package struct NamespaceStats: DiagnosticCheck {
             return Finding(
                 .namespaceUnavailable, .critical, detail, evidence,
                 effect: "The namespace has no quorum. Other namespaces are not affected.",
-                next: "systemctl start parley  # on \(formatList(unreachable))")
+                next: "systemctl start parley  # on \(formatList(unreachable)); if gone for good: "
+                    + recoverySteps)
         }
         return Finding(
             .namespaceDegraded, .warning, detail, evidence, effect: "It tolerates fewer failures.",
@@ -68,12 +80,20 @@ package struct NamespaceStats: DiagnosticCheck {
             .namespaceDegraded, .warning,
             "The replica of the namespace \(name) on \(reporter.node) has no vote: \(missingVote).",
             on: [reporter.node], evidence,
-            effect: "While this holds for half of its replicas or more, the namespace accepts no writes.",
+            effect: "While this holds for half of its replicas or more, the namespace accepts no writes; if "
+                + "they have lost their data, parley ns recover continues from the others.",
             next: "curl '\(reporter.url)/ns/\(name)/readyz?verbose'")
     }
 
     private func changeFinding(_ reporter: ReportingNode) -> Finding? {
         guard !joining.isEmpty, changeDuration > Self.changeThreshold else { return nil }
+        guard !isRestoring else {
+            return Finding(
+                .namespaceUnavailable, .critical,
+                "The restored namespace \(name) is still being copied to \(formatList(joining)).",
+                since: reporter.ago(changeDuration), evidence, effect: "It serves no requests yet.",
+                next: "curl \(reporter.url)/ns/\(name)/restore")
+        }
         let isNew = voters.isEmpty
         return Finding(
             isNew ? .namespaceUnavailable : .namespaceDegraded, isNew ? .critical : .notice,
@@ -94,7 +114,7 @@ package struct NamespaceStats: DiagnosticCheck {
             on: [reporter.node], evidence + [Evidence("directory", directory)],
             effect: isOnlyCopy ? "The namespace serves no requests." : "It tolerates fewer failures.",
             next: isOnlyCopy
-                ? "parley ns delete \(name)  # unless \(directory) can be repaired or put back"
+                ? "parley ns restore \(name)  # or ns delete, unless \(directory) can be repaired or put back"
                 : "curl \(reporter.url)/ns/\(name)  # if the other replicas work, stop \(reporter.node), "
                     + "move \(directory) aside and start it")
     }

@@ -53,7 +53,9 @@ package struct ReplicaSetReconciler {
             && node.replica.raft.configurationIndex <= node.replica.keyspace.appliedIndex
             && node.membershipStep(at: now) == .done
         // A new namespace takes no writes before its size limit is in force.
-        if !namespace.isReady, namespace.maxBytes > 0, !node.replica.keyspace.sizeLimit.isSet { return nil }
+        if !namespace.servesClients, namespace.maxBytes > 0, !node.replica.keyspace.sizeLimit.isSet {
+            return nil
+        }
         guard isDone, node.replica.raft.transferTarget == nil else { return nil }
         return preferredLeader(of: namespace, &node, at: now).map { .transferLeadership(to: $0) }
             ?? .confirm(version: adopted)

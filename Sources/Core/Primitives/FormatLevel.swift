@@ -71,6 +71,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let serviceHosts: FormatLevel = FormatLevel(4)
     /// Adds a summary of the deletions that have left the revision history.
     public static let compactedDeletions: FormatLevel = FormatLevel(4)
+    /// Adds restores into a running cluster, and the recovery of a namespace that has lost its quorum.
+    public static let onlineRestore: FormatLevel = FormatLevel(4)
     /// The highest level that this build reads.
     public static let newest = FormatLevel(4)
 

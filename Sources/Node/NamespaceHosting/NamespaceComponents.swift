@@ -19,6 +19,7 @@ package final class NamespaceComponents {
     private let reporter: NodeReporter
     private let sizeLimits: SizeLimitController
     private let monitor: NamespaceMonitor
+    private let restores: RestoreComponents
 
     package init(_ components: RootComponents) {
         let replica: ReplicaComponents = components.replica
@@ -35,15 +36,19 @@ package final class NamespaceComponents {
         startup = StartupMonitor(root: root, survey: survey, connections: replica.cluster.peerConnections)
         stopChecks = StopCheckHandler(root: root, survey: survey)
         balancer = LeaderBalancer(root: root, host: host, survey: survey)
+        restores = RestoreComponents(root: root, host: host, survey: survey, relay: relay)
 
         components.peerRouter.next = survey
         components.queries.checkStop = { [unowned stopChecks] in stopChecks.serve($0, $1, on: $2) }
+        components.queries.restore = { [unowned restores] in restores.handler.serve($0, on: $1) }
         replica.operations.statusReporter.startupChecks = { [unowned startup] in startup.checks }
         startup.onReady = balancer.begin
-        host.onCatalogueChanged = { [unowned router, unowned controller, unowned sizeLimits] in
+        host.onCatalogueChanged = {
+            [unowned router, unowned controller, unowned sizeLimits, unowned restores] in
             router.retrySoon()
             controller.catalogueChanged()
             sizeLimits.catalogueChanged()
+            restores.catalogueChanged()
         }
         host.onHoldDetached = { [unowned relay] in relay.continueHold($0, of: $1, in: $2, on: $3) }
         components.stateObserver.onCatalogueChanged = { [unowned host] in host.catalogueChanged() }
@@ -62,7 +67,7 @@ package final class NamespaceComponents {
 
     var deadline: Instant {
         let routing: Instant = min(min(host.deadline, router.deadline), relay.deadline)
-        let placement: Instant = min(controller.deadline, balancer.deadline)
+        let placement: Instant = min(min(controller.deadline, balancer.deadline), restores.deadline)
         return min(min(routing, placement), min(startup.deadline, stopChecks.deadline))
     }
 
@@ -72,6 +77,7 @@ package final class NamespaceComponents {
         startup.advance()
         host.synchronizeWithRoot()
         stopChecks.advance()
+        restores.advance()
         balancer.advance()
         controller.advance()
         reporter.advance()

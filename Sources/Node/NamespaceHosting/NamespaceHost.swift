@@ -36,6 +36,8 @@ package final class NamespaceHost: EnvironmentAccess {
     private var nextPressureTurn: Instant = .zero
     /// The namespaces by name, as of the root replica's last turn.
     package private(set) var catalogue: [String: Namespace] = [:]
+    private(set) var restoreJobs: [RestoreJob] = []
+    private var installer: SeedInstaller = SeedInstaller()
     /// The entries of the catalogue that have a replica on this node.
     private var assigned: [ReplicaDirectory: Namespace] = [:]
     package private(set) var replicas: [NamespaceReplica] = [] {
@@ -90,6 +92,13 @@ package final class NamespaceHost: EnvironmentAccess {
     package func servingReplica(ofNamespace name: String) -> NamespaceReplica? {
         catalogue[name].flatMap { replica(of: $0.group) }.flatMap { $0.servesRequests ? $0 : nil }
     }
+
+    /// Returns the future catalogue entry of a group that a restore job is loading.
+    func pendingSeed(of group: GroupID) -> Namespace? {
+        restoreJobs.filter { $0.state == .loading }.flatMap(\.shards).first { $0.entry.group == group }?.entry
+    }
+
+    func isRunning(_ group: GroupID) -> Bool { (replicas + closing).contains { $0.directory.group == group } }
 
     func catalogueChanged() { isCatalogueStale = true }
 
@@ -223,13 +232,15 @@ package final class NamespaceHost: EnvironmentAccess {
             let namespaces = root.core.keyspace.namespaces()
             let previous = catalogue
             catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
-            if catalogue != previous { root.persistCommitIndex() }
-            // A new namespace can be restored only if the backups of the catalogue have it too.
-            if catalogue.keys.contains(where: { previous[$0] == nil }) { root.backups.flush() }
+            let previousJobs: [RestoreJob] = exchange(&restoreJobs, with: root.core.keyspace.restoreJobs)
+            if catalogue != previous || restoreJobs != previousJobs { root.persistCommitIndex() }
+            // A new group can be restored only if the backups of the catalogue have it too.
+            if namespaces.contains(where: { previous[$0.name]?.group != $0.group }) { root.backups.flush() }
             assigned = [:]
             shares = BudgetShares()
             for namespace in namespaces {
                 shares.addGroup(of: namespace.baseName, on: namespace.replicas.map(\.node))
+                guard !restoreJobs.contains(where: { $0.suspends(namespace.group) }) else { continue }
                 if let directory = directory(of: namespace) { assigned[directory] = namespace }
             }
             account.divisor = shares.rootDivisor
@@ -317,12 +328,18 @@ package final class NamespaceHost: EnvironmentAccess {
         (replicas + closing).contains { $0.directory == directory }
     }
 
+    /// Until a restore is complete, its data has fewer copies than the old group had.
+    private func isReplacedByUnfinishedRestore(_ group: GroupID) -> Bool {
+        restoreJobs.contains { $0.state != .done && $0.replaced.contains(group) }
+            && !catalogue.values.contains { $0.group == group }
+    }
+
     private func deleteObsoleteDirectories() {
         let lastGroup = root.core.keyspace.lastGroupID
         for directory in ReplicaDirectory.all(in: configuration.dataDirectory)
         where assigned[directory] == nil {
             guard directory.isObsolete(in: catalogue.values, lastGroup: lastGroup),
-                !isInUse(directory)
+                !isInUse(directory), !isReplacedByUnfinishedRestore(directory.group)
             else { continue }
             finalBackups.request(directory, catalogue: catalogue.values)
             guard !finalBackups.isHolding(directory) else { continue }
@@ -338,6 +355,7 @@ package final class NamespaceHost: EnvironmentAccess {
 
     private func openMissing(_ assigned: [ReplicaDirectory: Namespace], on poller: borrowing Poller) {
         var hasCreated = false
+        installer.discard { assigned[$0]?.isSeeded(on: $0.replica) == true }
         for (directory, namespace) in assigned.filter({ byGroup[$0.key.group] == nil }).sorted(by: {
             $0.key.group < $1.key.group
         }) {
@@ -352,6 +370,14 @@ package final class NamespaceHost: EnvironmentAccess {
             if namespace.replicas.count == 1, isInDoubt {
                 nextReconcile = min(nextReconcile, now + Self.waitInterval)
                 continue
+            }
+            var checkpoint: SeedInstaller.Checkpoint?
+            if namespace.isSeeded(on: directory.replica) {
+                guard !hasCreated, case .ready(let loaded) = prepareSeed(directory, of: namespace) else {
+                    nextReconcile = min(nextReconcile, now + Self.openInterval)
+                    continue
+                }
+                checkpoint = loaded
             }
             if !directory.exists {
                 // Wait for the current catalogue. An old one could say that the group has yet to bootstrap.
@@ -368,21 +394,33 @@ package final class NamespaceHost: EnvironmentAccess {
                 }
                 hasCreated = true
             }
-            open(directory, namespace, on: poller)
+            open(directory, namespace, loaded: checkpoint, on: poller)
         }
     }
 
-    private func open(_ directory: ReplicaDirectory, _ namespace: Namespace, on poller: borrowing Poller) {
+    private func prepareSeed(_ directory: ReplicaDirectory, of namespace: Namespace) -> SeedInstaller.Progress
+    {
+        // The replaced replicas must free their memory first.
+        let replaced: [GroupID] = restoreJobs.first { $0.name == namespace.baseName }?.replaced ?? []
+        return replaced.contains(where: isRunning)
+            ? .pending : installer.prepare(directory, on: root.restoreWorkers)
+    }
+
+    private func open(
+        _ directory: ReplicaDirectory, _ namespace: Namespace, loaded: SeedInstaller.Checkpoint?,
+        on poller: borrowing Poller
+    ) {
         assert(!isInUse(directory), "two replicas would write to one directory")
         let obstacle: String? = admission.obstacle(
             toOpening: directory, beside: replicas + closing,
             isJoining: namespace.isJoining(directory.replica))
         if let obstacle { return fail(directory, namespace, obstacle) }
+        var options: NamespaceReplica.Options = .init(divisor: divisor(of: namespace))
+        options.loadedCheckpoint = loaded
         do {
             let replica = try NamespaceReplica(
                 namespace, in: directory, node: configuration, shared: root.process.shared,
-                root: gateway.makeLink(for: directory.group), divisor: divisor(of: namespace),
-                report: environment.report)
+                root: gateway.makeLink(for: directory.group), options: options, report: environment.report)
             do {
                 let token = PollerToken.replicas.lowerBound + directory.group.rawValue
                 try poller.add(replica.mailbox.wakeup.descriptor, token: token, for: .read)

@@ -8,6 +8,7 @@ import Primitives
 package import ReplicaRuntime
 package import RootRuntime
 import Store
+import Workers
 
 /// What the hosting of namespaces, the relay and the ports need from the root replica.
 package final class RootReplica: EnvironmentAccess {
@@ -27,6 +28,7 @@ package final class RootReplica: EnvironmentAccess {
     package let core: ReplicaCore
     package let responder: Responder
     let watches: WatchManager
+    private let writes: WriteHandler
     var addresses: [NodeID: ResolvedAddresses] = [:]
     /// Whether the root replica has input that only its next turn will process.
     @exclusivity(unchecked) package var needsTurn = false
@@ -54,6 +56,7 @@ package final class RootReplica: EnvironmentAccess {
         responder = services.responder
         handle = ReplicaHandle(replica)
         watches = replica.hostedReplica.watches
+        writes = replica.hostedReplica.writes
         backups = replica.operations.backups
         status = replica.operations.statusReporter
         usedMemory = { [resources = replica.operations.resources] in resources.usedMemory }
@@ -61,6 +64,7 @@ package final class RootReplica: EnvironmentAccess {
     }
 
     var gate: ConnectionAdmission { process.shared.gate }
+    var restoreWorkers: WorkerPool { process.shared.workers.restores }
     var transport: HTTPTransport { process.http }
     var level: FormatLevel { core.keyspace.agreedLevel }
     package var accessVersion: UInt64 { core.keyspace.access.version }
@@ -91,6 +95,12 @@ package final class RootReplica: EnvironmentAccess {
 
     func submit(erased action: AnyAction) {
         services.submitter.submitInternal(.act(action))
+        needsTurn = true
+    }
+
+    /// Proposes a client's write, and responds with its outcome.
+    func write(_ plan: WritePlan, on handle: RequestHandle) {
+        writes.write(plan, on: handle)
         needsTurn = true
     }
 

@@ -49,10 +49,18 @@ package final class NamespaceReplica: EnvironmentAccess {
     package var onWake: () -> Void = {}
     private var detachedHolds: Set<RequestHandle> = []
 
+    package struct Options {
+        package var divisor: Int
+        /// The state of the directory's checkpoint, if a worker has already loaded it.
+        package var loadedCheckpoint: (keyspace: Keyspace, header: CheckpointHeader)?
+
+        package init(divisor: Int) { self.divisor = divisor }
+    }
+
     /// Opens the replica's data directory, or creates it, and starts its workers.
     package init(
         _ namespace: Namespace, in directory: ReplicaDirectory, node: NodeConfiguration,
-        shared: SharedServices, root: RootLink, divisor: Int,
+        shared: SharedServices, root: RootLink, options: Options,
         report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws {
         let configuration = node.forReplica(of: namespace.name, in: directory)
@@ -60,8 +68,9 @@ package final class NamespaceReplica: EnvironmentAccess {
         var settings = RestoreSettings(
             configuration, cluster: cluster, localID: directory.replica, voters: namespace.founders)
         (settings.newDisk, settings.hasPeers) = (Entropy.seed(), namespace.replicas.count > 1)
+        settings.loadedCheckpoint = options.loadedCheckpoint
         settings.options.maxBytesInFlight = node.memory.share(
-            of: settings.options.maxBytesInFlight, divisor: divisor)
+            of: settings.options.maxBytesInFlight, divisor: options.divisor)
         settings.replicaLimits.quiescenceDelay = configuration.heartbeat * 50
         try Files.createDirectory(ReplicaDirectory.parent(in: node.dataDirectory))
         try Files.syncDirectory(node.dataDirectory)
@@ -74,7 +83,7 @@ package final class NamespaceReplica: EnvironmentAccess {
             configuration: configuration, memberList: members,
             policy: .namespace, ledger: shared.ledger,
             report: Self.logger(for: namespace.name, report))
-        environment.account.divisor = divisor
+        environment.account.divisor = options.divisor
         for note in restored.notes { environment.report(.warning(note)) }
         let eligibility = VoteEligibility(
             localID: members.localID, peers: members.peers.map(\.id), voterState: restored.voterState,
@@ -167,7 +176,7 @@ package final class NamespaceReplica: EnvironmentAccess {
             && !core.raft.configuration.isVoter(directory.replica)
     }
 
-    package var servesRequests: Bool { acceptsClients && placement.namespace.isReady }
+    package var servesRequests: Bool { acceptsClients && placement.namespace.servesClients }
     /// Whether the replica takes no new requests, but will still respond to some.
     package var isFinishingRequests: Bool {
         !servesRequests && !isDrained && !components.hostedReplica.isIdle

@@ -16,6 +16,8 @@ package final class NodeWorkers {
         static let maintenance: Int = 1
         static let peers: Int = 2
         static let uploads: Int = 4
+        /// A search of the backups, a seed and an upload. They are rare, so the total does not count them.
+        static let restores: Int = 3
     }
 
     package static let finalBackupThreads: Int = 4
@@ -35,6 +37,13 @@ package final class NodeWorkers {
     package let maintenance: WorkerPool
     /// Writes scheduled backups, whose destination may hang.
     package let uploads: WorkerPool
+    /// Loads the data of restores and recoveries.
+    package var restores: WorkerPool {
+        restorePool =
+            restorePool ?? (try? WorkerPool(named: "restore", maxThreads: Threads.restores, priority: .low))
+        return restorePool ?? uploads
+    }
+    private var restorePool: WorkerPool?
     let peers: TransportThreads = TransportThreads(named: "ns peers", maxThreads: Threads.peers)
     package let probes: ProbeService
 

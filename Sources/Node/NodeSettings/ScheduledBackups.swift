@@ -5,7 +5,7 @@ public import Primitives
 
 /// The settings for a node's scheduled backups.
 public struct ScheduledBackups: Sendable {
-    private var target: BackupTarget
+    package private(set) var target: BackupTarget
     /// The time between full backups.
     package let interval: Instant.TimeAmount
     package let retention: BackupRetention

@@ -7,7 +7,7 @@ import WAL
 package import Workers
 
 /// The data directory of a namespace's replica: `groups/GROUP-REPLICA` in the node's data directory.
-package struct ReplicaDirectory: Hashable {
+package struct ReplicaDirectory: Hashable, Sendable {
     /// The suffix of a directory whose files are being removed.
     private static let deletedSuffix = ".deleted"
 

@@ -23,6 +23,7 @@ package final class NodeQueryHandler: EnvironmentAccess {
     private let diagnostics: DiagnosticsComponents
     /// Serves the stop check of the named member.
     package var checkStop: (String, RequestTraits, RequestHandle) -> Void = { _, _, _ in }
+    package var restore: (RestorePlan, RequestHandle) -> Void = { _, _ in }
 
     init(replica: ReplicaComponents, messaging: MessagingComponents, diagnostics: DiagnosticsComponents) {
         environment = replica.services.environment

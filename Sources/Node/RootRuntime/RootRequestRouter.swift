@@ -43,6 +43,7 @@ final class RootRequestRouter: RequestDelegate {
         case .broadcast(let plan): messageSender.broadcast(plan, on: handle)
         case .fault(let plan): faultEndpoint.serve(plan, on: handle)
         case .secret(let plan): issuer.issue(plan, on: handle)
+        case .restore(let plan): queries.restore(plan, handle)
         default: assertionFailure("the replica serves its other requests itself")
         }
     }

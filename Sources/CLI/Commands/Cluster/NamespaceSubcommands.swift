@@ -1,26 +1,32 @@
-import ArgumentParser
+package import ArgumentParser
 import CLISupport
 import JSON
 import ParleyClient
 import Primitives
 
-struct NamespaceSubcommand: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "ns",
-        abstract: "Manage namespaces: separate stores, each replicated on some of the nodes.",
-        discussion: """
-              parley ns create orders
-              parley ns create carts --shards 12 --depth 1
-              parley put --ns orders cart/7 full
-              parley ns set orders --nodes n4,n5,n6
-              parley ns set orders --max-bytes 512MiB
-              parley ns delete orders --confirm orders
+package enum NamespaceSubcommands {
+    /// The configuration of `parley ns`.
+    package static func configuration(restore: any ParsableCommand.Type) -> CommandConfiguration {
+        CommandConfiguration(
+            commandName: "ns",
+            abstract: "Manage namespaces: separate stores, each replicated on some of the nodes.",
+            discussion: """
+                  parley ns create orders
+                  parley ns create carts --shards 12 --depth 1
+                  parley put --ns orders cart/7 full
+                  parley ns set orders --nodes n4,n5,n6
+                  parley ns set orders --max-bytes 512MiB
+                  parley ns delete orders --confirm orders
+                  parley ns restore orders
 
-            Each namespace has its own Raft group, so namespaces on different nodes add up in capacity and \
-            throughput. Other commands use a namespace with --ns or PARLEY_NS.
-            """,
-        subcommands: [List.self, Show.self, Create.self, Change.self, Delete.self],
-        defaultSubcommand: List.self)
+                Each namespace has its own Raft group, so namespaces on different nodes add up in capacity \
+                and throughput. Other commands use a namespace with --ns or PARLEY_NS.
+                """,
+            subcommands: [
+                List.self, Show.self, Create.self, Change.self, Delete.self, restore, Recover.self,
+            ],
+            defaultSubcommand: List.self)
+    }
 
     struct Settings: ParsableArguments {
         @Option(help: ArgumentHelp("The number of replicas: 1, 3 or 5.", valueName: "number"))
@@ -102,6 +108,24 @@ struct NamespaceSubcommand: ParsableCommand {
             }
             try sendAndPrint(
                 .json("PATCH", ParleyRequest.path("/ns", name), jsonObject(settings.write)), connection)
+        }
+    }
+
+    struct Recover: ParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "Continue a namespace that has lost its quorum for good, from its best replica.",
+            discussion: """
+                  parley ns recover orders --dry-run
+                  parley ns recover orders --confirm orders
+
+                Writes that reached only the lost replicas are lost. If their nodes can be started again, do \
+                that instead. Afterwards, remove the dead nodes with parley members remove.
+                """)
+        @Argument(help: "The namespace, or one of its shards.") var name: String
+        @OptionGroup var job: RestoreJobOptions
+        func run() throws {
+            var session: RestoreSession = try RestoreSession(target: name, job)
+            if try session.startRecovery() { try session.finish() }
         }
     }
 

@@ -45,7 +45,7 @@ struct Revert: ParsableCommand, AcceptsRawBytes {
         let repository: BackupRepository = try keys.repository(from)
         try options.run { namespace, spansShards throws(CommandFailure) in
             let plan: NamespacePlan = try reading { () throws(BackupReadError) in
-                try repository.plan(namespace: namespace, at: time)
+                try RecentBackups(namespace: namespace, at: time).plan(in: repository)
             }
             // The keys of all other shards would be deleted.
             if spansShards, plan.settings == nil {

@@ -199,6 +199,14 @@ struct BackupKeyOptions: ParsableArguments {
     }
 }
 
+extension RecentBackups {
+    func plan(in repository: BackupRepository) throws(BackupReadError) -> NamespacePlan {
+        try plan(in: repository) {
+            Terminal.write("parley: waiting for the latest changes to be backed up\n", to: STDERR_FILENO)
+        }
+    }
+}
+
 extension CommandFailure {
     init(_ error: BackupReadError) {
         self.init(error.kind == .notFound ? .notFound : .failure, error.message)

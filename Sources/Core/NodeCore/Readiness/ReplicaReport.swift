@@ -62,6 +62,31 @@ package struct ReplicaHealth: FieldCodable, Equatable {
     }
 }
 
+/// How far a replica's log reaches. A recovery compares the survivors by it.
+package struct ReplicaPosition: FieldCodable, Equatable {
+    package var group: GroupID = .first
+    package var lastTerm: Term = .zero
+    package var lastIndex: LogIndex = .zero
+    /// The applied state. The log may have later entries.
+    package var contents: RestoreJob.Contents = RestoreJob.Contents()
+    package init() {}
+
+    package init(group: GroupID, node: Node) {
+        let raft: Raft = node.replica.raft
+        self.group = group
+        lastTerm = raft.term(at: raft.lastIndex) ?? .zero
+        lastIndex = raft.lastIndex
+        contents = RestoreJob.Contents(of: node.replica.keyspace)
+    }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&group)
+        try f.hidden(&lastTerm)
+        try f.hidden(&lastIndex)
+        try f.hidden(&contents)
+    }
+}
+
 /// A node's response to a peer that asks for the states of its replicas.
 package struct ReplicaReport: FieldCodable, Equatable {
     /// The open replicas, including that of the root group.
@@ -72,6 +97,8 @@ package struct ReplicaReport: FieldCodable, Equatable {
     package var failedLinks: [NodeID] = []
     /// Whether the node has passed its startup checks.
     package var isReady: Bool = false
+    /// The positions of the namespaces' replicas. They follow the other fields, if the release has them.
+    package var positions: [ReplicaPosition] = []
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -85,11 +112,13 @@ package struct ReplicaReport: FieldCodable, Equatable {
     package init(decoding bytes: [UInt8]) throws(ByteReaderError) {
         var reader: ByteReader = ByteReader(bytes)
         try self.init(reading: &reader)
+        if !reader.isAtEnd { positions = try [ReplicaPosition](reading: &reader) }
     }
 
     package func encode() -> [UInt8] {
         var writer: ByteWriter = ByteWriter()
         encode(into: &writer)
+        positions.encode(into: &writer)
         return writer.take()
     }
 

@@ -2,7 +2,8 @@ package import Primitives
 
 /// The reason that a request was denied, or that a change to users, roles or tokens was rejected.
 public enum AccessRejection: Error, Sendable, Equatable {
-    /// The user lacks the permission on this resource. An empty name means all resources of the kind.
+    /// The user lacks the permission on this resource. An empty name means all resources of the kind. For
+    /// the kind `cluster`, the name is that of a namespace.
     case denied(user: String, Permission, ResourceKind, name: [UInt8])
     /// The principal is unknown, for example because its token has expired or its user was deleted.
     case unknownPrincipal

@@ -108,6 +108,20 @@ extension Access {
     package func mirrors(_ rootVersion: UInt64) -> Bool {
         mirroredVersion.map { $0 >= rootVersion } ?? (rootVersion == 0 && !isBootstrapped)
     }
+
+    /// In the root group, throws unless a namespace's copy would grant the caller `admin` on `cluster`.
+    package func requireAdministrator(of namespace: String, _ caller: Authorizer, at time: WallTime)
+        throws(AccessRejection)
+    {
+        let required: RequiredPermission = RequiredPermission(.admin, .cluster)
+        guard namespace != Namespace.defaultName else { return try caller.require(required) }
+        var copy: Access = self
+        copy.roles = roles.mapValues { $0.projected(to: namespace) }
+        if let id = caller.principal.token { copy.tokens[id] = tokens[id]?.projected(to: namespace) }
+        guard copy.authorizer(caller.principal, at: time).allows(required) else {
+            throw .denied(user: caller.principal.user, .admin, .cluster, name: Array(namespace.utf8))
+        }
+    }
 }
 
 extension Keyspace {

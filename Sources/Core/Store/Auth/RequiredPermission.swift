@@ -206,6 +206,10 @@ extension Keyspace {
             guard let requiredPermissions = requiredPermissions(of: command, by: authorizer) else { return }
             try authorizer.requireIdentity()
             try authorizer.require(all: requiredPermissions)
+            guard case .act(let action) = command else { return }
+            for name in action.value.administeredNamespaces {
+                try access.requireAdministrator(of: name, authorizer, at: lastTime)
+            }
         }
     }
 

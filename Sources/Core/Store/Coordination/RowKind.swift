@@ -173,6 +173,8 @@ public enum RowKind: UInt8, Sendable {
     case nodeCapacity = 128
     /// In a namespace's group, its part of the size limit; a single row.
     case sizeLimit = 129
+    /// The last restore or recovery of a namespace, keyed by its name.
+    case restoreJob = 134
 
     /// The indexes and counts of the service registry; a single row.
     case serviceRegistry = 160

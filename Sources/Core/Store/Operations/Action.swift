@@ -20,6 +20,8 @@ package protocol Action: FieldCodable {
     var requiredLevel: FormatLevel { get }
     /// Returns the permissions that the caller needs, or nil if no authentication is needed.
     func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]?
+    /// The namespaces in which the caller also needs `admin` on `cluster`.
+    var administeredNamespaces: [String] { get }
     /// Returns whether the action can grow the state although `consumesSpace` is false. A node that is low on
     /// memory accepts such an action only until its memory reserve is used up.
     func usesReserve(in state: Keyspace) -> Bool
@@ -45,6 +47,7 @@ extension Action {
     package func usesReserve(in _: Keyspace) -> Bool { false }
     package var storedBytes: Int { CoordinationCommand.act(AnyAction(self)).estimatedRowBytes }
     package var attachedLease: String? { nil }
+    package var administeredNamespaces: [String] { [] }
     package static var emptyOutput: Output? { nil }
     package var waitsFor: RowKey? { nil }
 }

@@ -27,6 +27,8 @@ final class NodeReporter: EnvironmentAccess {
     private let root: RootReplica
     private let host: NamespaceHost
     private var nextCheck: Instant = .zero
+    /// The groups that lacked a replica at the last report. A report lets them add one on this node.
+    private var offeredGroups: Set<GroupID> = []
     private var pending: (report: NodeReport, retryAt: Instant)?
 
     init(root: RootReplica, host: NamespaceHost) {
@@ -51,13 +53,23 @@ final class NodeReporter: EnvironmentAccess {
         action.base.node = memberList.localID
         action.base.report = makeReport(withMemory: hasCapacity || !host.catalogue.isEmpty)
         action.capacity = measureCapacity()
-        guard differs(action.base.report, from: stored) || hasCapacity && differsFromStored(action.capacity)
-        else {
-            return
-        }
+        let incomplete: Set<GroupID> = incompleteGroups
+        let hasNewGroups: Bool = !incomplete.isSubset(of: exchange(&offeredGroups, with: incomplete))
+        guard
+            differs(action.base.report, from: stored)
+                || hasCapacity && (hasNewGroups || differsFromStored(action.capacity))
+        else { return }
         if hasCapacity { root.submit(action) } else { root.submit(action.base) }
         pending = (action.base.report, now + Self.retryInterval)
         nextCheck = max(nextCheck, now + Self.intervalPerMember * memberList.members.count)
+    }
+
+    /// A restore or a recovery leaves out the nodes that it can't reach.
+    private var incompleteGroups: Set<GroupID> {
+        Set(
+            host.catalogue.values.lazy.filter { [localID = memberList.localID] in
+                $0.isSettled && $0.replicas.count < $0.replicaCount && $0.replica(on: localID) == nil
+            }.map(\.group))
     }
 
     private func makeReport(withMemory: Bool) -> NodeReport {

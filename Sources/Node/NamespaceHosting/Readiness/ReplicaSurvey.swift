@@ -66,6 +66,9 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
             [status(of: root.core, .first)] + host.replicas.map { status(of: $0.core, $0.directory.group) }
         report.failedLinks = root.core.node.links.filter(\.isFailing).map(\.id)
         report.isReady = isReady
+        report.positions = host.replicas.map {
+            ReplicaPosition(group: $0.directory.group, node: $0.core.node)
+        }
         return report
     }
 
@@ -75,6 +78,20 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
             maxLag: configuration.electionTimeout * Self.maxLagInTimeouts, at: now)
         if core.environment.isStopping { status.state = .unavailable }
         return status
+    }
+
+    /// Returns what this node and these peers have reported since `start`, and queries the silent ones.
+    func observe(_ peers: Set<NodeID>, since start: Instant) -> [NodeID: NodeObservation] {
+        var nodes: [NodeID: NodeObservation] = [memberList.localID: .report(localReport)]
+        for peer in peers where peer != memberList.localID {
+            if let result = results[peer], result.sentAt >= start {
+                nodes[peer] = result.observation
+            } else {
+                nodes[peer] = .silent
+                query(peer, at: Self.path)
+            }
+        }
+        return nodes
     }
 
     /// Sends a query, unless one is in flight.

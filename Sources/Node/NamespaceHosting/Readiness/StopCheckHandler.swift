@@ -51,15 +51,8 @@ final class StopCheckHandler: EnvironmentAccess {
     /// Responds and returns true, unless the result depends on reports that may still arrive.
     private func finish(_ request: Pending) -> Bool {
         let groups: [GroupLayout] = survey.layouts(including: request.member.id)
-        var nodes: [NodeID: NodeObservation] = [memberList.localID: .report(survey.localReport)]
-        for peer in Set(groups.flatMap(\.nodes)).subtracting([memberList.localID, request.member.id]) {
-            if let result = survey.results[peer], result.sentAt >= request.arrivedAt {
-                nodes[peer] = result.observation
-            } else {
-                nodes[peer] = .silent
-                survey.query(peer, at: ReplicaSurvey.path)
-            }
-        }
+        let nodes: [NodeID: NodeObservation] = survey.observe(
+            Set(groups.flatMap(\.nodes)).subtracting([request.member.id]), since: request.arrivedAt)
         let risks: [StopCheck.Risk] = StopCheck.risks(
             ofStopping: request.member.id, groups: groups, nodes: nodes)
         guard

@@ -49,7 +49,7 @@ final class ForwardedRequest: RelayedWork {
                 HoldDescriptor(encoded: $0)
             }
             head.removeField(HoldDescriptor.header)
-            if namespace.sharding.count == 1 {
+            if namespace.sharding.count == 1, namespace.isReady {
                 head.setField(
                     HTTPAPI.replicasHeader, service.memberList.baseURLs(of: namespace).joined(separator: ", ")
                 )

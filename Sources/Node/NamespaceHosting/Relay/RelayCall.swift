@@ -102,8 +102,15 @@ final class RelayCall {
     // MARK: Attempts
 
     private func beginRound() {
-        guard let namespace = client.host.catalogue[name], namespace.group == content.group else {
-            let problem = HTTPAPI.problem(NamespaceRejection.notFound(name))
+        let current: Namespace? = client.host.catalogue[name]
+        guard
+            let namespace = current?.group == content.group
+                ? current : client.host.pendingSeed(of: content.group)
+        else {
+            let problem: Problem =
+                current == nil
+                ? HTTPAPI.problem(NamespaceRejection.notFound(name))
+                : Problem(.namespaceUnavailable, "the namespace '\(name)' has just been replaced")
             return finish(
                 .failed(isUncertain ? Problem(.outcomeUnknown, problem.detail) : problem), isRunning: false)
         }

@@ -87,6 +87,12 @@ final class NamespaceRouter: EnvironmentAccess {
             http.closeRelayed(message.id)
             return http.respond(to: handle, Response(status: 204))
         }
+        let origin: RelayOrigin = RelayOrigin(
+            id: message.id, handle: handle, client: content.client, hold: content.hold)
+        if NamespacePath(content.request.path).map({ RestorePlan.isRoute($0.rest) }) == true {
+            http.setOrigin(origin)
+            return rootRouter.route(content.request, on: handle)
+        }
         guard let replica = host.replica(of: content.group), replica.servesRequests, nodeProblem == nil,
             RouteScope(content.request.method, content.request.path[...]) == .namespace
         else {
@@ -100,8 +106,7 @@ final class NamespaceRouter: EnvironmentAccess {
             return root.responder.rejectPeer(
                 handle, .namespaceUnavailable, "it has not caught up after its start")
         }
-        http.setOrigin(
-            RelayOrigin(id: message.id, handle: handle, client: content.client, hold: content.hold))
+        http.setOrigin(origin)
         let pending = NamespaceRequest(
             content.request, on: handle, name: replica.namespace.name, scope: .namespace)
         (pending.relayedTo, pending.hasShard) = (content.group, true)
@@ -112,6 +117,7 @@ final class NamespaceRouter: EnvironmentAccess {
     // MARK: Clients
 
     private func routeClient(_ original: Request, _ path: NamespacePath, on handle: RequestHandle) {
+        if RestorePlan.isRoute(path.rest) { return rootRouter.route(original, on: handle) }
         var request = original
         request.path = Array(path.rest)
         var name = String(decoding: PercentEncoding.decode(path.name) ?? [], as: UTF8.self)
@@ -160,7 +166,7 @@ final class NamespaceRouter: EnvironmentAccess {
             return reject(
                 pending, Problem(.namespaceUnavailable, "the replica has left \(configuration.name)"))
         }
-        guard namespace.isReady else { return waitForCreation(of: namespace, pending) }
+        guard namespace.servesClients else { return waitForCreation(of: namespace, pending) }
         return serveElsewhere(pending, namespace)
     }
 
@@ -239,7 +245,7 @@ final class NamespaceRouter: EnvironmentAccess {
         }
         let base = Namespace.split(pending.name).namespace
         let shards = (0..<sharding.count).compactMap { host.catalogue[sharding.name(ofShard: $0, in: base)] }
-        if let unready = shards.first(where: { !$0.isReady }), !isShard {
+        if let unready = shards.first(where: { !$0.servesClients }), !isShard {
             return waitForCreation(of: unready, pending)
         }
         // Parse the body, and multiply the request, only for a known user.
@@ -304,7 +310,8 @@ final class NamespaceRouter: EnvironmentAccess {
 
     private func waitForCreation(of namespace: Namespace, _ pending: NamespaceRequest) -> Bool {
         let nodes = namespace.replicas.map(\.nodeName).joined(separator: ", ")
-        return expire(pending, "is still being created, which needs all of \(nodes)")
+        let work: String = namespace.isRestoring ? "restored" : "created"
+        return expire(pending, "is still being \(work), which needs all of \(nodes)")
     }
 
     /// Rejects a request whose timeout has passed, and returns whether it did.

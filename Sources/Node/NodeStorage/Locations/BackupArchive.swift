@@ -49,6 +49,14 @@ struct BackupArchive {
             throw BackupReadError(
                 .foreign, "the backup of '\(store.name)' in \(path) is that of another store")
         }
+        // A lone file has no name, but a shard's state has its index.
+        let source: RestoreJob = RestoreJob(
+            restoring: store.name, from: [(store.name, store.cluster, store.bytes)], settings: nil)
+        if reader.archivedAt == nil,
+            let mismatch = source.shards.first.flatMap({ backup.keyspace.mismatch(with: $0) })
+        {
+            throw BackupReadError(.foreign, "\(path) is not a backup of this namespace: \(mismatch)")
+        }
         backup.isNamespace = true
         do {
             try backup.move(

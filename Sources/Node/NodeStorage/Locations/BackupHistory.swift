@@ -17,6 +17,8 @@ struct BackupHistory {
     private(set) var isIdentified: Bool = false
     private(set) var files: [StoredFile] = []
     private(set) var claims: [BackupMarker.Claim] = []
+    /// Whether a replica has closed after the last entry, as all do when their namespace is deleted.
+    var isClosed: Bool = false
     /// When the first file was written, rounded down to seconds.
     private(set) var start: WallTime = WallTime(milliseconds: .max)
     /// The last sign of activity.

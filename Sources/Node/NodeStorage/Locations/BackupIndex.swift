@@ -48,14 +48,21 @@ final class BackupIndex {
     /// Returns the histories in the directories of these stores, oldest first.
     func histories(of names: [String]) throws(BackupReadError) -> [BackupHistory] {
         var stored: [StoredFile] = []
-        var claims: [BackupMarker.Claim] = markers.flatMap(\.claims)
+        var finalClaims: [BackupMarker.Claim] = []
         for name in names where stores.contains(name) {
             guard let listing = try files.listing(of: Self.prefix + name) else { continue }
             let contents = try read(listing, in: "\(Self.prefix)\(name)/")
             stored += contents.files
-            claims += contents.markers.flatMap(\.claims)
+            finalClaims += contents.markers.flatMap(\.claims)
         }
-        return try BackupHistory.all(of: stored, claims: claims, in: files)
+        let claims: [BackupMarker.Claim] = markers.flatMap(\.claims) + finalClaims
+        return try BackupHistory.all(of: stored, claims: claims, in: files).map { history in
+            var marked: BackupHistory = history
+            marked.isClosed = finalClaims.contains {
+                $0.history == history.id && $0.index.rawValue >= history.lastIndex
+            }
+            return marked
+        }
     }
 
     /// Returns the history of `default` that was current at a time.

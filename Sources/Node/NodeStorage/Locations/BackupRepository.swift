@@ -10,10 +10,15 @@ package struct StorePlan: Equatable, Sendable {
     package let name: String
     /// The cluster ID of the group that wrote the backups.
     package let cluster: ClusterID
-    /// The size of the files to read, which estimates that of the state from above.
+    /// The size of the files to read.
     package let bytes: Int
+    /// The size of the full backup. Changes may overwrite each other, so only it predicts the state's.
+    package let stateBytes: Int
+    /// The last sign of activity of a store that has not written its final backup.
+    var openUntil: WallTime?
 
-    package init(name: String, cluster: ClusterID, bytes: Int) {
+    package init(name: String, cluster: ClusterID, bytes: Int, stateBytes: Int? = nil) {
+        self.stateBytes = stateBytes ?? bytes
         self.name = name
         self.cluster = cluster
         self.bytes = bytes
@@ -137,7 +142,11 @@ package final class BackupRepository {
     {
         do throws(BackupReadError) {
             let selection: StoreSelection = try StoreSelection(history, at: time, in: index.files)
-            return StorePlan(name: name, cluster: history.cluster ?? .zero, bytes: selection.bytes)
+            var plan: StorePlan = StorePlan(
+                name: name, cluster: history.cluster ?? .zero, bytes: selection.bytes,
+                stateBytes: selection.bases.first?.bytes)
+            plan.openUntil = history.isClosed ? nil : history.end
+            return plan
         } catch { throw error.about(name) }
     }
 
@@ -155,20 +164,26 @@ package final class BackupRepository {
         for _ in 0..<Self.maxCatalogues {
             let root: BackupHistory = try index.root(at: next)
             // The stores' own spans decide whether the time can be restored.
-            let nearest: RestoreTime = try RestorableSpan(of: root, in: index.files).nearest(to: next)
+            let span: RestorableSpan = try RestorableSpan(of: root, in: index.files)
+            let nearest: RestoreTime = span.nearest(to: next)
             var last: [Namespace] = []
+            // The groups of an unfinished restore have acknowledged no write, and may have no backup.
+            func record(_ state: Keyspace) {
+                let entries: [Namespace] = state.shards(of: name)
+                if !entries.isEmpty, entries.allSatisfy(\.servesClients) { last = entries }
+            }
             let backup: LoadedBackup = try StoreSelection(root, at: nearest, in: index.files).load(
-                progress: { _ in true },
-                onCatalogue: { state in
-                    let entries: [Namespace] = state.shards(of: name)
-                    if !entries.isEmpty, entries.allSatisfy(\.isReady) { last = entries }
-                })
+                progress: { _ in true }, onCatalogue: record)
+            record(backup.keyspace)
             if time != .latest {
-                let current: [Namespace] = backup.keyspace.shards(of: name)
+                var current: [Namespace] = backup.keyspace.shards(of: name)
+                if current.contains(where: \.isRestoring), !last.isEmpty { current = last }
                 if let first = current.first, first.createdAt <= time.limit, current.allSatisfy(\.isReady) {
                     return (current, backup.header.cluster)
                 }
-                throw BackupReadError(.outsideSpan, "the namespace '\(name)' did not exist at \(time)")
+                throw BackupReadError(
+                    .outsideSpan, "the namespace '\(name)' did not exist at \(time)",
+                    isAfterEnd: span.segments.allSatisfy { $0.end < time.limit })
             }
             if !last.isEmpty { return (last, backup.header.cluster) }
             let end: WallTime = try index.histories(of: stores).map(\.end).max() ?? backup.header.lastTime

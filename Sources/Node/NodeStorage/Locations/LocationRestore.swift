@@ -132,6 +132,13 @@ private struct LocationRestore {
             return try select(try index.history(of: namespace.name, cluster: group, under: root, at: time))
         } catch {
             guard error.affectsOneFile, error.kind != .encrypted else { throw error.about(namespace.name) }
+            guard !namespace.isRestoring else {
+                throw BackupReadError(
+                    error.kind,
+                    "namespace \(namespace.name) was being restored, and its new replicas have no backup: "
+                        + "add --without-namespace \(namespace.baseName), start the cluster, and run "
+                        + "parley ns restore \(namespace.baseName) --from \(index.files.location)")
+            }
             throw BackupReadError(
                 error.kind,
                 "namespace \(namespace.name), created at \(namespace.createdAt.rfc3339): \(error). To "

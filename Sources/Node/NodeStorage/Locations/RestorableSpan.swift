@@ -111,8 +111,8 @@ struct RestorableSpan {
         throw BackupReadError(
             .outsideSpan,
             "\(time) is outside the span: the backups end at \(last.end.rfc3339); use that time, "
-                + "or --at latest"
-        )
+                + "or --at latest",
+            isAfterEnd: true)
     }
 
     /// Returns the restorable time that is closest to `time`, preferably a later one.

@@ -18,10 +18,13 @@ package struct BackupReadError: Error, Sendable, Equatable, CustomStringConverti
 
     package let kind: Kind
     package let message: String
+    /// Whether the time is after the last file, so that a running cluster may still back it up.
+    let isAfterEnd: Bool
 
-    package init(_ kind: Kind, _ message: String) {
+    package init(_ kind: Kind, _ message: String, isAfterEnd: Bool = false) {
         self.kind = kind
         self.message = message
+        self.isAfterEnd = isAfterEnd
     }
 
     package var description: String { message }
@@ -29,7 +32,9 @@ package struct BackupReadError: Error, Sendable, Equatable, CustomStringConverti
     /// Whether another file may be readable in place of this one.
     var affectsOneFile: Bool { kind != .unavailable && kind != .cancelled }
 
-    func about(_ store: String) -> BackupReadError { BackupReadError(kind, "namespace \(store): \(message)") }
+    func about(_ store: String) -> BackupReadError {
+        BackupReadError(kind, "namespace \(store): \(message)", isAfterEnd: isAfterEnd)
+    }
 }
 
 func asStartError<Value>(_ body: () throws -> Value) throws(StartError) -> Value {

@@ -110,7 +110,7 @@ struct BackupReader {
         BackupReadError(kind, "\(input.name) is not a valid backup: \(reason)")
     }
 
-    private static func describe(_ error: CheckpointError) -> String {
+    static func describe(_ error: CheckpointError) -> String {
         switch error {
         case .notACheckpoint: "it has no backup header; if it is compressed, decompress it first"
         case .unknownVersion(let version): "it was written by a later release (format \(version))"

@@ -97,7 +97,7 @@ struct IncrementalReplay {
         if let later {
             text += "; \(later.text) has changes that they lack"
         } else if pending.isEmpty, !assumesIdle {
-            text += "; if nothing was written since, use --at latest, or add --assume-idle"
+            text += "; if nothing was written since, use --at latest, or add --assume-idle to parley restore"
         }
         if !pending.isEmpty {
             text += "; among the incremental files, the file with entry \(next) is missing"

@@ -29,7 +29,7 @@ public struct RecoveredDirectory: Sendable {
         keyspace.namespaces().filter(\.isReady).map { ($0.name, $0.group.rawValue) }
     }
 
-    private let keyspace: Keyspace
+    let keyspace: Keyspace
     let evidence: RecoveryEvidence
 
     /// Reads a directory as its node would at startup, but treats the whole log as committed. An acknowledged

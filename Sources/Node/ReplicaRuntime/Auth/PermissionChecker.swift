@@ -127,6 +127,15 @@ package final class PermissionChecker: LoopComponent {
         reader(on: handle)?.allows(permission) ?? true
     }
 
+    /// Returns why the caller may not administer a namespace; nil if it may, or authentication is off.
+    package func denial(ofAdministering namespace: String, on handle: RequestHandle) -> AccessRejection? {
+        guard let caller = reader(on: handle) else { return nil }
+        do throws(AccessRejection) {
+            try core.keyspace.access.requireAdministrator(of: namespace, caller, at: authTime)
+            return nil
+        } catch { return error }
+    }
+
     /// The caller's user, unless its token has fewer permissions.
     package func unrestrictedUser(on handle: RequestHandle) -> String? {
         guard let principal = inFlight.caller(on: handle)?.principal else { return nil }

@@ -5,7 +5,6 @@ import NodeServices
 import NodeSettings
 package import Primitives
 import Store
-import Synchronization
 import WAL
 import Workers
 
@@ -65,10 +64,7 @@ package struct MemberLevels {
 /// raises the cluster's level once all members support a higher one. A member that reports no level counts as
 /// level 1.
 package final class FormatLevelManager: LoopComponent {
-    /// The result of a worker's write of the format level; nil while it runs.
-    private final class PendingWrite: Sendable {
-        let result: Mutex<Result<FormatLevel, DataDirectoryError>?> = Mutex(nil)
-    }
+    private typealias PendingWrite = BackgroundTask<Result<FormatLevel, DataDirectoryError>>
 
     private static let retryInterval: Instant.TimeAmount = .seconds(1)
     private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
@@ -157,20 +153,17 @@ package final class FormatLevelManager: LoopComponent {
     /// Records the format level in the data directory. Earlier releases, which could misread the directory,
     /// then refuse to open it. A worker does that, because a slow sync would hold up the heartbeats.
     private func persist(_ level: FormatLevel) {
-        let write: PendingWrite = PendingWrite()
         let directory: String = configuration.dataDirectory
-        pendingWrite = write
-        pool.run {
-            let result: Result<FormatLevel, DataDirectoryError> = Result { () throws(DataDirectoryError) in
+        pendingWrite = PendingWrite(on: pool) { _ in
+            Result { () throws(DataDirectoryError) in
                 try DataDirectory.raiseLevel(to: level, in: directory, on: PosixDisk())
                 return level
             }
-            write.result.withLock { $0 = result }
         }
     }
 
     private func finish(_ write: PendingWrite) {
-        guard let result = write.result.withLock({ $0 }) else { return }
+        guard let result = write.result else { return }
         pendingWrite = nil
         switch result {
         case .success(let level):

@@ -103,7 +103,7 @@ package final class QuorumMonitor: EnvironmentAccess {
     }
 
     /// The members that gossip suspects, or to which the last request failed.
-    var doubtfulMembers: [NodeID] {
+    package var doubtfulMembers: [NodeID] {
         let live = Set(datagrams.membership.view(at: now).members.filter { $0.state == .alive }.map(\.id))
         let failing = Set(core.node.links.filter(\.isFailing).map(\.id))
         return memberList.peers.map(\.id).filter { !live.contains($0) || failing.contains($0) }

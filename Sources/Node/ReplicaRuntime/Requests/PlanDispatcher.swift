@@ -42,7 +42,8 @@ final class PlanDispatcher {
         case .local(let plan): queries.serve(plan, on: handle)
         case .transfer(let plan): leadership.transfer(plan, on: handle)
         case .transitions(let plan): transitions.stream(plan, on: handle)
-        case .write, .message, .messages, .messageRecord, .events, .audit, .broadcast, .fault, .secret:
+        case .write, .message, .messages, .messageRecord, .events, .audit, .broadcast, .fault, .secret,
+            .restore:
             guard let delegate = delegates.requests else {
                 assertionFailure("RouteScope keeps these routes out of namespaces")
                 return responder.reject(handle, .noSuchRoute, responder.api.traits(of: request))

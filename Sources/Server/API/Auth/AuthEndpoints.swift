@@ -321,7 +321,8 @@ extension HTTPAPI {
     package static func problem(_ rejection: AccessRejection) -> Problem {
         switch rejection {
         case .denied(let user, let permission, let kind, let name):
-            let shown = name.isEmpty ? kind.word : "\(kind.word):\(readable(name))"
+            var shown = name.isEmpty ? kind.word : "\(kind.word):\(readable(name))"
+            if kind == .cluster, !name.isEmpty { shown = "\(readable(name))/\(kind.word)" }
             return Problem(.permissionDenied, "'\(user)' has no permission to \(permission.word) \(shown)")
                 .with("action", .text(permission.word)).with("resource", .text(shown))
         case .unknownPrincipal:

@@ -81,7 +81,7 @@ extension RouteEntry {
         }
     }
 
-    private static func replicaCount(_ value: JSONValue?) throws(Problem) -> Int? {
+    static func replicaCount(_ value: JSONValue?) throws(Problem) -> Int? {
         guard let value, value != .null else { return nil }
         guard case .integer(let count) = value, Namespace.replicaCounts.contains(Int(count)) else {
             throw Problem.invalid("replicas", "must be 1, 3 or 5")
@@ -89,7 +89,7 @@ extension RouteEntry {
         return Int(count)
     }
 
-    private static func maxBytes(_ value: JSONValue?, of name: String) throws(Problem) -> Int? {
+    static func maxBytes(_ value: JSONValue?, of name: String) throws(Problem) -> Int? {
         guard let value else { return nil }
         guard Namespace.split(name).shard == nil else {
             throw Problem.invalid("max_bytes", "applies to a whole namespace, not to one shard")
@@ -116,7 +116,7 @@ extension RouteEntry {
         json.endArray()
     }
 
-    private static func sharding(_ body: AuthRequestBody, isUpdate: Bool) throws(Problem) -> Sharding? {
+    static func sharding(_ body: AuthRequestBody, isUpdate: Bool) throws(Problem) -> Sharding? {
         func number(_ name: String, in range: ClosedRange<Int>) throws(Problem) -> Int? {
             guard let value = body.json[name], value != .null else { return nil }
             guard !isUpdate else {
@@ -137,7 +137,7 @@ extension RouteEntry {
         return count.map { count in Sharding { ($0.count, $0.depth) = (count, depth ?? 0) } }
     }
 
-    private static func namespaceName(_ request: RequestContext, orShard: Bool = false) throws(Problem)
+    static func namespaceName(_ request: RequestContext, orShard: Bool = false) throws(Problem)
         -> String
     {
         let name = try request.name("namespace name")
@@ -191,7 +191,9 @@ extension RouteEntry {
                 .sorted { $0.node < $1.node }.map(\.nodeName)
         }
         let isMoving = shards.contains(where: \.isMoving)
-        json.field("state", !shards.allSatisfy(\.isReady) ? "creating" : isMoving ? "moving" : "ready")
+        let state: String =
+            shards.contains(where: \.isRestoring) ? "restoring" : isMoving ? "moving" : "ready"
+        json.field("state", shards.allSatisfy(\.isReady) ? state : "creating")
         json.field("nodes", nodes { !$0.isLeaving })
         json.field("joining", nodes { !$0.isLeaving && !$0.isVoter })
         json.field("leaving", nodes(\.isLeaving))
@@ -238,6 +240,12 @@ extension HTTPAPI {
                 "the write would exceed the namespace's size limit of \(maximum) bytes, or its shard's "
                     + "share; \(used) are in use: delete data, or have an administrator raise max_bytes"
             ).with("max_bytes", .number(UInt64(maximum)))
+        case .needsConfirmation(let name):
+            Problem(
+                .confirmationNeeded,
+                "this replaces the data of the namespace '\(name)', which exists: repeat its name in confirm")
+        case .noRestore(let name): Problem(.restoreNotFound, "no restore of '\(name)' is known")
+        case .restoreConflict(let reason): Problem(.restoreConflict, reason)
         case .nodeDraining(let node): Problem.invalid("nodes", "names \(node), which is draining")
         case .noReplacement(let name, let node):
             Problem(
@@ -266,12 +274,15 @@ extension HTTPAPI {
     }
 
     private static func advice(for name: String, unreachable: [String], isMoving: Bool) -> String {
+        let recovery: String = "parley ns recover \(Namespace.split(name).namespace)"
         if !unreachable.isEmpty {
-            return "first start or remove \(unreachable.joined(separator: ", ")), which can't be reached"
+            return
+                "first start \(unreachable.joined(separator: ", ")), which can't be reached; if most of its "
+                + "replicas are gone for good, first run \(recovery)"
         }
         return isMoving
             ? "wait until GET /ns/\(name) shows that its replicas have moved, or move them to nodes that work"
             : "first move its replicas with parley members drain or PATCH /ns/\(name), or delete it"
-                + "; a move needs a running quorum, so if that is lost for good, only a deletion helps"
+                + "; a move needs a running quorum, so if that is lost for good, first run \(recovery)"
     }
 }

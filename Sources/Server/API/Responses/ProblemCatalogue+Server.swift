@@ -32,11 +32,16 @@ extension ProblemCode {
             .namespaceUnavailable, "namespace_unavailable", 503, "Namespace unavailable", retry: .safe,
             cause:
                 """
-                The namespace is still being created, no replica of it can be reached, or it has no \
-                quorum to adopt a change of users or permissions.
+                The namespace is still being created or restored, no replica of it can be reached, or it has \
+                no quorum to adopt a change of users or permissions.
                 """,
             remedy: "Try again. If it persists, GET /ns/NAME and parley doctor show the cause.",
             example: "curl $P/ns/orders/kv/a"),
+        entry(
+            .backupUnavailable, "backup_unavailable", 503, "Backup unavailable", retry: .safe,
+            cause: "A node can't read its backup location, or can't write the restored data to its disk.",
+            remedy: "Fix the cause in the error's detail field. Reading a bucket needs s3:GetObject.",
+            example: "curl -X POST $P/ns/orders/restore"),
         entry(
             .tooStale, "too_stale", 503, "Too stale", retry: .safe,
             cause:

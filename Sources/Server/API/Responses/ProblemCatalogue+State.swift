@@ -82,6 +82,16 @@ extension ProblemCode {
             remedy: "Start the unavailable nodes and wait until they have caught up, or drain the member.",
             example: "curl $P/members/n2/check-stop"),
         entry(
+            .confirmationNeeded, "confirmation_needed", 409, "Confirmation needed",
+            cause: "The restore or recovery would replace the data of a namespace that exists.",
+            remedy: "Review the plan with dry_run, and repeat the namespace's name in the field confirm.",
+            example: "curl -X POST $P/ns/orders/restore"),
+        entry(
+            .restoreConflict, "restore_conflict", 409, "Restore conflict",
+            cause: "The state of the restore or of its namespace does not allow the request.",
+            remedy: "Follow the error's detail field. GET /ns/NAME/restore shows the state.",
+            example: "curl -X POST $P/ns/orders/recover"),
+        entry(
             .groupNotEmpty, "group_not_empty", 409, "Group not empty",
             cause: "The partition count determines which partition a key belongs to, so it cannot change "
                 + "while the group has members.",
@@ -298,6 +308,12 @@ extension ProblemCode {
                 """,
             remedy: "Send a result of the type that the error's detail field names, with the same token.",
             example: "curl -X POST '$P/jobs/j-12/parts/0?token=13' -d '\"text\"'"),
+        entry(
+            .backupInvalid, "backup_invalid", 422, "Invalid backup",
+            cause: "The backup is damaged, truncated or encrypted, or holds another namespace or shard.",
+            remedy: "Check it with parley backup verify. Nodes have no private keys, so restore an encrypted "
+                + "backup with parley ns restore --from LOCATION --identity FILE.",
+            example: "curl -X PUT $P/ns/orders/restore/0 -d text"),
         entry(
             .rateLimited, "rate_limited", 429, "Too many requests", retry: .safe,
             cause: "The client has reached the rate limit that the response names, or too many requests "

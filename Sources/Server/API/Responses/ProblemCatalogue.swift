@@ -267,6 +267,15 @@ extension ProblemCode {
             remedy: "List the snapshots with GET /snapshots. GET /snapshots/latest creates one if necessary.",
             example: "curl $P/snapshots/1-1"),
         entry(
+            .backupNotFound, "backup_not_found", 404, "Backup not found",
+            cause: "The backups do not have the namespace, or do not reach the requested time.",
+            remedy: "parley backup list LOCATION shows the namespaces and the times that can be restored.",
+            example: "curl -X POST $P/ns/unknown/restore"),
+        entry(
+            .restoreNotFound, "restore_not_found", 404, "Restore not found",
+            cause: "No restore or recovery of this namespace is known.",
+            remedy: "Start one with POST /ns/NAME/restore.", example: "curl $P/ns/unknown/restore"),
+        entry(
             .eventNotFound, "event_not_found", 404, "Event not found",
             cause:
                 "This node has no event with that id: it has not arrived yet, has expired, or never existed.",

@@ -79,6 +79,10 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case faultNotFound
     /// This node has no such snapshot.
     case snapshotNotFound
+    /// The backups do not have the namespace at that time.
+    case backupNotFound
+    /// The namespace has no restore job.
+    case restoreNotFound
     /// This node has no such event.
     case eventNotFound
     /// This node knows no such message.
@@ -115,6 +119,10 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case unsafeMembership
     /// Stopping the member would leave a group without a quorum.
     case unsafeStop
+    /// The request would replace live data, and was not confirmed.
+    case confirmationNeeded
+    /// The state of a restore job or of its namespace does not allow the request.
+    case restoreConflict
     /// The operation needs a group without members.
     case groupNotEmpty
     /// The task has already finished.
@@ -176,6 +184,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case neverFires
     /// The result has the wrong type for the job's combine function.
     case unsuitedResult
+    /// A backup is damaged, encrypted, or of another store.
+    case backupInvalid
     /// A rate or concurrency limit was reached.
     case rateLimited
     /// The recipient's queue is full.
@@ -200,6 +210,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case noQuorum
     /// No replica of the namespace can serve the request yet.
     case namespaceUnavailable
+    /// The backup location can't be read.
+    case backupUnavailable
     /// The replica is staler than the request allows.
     case tooStale
     /// The node is stopping.

@@ -6,7 +6,8 @@ extension Plan {
     package var hasSideEffects: Bool {
         switch self {
         case .response, .read, .messageRecord, .transitions, .audit: false
-        case .write, .importLines, .transfer, .message, .messages, .broadcast, .secret, .deferred: true
+        case .write, .importLines, .transfer, .message, .messages, .broadcast, .secret, .restore, .deferred:
+            true
         case .local(let plan): plan.view.hasSideEffects
         case .fault(let plan): plan.action != .list
         case .events(let plan):
@@ -25,7 +26,7 @@ extension Plan {
         case .local(let plan): plan.view.isNodeStatus
         case .fault(let plan): plan.action == .list
         case .read, .messageRecord, .transitions, .audit, .write, .importLines, .transfer, .message,
-            .messages, .broadcast, .secret, .deferred, .events:
+            .messages, .broadcast, .secret, .restore, .deferred, .events:
             false
         }
     }

@@ -153,5 +153,6 @@ extension RouteEntry {
     public static let all: [RouteEntry] =
         keyValue + watching + leases + tasks + jobs + participants + locks
         + nodes + probes + meta + queues + barriers + groups + backups + memberChanges
-        + namespaces + placement + access + webUI + monitoring + verification + stopCheck + top + services
+        + namespaces + restores + placement + access + webUI + monitoring + verification + stopCheck + top
+        + services
 }

@@ -5,7 +5,7 @@ import { h } from "./html.js";
 const tones = {
     good: ["healthy", "completed", "enabled", "allow"],
     info: ["leader", "claimed", "running"],
-    warn: ["behind", "suspect", "candidate", "draining", "moving", "creating"],
+    warn: ["behind", "suspect", "candidate", "draining", "moving", "creating", "restoring"],
     bad: ["dead", "failed", "deny"],
 };
 

@@ -46,9 +46,10 @@ package struct Namespace: FieldCodable, Equatable {
     package var version: UInt64 = 0
     /// The latest ``version`` that the group has reached.
     package var settledVersion: UInt64 = 0
-    /// Whether the group has been bootstrapped. From then on it serves clients and is never bootstrapped
-    /// again.
+    /// Whether the group has been bootstrapped. From then on it is never bootstrapped again.
     package var isReady = false
+    /// Whether the group was seeded by a restore, and does not have all of its replicas yet.
+    package var isRestoring: Bool = false
     /// Whether revisions and fencing tokens must start above those of an earlier namespace of this name.
     package var continuesCounters = false
     package var createdAt = WallTime(milliseconds: 0)
@@ -71,7 +72,7 @@ package struct Namespace: FieldCodable, Equatable {
         try f.hidden(&version)
         try f.hidden(&settledVersion)
         try f.hidden(&isReady)
-        try f.hidden(&continuesCounters)
+        try f.hidden(&continuesCounters, extendedBy: &isRestoring, unless: false)
         try f.hidden(&createdAt)
         try f.hidden(&sharding)
         try f.hidden(&isPinned, extendedBy: &maxBytes, unless: 0)
@@ -85,6 +86,8 @@ package struct Namespace: FieldCodable, Equatable {
             && name.utf8.allSatisfy { isAlphanumeric($0) || $0 == 45 || $0 == 95 }
     }
 
+    /// A restored group waits for its replicas, so that no write is acknowledged by its seed alone.
+    package var servesClients: Bool { isReady && !isRestoring }
     /// The replicas that are not being removed.
     package var desiredReplicas: [ReplicaAssignment] { replicas.filter { !$0.isLeaving } }
     package var voters: [ReplicaAssignment] { replicas.filter(\.isVoter) }
@@ -92,6 +95,9 @@ package struct Namespace: FieldCodable, Equatable {
     package var isMoving: Bool { isReady && replicas.contains { $0.isLeaving || !$0.isVoter } }
     /// Whether the group's Raft configuration matches the desired replicas.
     package var isSettled: Bool { isReady && settledVersion == version }
+
+    /// Whether a replica starts from a seed, and the others copy its data.
+    package func isSeeded(on replica: NodeID) -> Bool { isRestoring && voters.first?.id == replica }
 
     package func replica(on node: NodeID) -> ReplicaAssignment? { replicas.first { $0.node == node } }
 
@@ -157,8 +163,8 @@ package struct NamespaceChange: ActionResult, FieldCodable {
 }
 
 extension RowKey {
-    /// Whether the row is a namespace in the catalogue.
-    package var isNamespace: Bool { kind == .namespace }
+    /// Whether the row is a namespace in the catalogue, or the restore of one.
+    package var isNamespace: Bool { kind == .namespace || kind == .restoreJob }
 }
 
 extension Keyspace {
@@ -172,6 +178,8 @@ extension Keyspace {
     /// The highest group ID ever assigned. A lower ID that no namespace has belongs to a deleted group.
     package var lastGroupID: GroupID { coordination.value(RowKey(.lastGroup)) ?? .first }
 
+    var defaultReplicaCount: Int { memberList.active.count >= 3 ? 3 : 1 }
+
     mutating func nextGroupID() -> GroupID {
         let id = GroupID(lastGroupID.rawValue + 1)
         coordination.set(RowKey(.lastGroup), id)
@@ -184,13 +192,16 @@ extension Keyspace {
         coordination.notifications.append(.changed(key))
     }
 
+    mutating func remove(_ namespace: Namespace) {
+        let key: RowKey = RowKey(.namespace, namespace.name)
+        coordination.remove(key)
+        coordination.notifications.append(.changed(key))
+    }
+
     /// Removes a namespace and all of its shards from the catalogue, and remembers that its name was used.
     package mutating func removeNamespace(_ name: String) {
-        for shard in shards(of: name) {
-            let key = RowKey(.namespace, shard.name)
-            coordination.remove(key)
-            coordination.notifications.append(.changed(key))
-        }
+        for shard in shards(of: name) { remove(shard) }
+        removeRestoreJob(of: name)
         coordination.set(RowKey(.deletedNamespace, name))
     }
 }

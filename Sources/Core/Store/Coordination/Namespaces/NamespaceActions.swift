@@ -6,7 +6,7 @@ enum NamespaceActions {
     static let all: [any Action.Type] = [
         PutNamespace.self, DeleteNamespace.self, SettleNamespace.self, SetReplicas.self, MirrorAccess.self,
         ChangePlacement.self, DrainNode.self, ReportNode.self, MoveReplica.self, ReportCapacity.self,
-        SetSizeLimit.self,
+        SetSizeLimit.self, BeginRestore.self, CancelRestore.self, AdvanceRestore.self,
     ]
 }
 
@@ -91,7 +91,7 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
         }
         guard state.hasCapacity else { throw .coordination(.full) }
         var placer = ReplicaPlacer(state, namespaces: state.namespaces(), unreachable: unreachable)
-        template.replicaCount = requestedCount ?? (state.memberList.active.count >= 3 ? 3 : 1)
+        template.replicaCount = requestedCount ?? state.defaultReplicaCount
         template.createdAt = state.lastTime
         template.maxBytes = maxBytes ?? 0
         var shards: [Namespace] = []
@@ -182,12 +182,14 @@ package struct SettleNamespace: NamespaceAction {
         }
         if namespace.version == version, namespace.settledVersion < version {
             let isNew = !namespace.isReady
+            let wasRestoring: Bool = exchange(&namespace.isRestoring, with: false)
             (namespace.isReady, namespace.settledVersion) = (true, version)
             // The group removes the old replicas when it adopts the next version.
             if namespace.replicas.contains(where: \.isLeaving) { namespace.version += 1 }
             namespace.replicas = namespace.desiredReplicas
             for index in namespace.replicas.indices { namespace.replicas[index].isVoter = true }
             state.set(namespace)
+            if wasRestoring { state.finishRestoreJob(of: namespace.baseName) }
             // Nodes may have joined while the namespace could not grow.
             if isNew, namespace.replicas.count < namespace.replicaCount { state.repairNamespaces() }
         }

@@ -28,12 +28,19 @@ public enum NamespaceRejection: Error, Sendable, Equatable {
     case noCapacity(String, node: String, NodeResource?)
     /// The write would exceed the namespace's size limit, or the shard's share of it.
     case overLimit(maximum: Int, used: Int)
+    /// A restore or recovery would replace the data of this namespace, and was not confirmed.
+    case needsConfirmation(String)
+    /// This namespace has no restore job.
+    case noRestore(String)
+    /// The state of the restore job or of its namespace does not allow the request, for this reason.
+    case restoreConflict(String)
 }
 
 extension NamespaceRejection: BinaryCodable {
     var status: OutcomeStatus {
         switch self {
-        case .notFound, .unknownNode: .notFound
+        case .notFound, .unknownNode, .noRestore: .notFound
+        case .needsConfirmation, .restoreConflict: .conflict
         case .exists, .notReady, .tooFewNodes, .needsNodes, .nodeDraining, .noReplacement: .conflict
         case .nodeFull, .tooMany, .noCapacity, .overLimit: .full
         }
@@ -52,6 +59,9 @@ extension NamespaceRejection: BinaryCodable {
         case .noReplacement(let name, let node): writer.tagged(10, name, node)
         case .noCapacity(let name, let node, let resource): writer.tagged(11, name, node, resource)
         case .overLimit(let maximum, let used): writer.tagged(12, maximum, used)
+        case .needsConfirmation(let name): writer.tagged(13, name)
+        case .noRestore(let name): writer.tagged(14, name)
+        case .restoreConflict(let reason): writer.tagged(15, reason)
         case .needsNodes(let name, let nodes, let unreachable, let isMoving):
             writer.tagged(7, name, nodes, unreachable, isMoving)
         }
@@ -74,6 +84,9 @@ extension NamespaceRejection: BinaryCodable {
         case 10: self = .noReplacement(try reader.next(), node: try reader.next())
         case 11: self = .noCapacity(try reader.next(), node: try reader.next(), try reader.next())
         case 12: self = .overLimit(maximum: try reader.next(), used: try reader.next())
+        case 13: self = .needsConfirmation(try reader.next())
+        case 14: self = .noRestore(try reader.next())
+        case 15: self = .restoreConflict(try reader.next())
         default: throw .malformed
         }
     }

@@ -129,6 +129,9 @@ struct ReplicaPlacer {
 
     func size(of group: GroupID) -> Int { sizes[group, default: 0] }
 
+    /// Sets the size of a group that no node has reported yet.
+    mutating func setSize(_ bytes: Int, of group: GroupID) { sizes[group] = bytes }
+
     /// Whether a further replica fits on a node. A node that has not reported takes no existing data.
     func fits(_ namespace: Namespace, on node: Candidate) -> Bool {
         let bytes: Int = size(of: namespace.group)
@@ -193,7 +196,11 @@ struct ReplicaPlacer {
 
     /// Returns as many of the hosts that a namespace wants as there are: its current ones, then the best
     /// others.
-    mutating func nodes(for namespace: Namespace, replacingDraining: Bool = false) -> [ClusterMember] {
+    mutating func nodes(
+        for namespace: Namespace, replacingDraining: Bool = false, addsUnreachable: Bool = true
+    )
+        -> [ClusterMember]
+    {
         var hosts = namespace.desiredReplicas.compactMap { self[$0.node] }
         if replacingDraining { hosts.removeAll(where: \.isDraining) }
         while hosts.count > namespace.replicaCount {
@@ -209,7 +216,9 @@ struct ReplicaPlacer {
             adjustLoad(of: worst.id, by: -1, for: namespace.group)
         }
         while hosts.count < namespace.replicaCount,
-            let node = best(for: namespace, beside: hosts, where: { mayAssign(namespace, to: $0) })
+            let node = best(
+                for: namespace, beside: hosts,
+                where: { (addsUnreachable || $0.isReachable) && mayAssign(namespace, to: $0) })
         {
             hosts.append(node)
             adjustLoad(of: node.id, by: 1, for: namespace.group)
@@ -255,7 +264,11 @@ extension Keyspace {
         for old in all {
             var namespace = old
             if namespace.isReady {
-                namespace.assign(to: placer.nodes(for: namespace), because: .request)
+                // After a recovery, dead members are removed one by one. None may get a replica meanwhile.
+                let addsUnreachable: Bool =
+                    agreedLevel < .onlineRestore || old.replicas.contains { memberList.hasRemoved($0.node) }
+                namespace.assign(
+                    to: placer.nodes(for: namespace, addsUnreachable: addsUnreachable), because: .request)
             } else if old.replicas.contains(where: { memberList.hasRemoved($0.node) }) {
                 // A bootstrap needs all initial replicas, so start over. No client has used the group yet.
                 let nodes = placer.nodes(for: namespace)
@@ -271,7 +284,9 @@ extension Keyspace {
     /// name of a namespace for which no node has room, if there is one.
     package mutating func placeRestoredNamespaces(on members: [ClusterMember]) -> String? {
         var placer = ReplicaPlacer(members: members)
+        for job in restoreJobs { removeRestoreJob(of: job.name) }
         for var namespace in namespaces() {
+            namespace.isRestoring = false
             (namespace.replicas, namespace.isPinned) = ([], false)
             let nodes = placer.nodes(for: namespace)
             guard !nodes.isEmpty else { return namespace.name }

@@ -1,0 +1,240 @@
+import API
+import Admission
+import HTTP
+import NodeCore
+import NodeServices
+import NodeSettings
+import NodeStorage
+import Primitives
+import ReplicaRuntime
+import Store
+import Workers
+
+/// Serves the requests that start a restore job or send its data.
+final class RestoreHandler: EnvironmentAccess {
+    private static let pollInterval: Instant.TimeAmount = .milliseconds(5)
+    private static let maxPending: Int = 16
+    /// For how long a request waits for the backup location, or for its turn.
+    private static let timeout: Instant.TimeAmount = .seconds(120)
+
+    private final class Pending {
+        let plan: RestorePlan
+        let handle: RequestHandle
+        let arrivedAt: Instant
+        /// Whether this node has applied everything that the root group had committed at that time.
+        var isCurrent: Bool = false
+        var failure: ProblemCode?
+        var backups: RecentBackups?
+        /// Other requests take their turns while this one waits for recent files.
+        var nextSearch: Instant = .zero
+
+        init(_ plan: RestorePlan, on handle: RequestHandle, at now: Instant) {
+            self.plan = plan
+            self.handle = handle
+            arrivedAt = now
+        }
+    }
+
+    let environment: NodeEnvironment
+    private let root: RootReplica
+    private let survey: ReplicaSurvey
+    private let relay: RelayService
+    private let builder: SeedBuilder
+    private let uploads: UploadReceiver
+    private var pending: [Pending] = []
+    /// The search of the backup location. It continues after its client has gone.
+    private var search: (request: Pending, task: BackgroundTask<Result<RestoreJob?, RestoreJob.Failure>>)?
+    @exclusivity(unchecked) private(set) var deadline: Instant = .never
+
+    init(
+        root: RootReplica, survey: ReplicaSurvey, relay: RelayService, builder: SeedBuilder,
+        uploads: UploadReceiver
+    ) {
+        environment = root.environment
+        self.root = root
+        self.survey = survey
+        self.relay = relay
+        self.builder = builder
+        self.uploads = uploads
+    }
+
+    func serve(_ plan: RestorePlan, on handle: RequestHandle) {
+        let request: Pending = Pending(plan, on: handle, at: now)
+        guard pending.count < Self.maxPending else {
+            return reject(request, Problem(.overloaded, "too many requests for restores are in progress"))
+        }
+        pending.append(request)
+        root.catchUp { [weak self] failure in
+            request.isCurrent = failure == nil
+            request.failure = failure
+            self?.deadline = .zero
+        }
+    }
+
+    func advance() {
+        guard deadline <= now else { return }
+        pending = pending.filter { request in
+            guard root.transport.isWaiting(request.handle) else { return false }
+            do throws(Problem) { return try !finish(request) } catch {
+                reject(request, error)
+                return false
+            }
+        }
+        deadline = pending.isEmpty ? .never : now + Self.pollInterval
+    }
+
+    /// Responds to a request or passes it on, and returns true. Returns false if it must wait.
+    private func finish(_ request: Pending) throws(Problem) -> Bool {
+        if let failure = environment.isStopping ? .shuttingDown : request.failure { throw Problem(failure) }
+        guard request.isCurrent else { return false }
+        guard now - request.arrivedAt < Self.timeout else {
+            throw Problem(
+                .backupUnavailable, "the backups were not read within \(Int(Self.timeout.seconds)) s")
+        }
+        guard root.level >= .onlineRestore else { throw Problem(.upgradeUnfinished) }
+        try authorize(request.plan.namespace, request)
+        let job: RestoreJob?
+        switch request.plan.step {
+        case .uploadPart(let part): return try receive(part, request)
+        case .fromUpload(let declared): job = declared
+        case .recover: job = try recovery(for: request)
+        case .fromLocation(let source, let time):
+            try authorize(Namespace.split(source).namespace, request)
+            job = try searchLocation(for: source, at: time, request)
+        }
+        if let job { try begin(job, request) }
+        return job != nil
+    }
+
+    /// The action checks this again. A client without the permission must not even learn what a backup has.
+    private func authorize(_ namespace: String, _ request: Pending) throws(Problem) {
+        if let denial = root.services.permissions.denial(ofAdministering: namespace, on: request.handle) {
+            throw HTTPAPI.problem(denial)
+        }
+    }
+
+    private func begin(_ job: RestoreJob, _ request: Pending) throws(Problem) {
+        var action: BeginRestore = BeginRestore()
+        action.job = job
+        action.isConfirmed = request.plan.isConfirmed || request.plan.write == nil
+        action.unreachable = root.services.quorum.doubtfulMembers
+        if var write = request.plan.write {
+            write.change = .operation(.act(action))
+            return root.write(write, on: request.handle)
+        }
+        var copy: Keyspace = root.core.keyspace
+        let planned: RestoreJob
+        do throws(Rejection) { planned = try action.apply(in: &copy, for: RequestID(high: 0, low: 0)) } catch
+        {
+            throw HTTPAPI.problem(ofRestore: error)
+        }
+        root.responder.send(
+            request.handle,
+            root.responder.api.render(
+                planned: planned, traits: request.plan.traits, context: root.core.responseContext()))
+    }
+
+    private func searchLocation(for source: String, at time: WallTime?, _ request: Pending) throws(Problem)
+        -> RestoreJob?
+    {
+        guard let (owner, task) = search else {
+            guard request.nextSearch <= now else { return nil }
+            let bytes: Int = root.core.keyspace.memoryUsage.total
+            let backups: RecentBackups =
+                request.backups
+                ?? RecentBackups(
+                    namespace: source, at: time.map { .time($0) } ?? .latest,
+                    isDeleted: source != Namespace.defaultName
+                        && root.core.keyspace.shards(of: source).isEmpty)
+            request.backups = backups
+            search = (
+                request,
+                BackgroundTask(on: root.restoreWorkers) {
+                    [loader = builder.loader, target = request.plan.target] _ in
+                    Result { () throws(RestoreJob.Failure) in
+                        try loader.plan(restoring: target, from: backups, rootBytes: bytes)
+                    }
+                }
+            )
+            return nil
+        }
+        guard let result = task.result, owner === request || !pending.contains(where: { $0 === owner }) else {
+            return nil
+        }
+        search = nil
+        owner.nextSearch = now + RecentBackups.retryInterval
+        return owner === request ? try result.mapError(\.problem).get() : nil
+    }
+
+    private func recovery(for request: Pending) throws(Problem) -> RestoreJob? {
+        let target: String = request.plan.target
+        let shards: [Namespace] = root.core.keyspace.shards(of: target)
+        guard !shards.isEmpty else { throw HTTPAPI.problem(NamespaceRejection.notFound(target)) }
+        guard
+            root.core.keyspace.restoreJob(of: request.plan.namespace).map({ job in
+                shards.contains { job.suspends($0.group) }
+            }) != true
+        else {
+            throw Problem(.restoreConflict, "'\(target)' is already being recovered").with(
+                "reason", .text("running"))
+        }
+        let nodes: [NodeID: NodeObservation] = survey.observe(
+            Set(shards.flatMap(\.replicas).map(\.node)), since: request.arrivedAt)
+        guard !nodes.values.contains(.silent) else { return nil }
+        let job: RestoreJob = RecoveryPlanner(nodes: nodes).job(recovering: shards)
+        guard job.shards.isEmpty else { return job }
+        guard job.warnings.isEmpty else {
+            throw Problem(.restoreConflict, job.warnings.joined(separator: "; "))
+        }
+        throw Problem(.restoreConflict, "'\(target)' has a quorum of running replicas, and needs no recovery")
+            .with("reason", .text("has_quorum"))
+    }
+
+    private func receive(_ part: RestorePlan.UploadPart, _ request: Pending) throws(Problem) -> Bool {
+        let name: String = request.plan.namespace
+        guard let job = root.core.keyspace.restoreJob(of: name), job.source == .upload,
+            let shard = job.shards.first(where: { $0.index == part.shard })
+        else {
+            throw Problem(.restoreNotFound, "no restore of '\(name)' expects a backup of shard \(part.shard)")
+        }
+        guard part.job.map({ $0 == "\(job.id.rawValue)" }) ?? true else {
+            throw Problem(.restoreConflict, "another restore of '\(name)' has taken the place of this one")
+        }
+        if let failure = job.failure { throw failure.problem }
+        if shard.isLoaded, part.isFinal, part.job != nil {
+            respond(request, .success(part.offset + part.request.body.count))
+            return true
+        }
+        guard job.state == .loading, !shard.isLoaded else {
+            throw Problem(.restoreConflict, "the restore of '\(name)' expects no more data for this shard")
+        }
+        guard shard.seed.node == memberList.localID else {
+            // The node that loads the part counts and audits the request.
+            root.services.inFlight.last(on: request.handle)?.conclude(isDenied: false, count: {}, audit: {})
+            relay.forward(part.request, to: shard.entry, on: request.handle)
+            return true
+        }
+        guard !uploads.isBusy else { return false }
+        uploads.receive(part, of: shard) { [self] in respond(request, $0) }
+        return true
+    }
+
+    private func respond(_ request: Pending, _ result: Result<Int, Problem>) {
+        guard root.transport.isWaiting(request.handle) else { return }
+        switch result {
+        case .failure(let problem): reject(request, problem)
+        case .success(let count):
+            root.responder.send(
+                request.handle,
+                root.responder.api.render(
+                    uploadedBytes: count, traits: request.plan.traits, context: root.core.responseContext()))
+        }
+    }
+
+    private func reject(_ request: Pending, _ problem: Problem) {
+        root.responder.send(
+            request.handle,
+            root.responder.api.problem(
+                problem, traits: request.plan.traits, context: root.core.responseContext()))
+    }
+}

@@ -1,0 +1,52 @@
+import Platform
+package import Primitives
+
+/// Plans a restore right after a mistake, when the last changes before it may not be backed up yet.
+package struct RecentBackups: Sendable {
+    package static let retryInterval: Instant.TimeAmount = .seconds(1)
+    /// A little more than the default interval of incremental backups.
+    private static let maxLagMilliseconds: Int64 = 90_000
+    /// For how long the replicas of a deleted namespace may take to write their final backups.
+    private static let closingMilliseconds: Int64 = 10_000
+    private static let maxClockSkewMilliseconds: Int64 = 2_000
+
+    let name: String
+    let time: RestoreTime
+    private let isDeleted: Bool
+    private let start: Int64 = Clock.wallTime().milliseconds
+
+    package init(namespace: String, at time: RestoreTime, isDeleted: Bool = false) {
+        name = namespace
+        self.time = time
+        self.isDeleted = isDeleted
+    }
+
+    /// Returns nil while the files for a recent time, or a deleted namespace's final backups, are expected.
+    func tryPlan(in repository: BackupRepository) throws(BackupReadError) -> NamespacePlan? {
+        let plan: NamespacePlan
+        do throws(BackupReadError) { plan = try repository.plan(namespace: name, at: time) } catch {
+            guard error.isAfterEnd, isRecent(time.limit) else { throw error }
+            return nil
+        }
+        let mayBeClosing: Bool =
+            isDeleted && time == .latest && Clock.wallTime().milliseconds < start + Self.closingMilliseconds
+        return mayBeClosing && plan.stores.compactMap(\.openUntil).contains(where: isRecent) ? nil : plan
+    }
+
+    /// Blocks until the expected files exist. `onWait` is called once if they don't yet.
+    package func plan(in repository: BackupRepository, onWait: () -> Void) throws(BackupReadError)
+        -> NamespacePlan
+    {
+        if let plan = try tryPlan(in: repository) { return plan }
+        onWait()
+        while true {
+            CurrentThread.sleep(for: Self.retryInterval)
+            if let plan = try tryPlan(in: repository) { return plan }
+        }
+    }
+
+    private func isRecent(_ time: WallTime) -> Bool {
+        time.milliseconds <= start + Self.maxClockSkewMilliseconds
+            && time.milliseconds > Clock.wallTime().milliseconds - Self.maxLagMilliseconds
+    }
+}

@@ -1,0 +1,141 @@
+package import API
+import BackupStorage
+package import NodeSettings
+import Platform
+package import Primitives
+package import Store
+
+/// Reads the sources of restore jobs, and writes their seeds. Every method blocks.
+package struct SeedLoader: Sendable {
+    package typealias Failure = RestoreJob.Failure
+
+    private let node: NodeConfiguration
+    private let cluster: ClusterID
+    private let level: FormatLevel
+    private let history: HistoryID?
+    /// Above this use the node would compact the history of its other namespaces, and soon reject writes.
+    private let maxMemory: Int
+
+    package init(node: NodeConfiguration, cluster: ClusterID, root: Keyspace, memory: MemoryBudget) {
+        self.node = node
+        self.cluster = cluster
+        level = root.agreedLevel
+        history = root.historyID
+        maxMemory = memory.warning
+    }
+
+    package func seed(of shard: RestoreJob.Shard) -> ReplicaSeed {
+        ReplicaSeed(
+            for: ReplicaDirectory(group: shard.entry.group, replica: shard.seed.id, in: node.dataDirectory))
+    }
+
+    /// Finds a namespace in the node's backup location. That loads a copy of `default`, of about `rootBytes`.
+    /// Returns nil if the search is to be repeated, because more files are expected.
+    package func plan(restoring target: String, from source: RecentBackups, rootBytes: Int) throws(Failure)
+        -> RestoreJob?
+    {
+        try checkMemory(adding: rootBytes)
+        let repository: BackupRepository = try repository()
+        let found: NamespacePlan?
+        do throws(BackupReadError) { found = try source.tryPlan(in: repository) } catch {
+            throw Failure(error)
+        }
+        guard let plan = found else { return nil }
+        guard plan.stores.count == 1 || Namespace.split(target).shard == nil else {
+            throw Failure(.backupInvalid, "'\(source.name)' has several shards, so it can't replace one")
+        }
+        var job: RestoreJob = RestoreJob(
+            restoring: target, from: plan.stores.map { ($0.name, $0.cluster, $0.stateBytes) },
+            settings: plan.settings)
+        if case .time(let time) = source.time { job.time = time }
+        return job
+    }
+
+    /// Builds a seed from the backup location or from an old replica, unless it exists.
+    package func build(_ shard: RestoreJob.Shard, of job: RestoreJob, isCancelled: () -> Bool) throws(Failure)
+        -> RestoreJob.Contents
+    {
+        if let existing = ReplicaSeed.loadCheckpoint(in: seed(of: shard).path) {
+            return RestoreJob.Contents(of: existing.keyspace)
+        }
+        if let survivor = shard.survivor { return try write(try read(survivor, of: shard), as: shard) }
+        let repository: BackupRepository = try repository()
+        let backup: LoadedBackup
+        do throws(BackupReadError) {
+            backup = try repository.load(
+                StorePlan(name: shard.sourceName, cluster: shard.sourceCluster, bytes: shard.contents.bytes),
+                at: job.time.map { .time($0) } ?? .latest
+            ) { _ in !isCancelled() && Memory.used() < maxMemory }
+        } catch { throw error.kind == .cancelled ? memoryFailure : Failure(error) }
+        let warnings: [String] = backup.summary.warnings
+        var contents: RestoreJob.Contents = try write((consume backup).keyspace, as: shard)
+        contents.warnings = warnings
+        return contents
+    }
+
+    func write(_ keyspace: consuming Keyspace, as shard: RestoreJob.Shard) throws(Failure)
+        -> RestoreJob.Contents
+    {
+        if shard.survivor == nil, let mismatch = keyspace.mismatch(with: shard) {
+            throw Failure(.backupInvalid, "the backup is not that of this namespace: \(mismatch)")
+        }
+        guard keyspace.agreedLevel <= level else {
+            throw Failure(.upgradeUnfinished, "the backup has a later format level than the cluster")
+        }
+        keyspace.becomeRestoredNamespace()
+        do { try seed(of: shard).write(keyspace, of: shard.entry.name, node: node, cluster: cluster) } catch {
+            throw Failure(.backupUnavailable, "\(node.name) can't write the restored data: \(error)")
+        }
+        return RestoreJob.Contents(of: keyspace)
+    }
+
+    func checkMemory(adding bytes: Int) throws(Failure) {
+        guard Memory.used() + bytes < maxMemory else { throw memoryFailure }
+    }
+
+    private var memoryFailure: Failure {
+        Failure(
+            .memoryFull,
+            "\(node.name) has too little memory to load the backup beside its other data: raise its "
+                + "--memory-limit, or first delete the namespace that is to be replaced")
+    }
+
+    /// The replica was in memory a moment ago, so no check of the memory is needed.
+    private func read(_ replica: ReplicaAssignment, of shard: RestoreJob.Shard) throws(Failure) -> Keyspace {
+        let directory: ReplicaDirectory = ReplicaDirectory(
+            group: shard.sourceGroup, replica: replica.id, in: node.dataDirectory)
+        do throws(StartError) { return try RecoveredDirectory(directory.path).keyspace } catch {
+            throw Failure(.backupInvalid, "\(node.name) can't read its replica: \(error.message)")
+        }
+    }
+
+    private func repository() throws(Failure) -> BackupRepository {
+        guard let backups = node.scheduledBackups else {
+            throw Failure(
+                .featureDisabled,
+                "\(node.name) has no --backup-to: upload a backup instead, as parley ns restore --from does")
+        }
+        let repository: BackupRepository = BackupRepository(backups.target)
+        repository.choice.preferred = history
+        return repository
+    }
+}
+
+extension RestoreJob.Failure {
+    package init(_ code: ProblemCode, _ detail: String) { self.init(code: code.name, detail: detail) }
+
+    fileprivate init(_ error: BackupReadError) {
+        switch error.kind {
+        case .notFound, .outsideSpan: self.init(.backupNotFound, error.message)
+        case .damaged, .foreign: self.init(.backupInvalid, error.message)
+        case .unavailable, .cancelled: self.init(.backupUnavailable, error.message)
+        case .encrypted:
+            self.init(
+                .backupInvalid,
+                "the backups are encrypted, and nodes have no private key: use parley ns restore with --from "
+                    + "LOCATION and --identity FILE")
+        }
+    }
+
+    package var problem: Problem { Problem(ProblemCode(name: code) ?? .restoreConflict, detail) }
+}

@@ -1,0 +1,213 @@
+import Primitives
+import Testing
+
+@testable import Store
+
+@Suite struct RestoreJobTests {
+    private var catalogue = Catalogue(nodes: 5)
+
+    init() {
+        _ = catalogue.store.apply(.coordinate(.agree(.onlineRestore)))
+        catalogue.create("orders", on: ["n3", "n4", "n5"])
+    }
+
+    private var keyspace: Keyspace { catalogue.store.keyspace }
+    private func job(_ name: String = "orders") throws -> RestoreJob {
+        try #require(keyspace.restoreJob(of: name))
+    }
+
+    private func action(_ target: String, from source: String? = nil, shards: Int = 1, bytes: Int = 0)
+        -> BeginRestore
+    {
+        var settings = Namespace()
+        settings.sharding.count = shards
+        let stores = (0..<shards).map {
+            (settings.sharding.name(ofShard: $0, in: source ?? target), ClusterID.zero, bytes)
+        }
+        return BeginRestore {
+            $0.job = RestoreJob(restoring: target, from: stores, settings: settings)
+            $0.isConfirmed = true
+        }
+    }
+
+    private mutating func load(_ name: String = "orders") throws {
+        for shard in try job(name).shards {
+            var loaded = AdvanceRestore(try job(name), .loaded)
+            loaded.group = shard.entry.group
+            #expect(catalogue.run(loaded) == nil)
+        }
+    }
+
+    @discardableResult private mutating func install(_ name: String = "orders", unreachable: [UInt64] = [])
+        throws
+        -> NamespaceRejection?
+    {
+        var install = AdvanceRestore(try job(name), .install)
+        install.unreachable = unreachable.map { NodeID($0) }
+        return catalogue.run(install)
+    }
+
+    private mutating func recover(on node: String) throws {
+        let live = try #require(catalogue["orders"])
+        var begin = action("orders")
+        begin.job.source = .replica
+        begin.job.shards[0].sourceGroup = live.group
+        begin.job.shards[0].survivor = live.replicas.first { $0.nodeName == node }
+        #expect(catalogue.run(begin) == nil)
+    }
+
+    @Test mutating func `a live namespace is replaced only after a confirmation and when all seeds exist`()
+        throws
+    {
+        let live = catalogue["orders"]
+        var begin = action("orders", shards: 2)
+        begin.isConfirmed = false
+        #expect(catalogue.run(begin) == .needsConfirmation("orders"))
+        #expect(catalogue.run(action("orders", shards: 2)) == nil)
+        #expect(try install() != nil)
+        try load()
+        #expect(catalogue["orders"] == live)
+        #expect(try install() == nil)
+        #expect(keyspace.namespaces().map(\.name) == ["orders.0", "orders.1"])
+    }
+
+    @Test mutating func `a restored group serves only with all replicas, on the nodes of the old one`() throws
+    {
+        _ = catalogue.run(action("orders"))
+        try load()
+        try install()
+        #expect(catalogue.nodes("orders") == ["n3", "n4", "n5"])
+        #expect(catalogue["orders"]?.voters.count == 1)
+        #expect(catalogue["orders"]?.servesClients == false)
+        catalogue.settle("orders")
+        #expect(catalogue["orders"]?.servesClients == true)
+        #expect(catalogue["orders"]?.isPinned == true)
+        #expect(try job().state == .done)
+    }
+
+    @Test mutating func `the reports of a replaced or cancelled job change nothing`() throws {
+        _ = catalogue.run(action("orders"))
+        try load()
+        let stale = AdvanceRestore(try job(), .install)
+        _ = catalogue.run(action("orders"))
+        try load()
+        _ = catalogue.run(stale)
+        #expect(try job().state == .loading)
+        let late = AdvanceRestore(try job(), .install)
+        #expect(catalogue.run(CancelRestore { $0.name = "orders" }) == nil)
+        _ = catalogue.run(late)
+        #expect(try job().state == .cancelled)
+        #expect(catalogue["orders"]?.isRestoring == false)
+    }
+
+    @Test mutating func `a namespace that was created meanwhile is not replaced`() throws {
+        _ = catalogue.run(action("copy", from: "orders"))
+        try load("copy")
+        catalogue.create("copy")
+        #expect(try install("copy") != nil)
+        #expect(catalogue["copy"]?.servesClients == true)
+    }
+
+    @Test mutating func `deleting a namespace ends its restore`() {
+        _ = catalogue.run(action("orders"))
+        _ = catalogue.run(DeleteNamespace { $0.name = "orders" })
+        #expect(keyspace.restoreJobs.isEmpty)
+    }
+
+    @Test mutating func `one shard is replaced alone`() throws {
+        _ = catalogue.run(
+            PutNamespace {
+                $0.name = "carts"
+                $0.sharding = Sharding { $0.count = 3 }
+            })
+        let others = [catalogue["carts.0"], catalogue["carts.2"]]
+        #expect(catalogue.run(action("carts.7")) == .notFound("carts.7"))
+        #expect(catalogue.run(action("carts.1")) == nil)
+        try load("carts")
+        try install("carts")
+        #expect([catalogue["carts.0"], catalogue["carts.2"]] == others)
+        #expect(catalogue["carts.1"]?.isRestoring == true)
+        #expect(catalogue["carts.1"]?.sharding.count == 3)
+    }
+
+    @Test mutating func `a backup that does not fit is rejected before anything is loaded`() {
+        for node: UInt64 in 1...5 {
+            var report = ReportCapacity()
+            report.base.node = NodeID(node)
+            report.base.report.memoryLimit = 1 << 30
+            report.capacity.maxMemory = 800 << 20
+            report.capacity.diskFree = 100 << 30
+            report.capacity.maxReplicas = 100
+            _ = catalogue.run(report)
+        }
+        #expect(catalogue.run(action("big", bytes: 900 << 20)) == .noCapacity("big", node: "n1", .memory))
+        #expect(keyspace.restoreJobs.isEmpty)
+        #expect(catalogue.run(action("big", bytes: 700 << 20)) == nil)
+    }
+
+    @Test mutating func `after a recovery the dead members can be removed one by one`() throws {
+        #expect(catalogue.remove("n4", unreachable: [1, 2, 4, 5]) != nil)
+        try recover(on: "n3")
+        #expect(try job().suspends(try #require(catalogue["orders"]).group))
+        try load()
+        try install(unreachable: [1, 2, 4, 5])
+        catalogue.settle("orders")
+        for node in ["n4", "n5"] { #expect(catalogue.remove(node, unreachable: [1, 2, 4, 5]) == nil) }
+        #expect(catalogue.nodes("orders") == ["n3"])
+    }
+
+    @Test mutating func `a node that dies while the data is copied does not block the job`() throws {
+        _ = catalogue.run(action("orders"))
+        try load()
+        try install()
+        var skip = AdvanceRestore(try job(), .skipUnreachable)
+        skip.unreachable = [NodeID(3), NodeID(5)]
+        _ = catalogue.run(skip)
+        #expect(catalogue.nodes("orders") == ["n3", "n4"])
+    }
+
+    @Test mutating func `finished jobs make room for new ones`() throws {
+        for number in 0..<Limits.restoreJobs { #expect(catalogue.run(action("ns\(number)")) == nil) }
+        #expect(catalogue.run(action("more")) != nil)
+        _ = catalogue.run(CancelRestore { $0.name = "ns7" })
+        #expect(catalogue.run(action("more")) == nil)
+        #expect(keyspace.restoreJobs.count == Limits.restoreJobs)
+    }
+
+    @Test mutating func `a restore needs the administration of its source and of its target`() {
+        func admin(_ resources: String...) -> [Grant] {
+            resources.compactMap { Grant(PermissionSet([.admin]), to: $0) }
+        }
+        _ = catalogue.store.apply(.act(SetAccessEnabled { $0.isEnabled = true }), by: "root")
+        catalogue.store.add("tenant", admin("mine/*"))
+        catalogue.store.add("operator", admin("cluster", "mine/*"))
+        #expect(catalogue.store.apply(.act(action("mine")), by: "tenant").isDenied)
+        #expect(catalogue.store.apply(.act(action("mine", from: "orders")), by: "operator").isDenied)
+        #expect(catalogue.store.apply(.act(action("orders", from: "mine")), by: "operator").isDenied)
+        #expect(keyspace.restoreJobs.isEmpty)
+        #expect(catalogue.store.apply(.act(action("mine")), by: "operator").output(RestoreJob.self) != nil)
+        #expect(catalogue.store.apply(.act(action("mine", from: "orders")), by: "root").denial == nil)
+    }
+
+    @Test mutating func `a copy of the root store keeps neither users nor the catalogue`() {
+        _ = catalogue.run(action("orders"))
+        var copy = keyspace
+        copy.becomeRestoredNamespace()
+        #expect(copy.access.users.isEmpty && copy.access.tokens.isEmpty)
+        #expect(copy.namespaces().isEmpty && copy.restoreJobs.isEmpty)
+        #expect(copy.history.isPendingRestore)
+    }
+
+    @Test func `a shard's backup is not accepted as another shard or as a whole namespace`() {
+        var group = GuardedStore(isEnabled: false)
+        var entry = Namespace()
+        entry.name = "carts.1"
+        entry.version = 1
+        _ = group.apply(.act(SetReplicas(entry, at: WallTime(milliseconds: 0)) { _ in "" }))
+        let shards = action("carts", shards: 2).job.shards
+        #expect(group.keyspace.mismatch(with: shards[1]) == nil)
+        #expect(group.keyspace.mismatch(with: shards[0]) != nil)
+        #expect(group.keyspace.mismatch(with: action("carts").job.shards[0]) != nil)
+        #expect(group.keyspace.mismatch(with: action("probe", from: "carts.1").job.shards[0]) == nil)
+    }
+}
