@@ -13,7 +13,8 @@ final class Cluster {
     /// In milliseconds. A longer one gives each turn more input, and makes the run cheaper.
     private static let schedulingPeriods: [Int] = [0, 5, 10, 15, 20, 20, 25, 25]
     private static let voterCount: Int = 3
-    private static let recoveryTimeout: Instant.TimeAmount = .seconds(90)
+    static let recoveryTimeout: Instant.TimeAmount = .seconds(90)
+    private static let commandRetryDelay: Instant.TimeAmount = .seconds(5)
     /// Kubernetes' default.
     private static let stopTimeout: Instant.TimeAmount = .seconds(30)
 
@@ -47,6 +48,10 @@ final class Cluster {
     }
 
     var voters: [Machine] { Array(network.machines.prefix(Self.voterCount)) }
+
+    var wallTime: WallTime {
+        WallTime(milliseconds: (scheduler.now - .zero + SimulatedProcess.epoch).milliseconds)
+    }
 
     func addMachine() -> Machine {
         let machine: Machine = Machine(number: network.machines.count + 1, schedulingPeriod: schedulingPeriod)
@@ -108,10 +113,27 @@ final class Cluster {
     }
 
     /// Runs a command, and returns its last output if it fails.
-    func run(_ arguments: [String], on machine: Machine? = nil) async throws -> String? {
+    func run(
+        _ arguments: [String], on machine: Machine? = nil,
+        killedAfter limit: Instant.TimeAmount = recoveryTimeout
+    )
+        async throws -> String?
+    {
         let process: SimulatedProcess = try launch(arguments, on: machine ?? workstation)
-        let status: Int32? = try await process.waitForExit(within: Self.recoveryTimeout)
+        let status: Int32? = try await process.waitForExit(within: limit)
+        if status == nil { process.signal(SIGKILL) }
         return status == 0 ? nil : process.lastLines.joined(separator: " ")
+    }
+
+    /// Repeats a command until it succeeds, by default within the time that the cluster has after a fault.
+    func runUntilSuccess(_ arguments: [String], until deadline: Instant? = nil) async throws {
+        let start: Instant = scheduler.now
+        while let failure = try await run(arguments) {
+            try Invariant.recovery.require(
+                scheduler.now < deadline ?? recoveryDeadline(since: start),
+                "parley \(arguments.joined(separator: " ")) still fails: \(failure)")
+            try await scheduler.sleep(upTo: Self.commandRetryDelay)
+        }
     }
 
     private func launch(_ arguments: [String], on machine: Machine) throws -> SimulatedProcess {

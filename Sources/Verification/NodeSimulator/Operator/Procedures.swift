@@ -6,7 +6,7 @@ import Simulator
 /// An operator who follows the manual, and waits for nothing that it does not mention.
 final class Procedures {
     private enum Kind: String, CaseIterable {
-        case rollingRestart, diskReplacement, hostReplacement, drain, move, leaderTransfer, backup
+        case rollingRestart, diskReplacement, hostReplacement, drain, move, leaderTransfer, backup, recovery
     }
 
     /// A new cloud volume is slow at first.
@@ -32,7 +32,7 @@ final class Procedures {
         }
         admin.token = try await admin.require("POST /auth/bootstrap").json["token"]?.string
         cluster.adminToken = admin.token
-        let grants: [String] = ["*", "orders/*", "carts/*", "scratch/*"].map {
+        let grants: [String] = ["*", "orders/*", "carts/*", "scratch/*", "ledger/*", "vault/*"].map {
             #"{"resource":"\#($0)","actions":["read","write","watch","acquire"]}"#
         }
         try await admin.require("PUT /auth/roles/app", #"{"grants":[\#(grants.joined(separator: ","))]}"#)
@@ -64,6 +64,7 @@ final class Procedures {
             try await admin.retry(Request("PATCH /ns/orders", #"{"nodes":\#(nodes)}"#))
         case .leaderTransfer:
             try await admin.send(Request("POST \(scheduler.pickForPlan(["", "/ns/orders"]))/leader/transfer"))
+        case .recovery: try await Recovery(cluster).perform()
         case .backup:
             // It fails while a namespace is unavailable or is being deleted.
             guard try await cluster.run(["backup", "archive"]) == nil else { return }
@@ -128,8 +129,10 @@ final class Procedures {
             Request("GET /members/\(other.name)/check-stop"), to: machine)
         // A replica that has begun to move here since can't have caught up.
         guard replicas(on: machine).isSubset(of: hosted) else { return }
-        // The namespace `scratch` may have been created since.
-        for group in response.json["at_risk"]?.elements ?? [] where group["name"]?.string != "scratch" {
+        for group in response.json["at_risk"]?.elements ?? [] {
+            // These namespaces may have been created or restored since.
+            let name: String = group["name"]?.string ?? ""
+            if name == "scratch" || name.hasPrefix(RestoreWorkload.namespace) { continue }
             let missing: [JSONValue] = group["unavailable"]?.elements ?? []
             try Invariant.readiness.require(
                 !missing.contains { $0.string == machine.name },

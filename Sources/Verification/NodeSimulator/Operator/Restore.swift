@@ -18,16 +18,8 @@ struct Restore {
         try await journal.appendToAll()
         for machine in cluster.members { try await cluster.stop(machine) }
         try await cluster.scheduler.sleep(for: .seconds(1))
-        let now: WallTime = WallTime(
-            milliseconds: (cluster.scheduler.now - .zero + SimulatedProcess.epoch).milliseconds)
-        var arguments: [String] = [
-            "restore", try newestBackup(in: Cluster.backupDirectory), "--at", now.rfc3339, "--assume-idle",
-        ]
-        for name in try list(Cluster.backupDirectory) where name == "ns-orders" || name.hasPrefix("ns-carts")
-        {
-            let file: String = try newestBackup(in: "\(Cluster.backupDirectory)/\(name)")
-            arguments += ["--namespace", "\(name.dropFirst("ns-".count))=\(file)"]
-        }
+        let arguments: [String] =
+            cluster.scheduler.plan.coinFlip() ? ["restore", Cluster.backupDirectory] : try fileArguments()
         cluster.name = "restored"
         cluster.members = cluster.voters
         for machine in cluster.members {
@@ -39,6 +31,20 @@ struct Restore {
         for machine in cluster.members { try cluster.start(machine) }
         for machine in cluster.members { try await procedures.awaitReady(machine) }
         try await journal.requireAllEntries(.backup)
+    }
+
+    /// Names the newest file of each namespace.
+    private func fileArguments() throws -> [String] {
+        var arguments: [String] = [
+            "restore", try newestBackup(in: Cluster.backupDirectory), "--at", cluster.wallTime.rfc3339,
+            "--assume-idle",
+        ]
+        for name in try list(Cluster.backupDirectory) where name == "ns-orders" || name.hasPrefix("ns-carts")
+        {
+            let file: String = try newestBackup(in: "\(Cluster.backupDirectory)/\(name)")
+            arguments += ["--namespace", "\(name.dropFirst("ns-".count))=\(file)"]
+        }
+        return arguments
     }
 
     private func list(_ directory: String) throws -> [String] {
