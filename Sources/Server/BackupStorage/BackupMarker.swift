@@ -23,6 +23,7 @@ package struct BackupMarker: Equatable, Sendable {
     package static let maxBytes: Int = 256 << 10
     private static let magic: [UInt8] = Array("parley marker 1\n".utf8)
     private static let suffix: String = ".marker"
+    private static let finalSuffix: String = ".final.marker"
 
     /// The history in whose directory the marker lies. In a node's marker it is that of the root group.
     package let history: HistoryID
@@ -52,8 +53,16 @@ package struct BackupMarker: Equatable, Sendable {
 
     package static func isMarker(_ name: String) -> Bool { name.hasSuffix(suffix) }
 
+    /// Returns the node whose closed replica of a history wrote a file; nil for any other file.
+    package static func node(ofFinal name: String, in history: HistoryID) -> String? {
+        let prefix: String = "\(history)."
+        guard name.hasPrefix(prefix), name.hasSuffix(finalSuffix) else { return nil }
+        return String(name.dropFirst(prefix.count).dropLast(finalSuffix.count))
+    }
+
     package func write(to destination: any BackupDestination, node: String, isFinal: Bool) throws {
-        try destination.write("\(history).\(node)\(isFinal ? ".final" : "")\(Self.suffix)", bytes: encode())
+        try destination.write(
+            "\(history).\(node)\(isFinal ? Self.finalSuffix : Self.suffix)", bytes: encode())
     }
 
     func encode() -> [UInt8] {

@@ -37,7 +37,7 @@ struct BackupCopy: ~Copyable, PoolWorker {
         /// Nil if the destination already has the backup.
         var upload: SnapshotUpload?
         /// The files to delete after a success.
-        let expired: [BackupFileName]
+        let expired: [String]
         let retentionFailure: String?
         let untagged: Int
     }
@@ -72,15 +72,16 @@ struct BackupCopy: ~Copyable, PoolWorker {
     func begin(in destination: any BackupDestination) throws -> Transfer {
         let job: BackupJob = job
         let base: BackupBase = BackupBase(id: BaseID(try source.header()), bytes: source.checkpoint.bytes)
-        var present: [BackupFileName] = []
+        var names: [String] = []
         var retentionFailure: String?
         do {
-            present = try destination.list().compactMap { BackupFileName($0) }
+            names = try destination.list()
         } catch let error as S3Error where error.code == "AccessDenied" {
             // The credentials may allow writing but not listing. The backup can proceed; only retention
             // fails.
             retentionFailure = error.description
         }
+        let present: [BackupFileName] = names.compactMap { BackupFileName($0) }
         destination.restrictPermissions()
         let spanBase: BackupFileName? = job.spanBase(among: present)
         destination.removeUnfinished {
@@ -104,9 +105,11 @@ struct BackupCopy: ~Copyable, PoolWorker {
             if !ownFiles.contains(name) { ownFiles.append(name) }
         }
         let orphans: [BackupFileName] = present.filter { job.isExpiredOrphan($0, base: spanBase) }
+        let expired: [BackupFileName] = job.plan.retention.expired(ownFiles, at: job.time) + orphans
+        let markers: [String] = spanBase == nil ? [] : names.filter { job.isOrphanMarker($0, among: present) }
         return Transfer(
             destination: destination, base: base, upload: upload,
-            expired: job.plan.retention.expired(ownFiles, at: job.time) + orphans,
+            expired: expired.map(\.text) + markers,
             retentionFailure: retentionFailure,
             untagged: present.count { $0.tag == nil && $0.node == job.owner.node })
     }
@@ -139,12 +142,11 @@ struct BackupCopy: ~Copyable, PoolWorker {
 
     /// Deletes the files and returns the first failure, if any. One locked file does not prevent the deletion
     /// of the others.
-    private static func remove(_ files: [BackupFileName], from destination: any BackupDestination) -> String?
-    {
+    private static func remove(_ files: [String], from destination: any BackupDestination) -> String? {
         var failures: [String] = []
         for file in files where failures.count < maxFailedDeletions {
             do {
-                try destination.remove(file.text)
+                try destination.remove(file)
             } catch let error as S3Error where error.status == 0 || error.isTransient {
                 // The S3 server is unavailable. Stop, because each further deletion would exhaust its retries
                 // and delay the next backup.
@@ -166,6 +168,12 @@ extension BackupJob {
     func isExpiredOrphan(_ file: BackupFileName, base: BackupFileName?) -> Bool {
         guard let base, file.node != owner.node, !members.contains(file.node) else { return false }
         return plan.retention.isSuperseded(file, by: base, at: time)
+    }
+
+    /// Whether this is the marker of a former replica whose other files have all expired.
+    func isOrphanMarker(_ name: String, among files: [BackupFileName]) -> Bool {
+        guard let node = BackupMarker.node(ofFinal: name, in: HistoryID(owner.tag)) else { return false }
+        return !members.contains(node) && !files.contains { $0.tag == owner.tag && $0.node == node }
     }
 
     /// Whether an unfinished file with this name will never be completed, and this node may delete it.
