@@ -105,7 +105,7 @@ import Testing
     }
 
     @Test mutating func `an unfinished restore does not hide the earlier backups`() throws {
-        let request = RestoreJob(restoring: "shop", from: [("shop", .zero, 1)], settings: nil)
+        let request = RestoreJob(restoring: "shop", from: [("shop", .zero, 0)], settings: nil)
         try log(BeginRestore { $0.job = request }, at: 42)
         let job = try #require(catalogue.restoreJob(of: "shop"))
         var loaded = AdvanceRestore(job, .loaded)
