@@ -36,7 +36,7 @@ NEUTRAL_PARAMETERS = [
     "must_exist", "name", "node", "on_disconnect", "on_expire", "only", "op", "or", "order", "ordering", "owner",
     "parties", "partition", "partitions", "permits", "pretty", "prev", "priority", "redirect", "resource", "rev",
     "revision", "revocation", "scope", "since", "snapshot", "sort", "state", "strategy", "timeout", "to", "ttl",
-    "confirm", "ns", "uncertainty", "value", "verbose", "visibility", "wait", "watch",
+    "confirm", "ns", "offset", "uncertainty", "value", "verbose", "visibility", "wait", "watch",
     "check", "note", "passing", "reason", "status", "tag",
 ]
 VOLATILE = {"remaining_ms", "revision", "oldest_age_ms", "infection_ms"}
