@@ -70,6 +70,9 @@ check "every line is JSON" json_holds . "$FILE"
 many 270 "$a/kv/$(printf %04000d 0)" "${R[@]}" -X PUT -d 1
 full() { [ -s "$FILE.1" ] && [ "$(stat -c %s "$FILE.1")" -le 1048576 ]; }
 check "it begins anew when it is full" within 5 full
+# Records that are still queued would also be counted as lost.
+json "${R[@]}" -X PUT "$a/kv/flushed" -d 1 >/dev/null
+within 5 grep -q '"flushed"' "$FILE"
 mv "$WORK/logs" "$WORK/away"
 for i in 1 2 3; do json "${R[@]}" -X PUT "$a/kv/unseen$i" -d 1 >/dev/null; done
 lost() { [ "$(json "$a/metrics" | sed -n 's/^parley_audit_lost_total //p')" -ge 3 ]; }
