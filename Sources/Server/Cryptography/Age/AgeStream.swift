@@ -40,7 +40,7 @@ package struct AgeEncryptor {
 
     /// There must be at least one recipient.
     package init(recipients: [AgeRecipient]) {
-        precondition(!recipients.isEmpty, "nobody could decrypt the file")
+        precondition(!recipients.isEmpty, "encryption needs at least one recipient")
         let fileKey: [UInt8] = Crypto.random(AgeHeader.fileKeyBytes)
         let salt: [UInt8] = Crypto.random(Payload.saltBytes)
         header = AgeHeader.encode(fileKey: fileKey, for: recipients) + salt
