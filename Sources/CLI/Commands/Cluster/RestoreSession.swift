@@ -175,15 +175,9 @@ package struct RestoreSession {
         return job.text("state") == "done"
     }
 
-    /// Sends a request that may be repeated, and outlasts an election or a restart.
     private mutating func send(_ request: ParleyRequest) throws(CommandFailure) -> ParleyResponse {
-        let deadline: Instant = Clock.now() + Self.outageTimeout
-        while true {
-            do throws(ClientError) { return try client.sendChecked(request) } catch {
-                let failure: CommandFailure = CommandFailure(error)
-                guard failure.code == .unavailable, Clock.now() < deadline else { throw failure }
-                CurrentThread.sleep(for: Self.pollInterval)
-            }
+        try retryingOutage(for: Self.outageTimeout) { () throws(ClientError) in
+            try client.sendChecked(request)
         }
     }
 

@@ -1,5 +1,4 @@
 import CLISupport
-import Glibc
 import JSON
 import ParleyClient
 import Platform
@@ -27,7 +26,6 @@ final class RevertWriter: Sendable {
     private static let maxConnections: Int = 8
     /// How long to retry a request while the cluster is unavailable.
     private static let retryTimeout: Instant.TimeAmount = .seconds(30)
-    private static let retryMicroseconds: UInt32 = 200_000
     /// The errors of an imported line that a retry can resolve.
     private static let transientErrors: Set<String> = [
         "no_leader", "no_quorum", "outcome_unknown", "overloaded", "namespace_unavailable", "shutting_down",
@@ -95,14 +93,16 @@ final class RevertWriter: Sendable {
         var batch: RevertBatch = whole
         // Each round ends the batch, or removes at least one change from it.
         while !batch.changes.isEmpty {
-            let failed: Set<Int> = try retrying { () throws(ClientError) in try send(batch, &client) }
+            let failed: Set<Int> = try retryingOutage(for: Self.retryTimeout) { () throws(ClientError) in
+                try send(batch, &client)
+            }
             var rest: [KeyChange] = []
             for (index, change) in batch.changes.enumerated() {
                 guard failed.contains(index) else {
                     rest.append(change)
                     continue
                 }
-                let isReverted: Bool = try retrying { () throws(ClientError) in
+                let isReverted: Bool = try retryingOutage(for: Self.retryTimeout) { () throws(ClientError) in
                     try value(of: change.key, &client) == change.target?.value
                 }
                 // The write may be that of an earlier attempt whose response was lost.
@@ -119,19 +119,6 @@ final class RevertWriter: Sendable {
                 return state.withLock { $0.outcome.revertedCount += rest.count }
             }
             batch.changes = rest
-        }
-    }
-
-    private func retrying<Value>(_ attempt: () throws(ClientError) -> Value) throws(CommandFailure) -> Value {
-        let deadline: Instant = Clock.now() + Self.retryTimeout
-        while true {
-            do throws(ClientError) {
-                return try attempt()
-            } catch {
-                let failure: CommandFailure = CommandFailure(error)
-                guard failure.code == .unavailable, Clock.now() < deadline else { throw failure }
-                usleep(Self.retryMicroseconds)
-            }
         }
     }
 
