@@ -53,7 +53,9 @@ check "a missing file is an error" fails_with 'no such file' ns restore orders -
 check "a truncated one too" fails_with truncated ns restore orders --from "$WORK/truncated" --confirm orders
 check "and another namespace's" fails_with "that of 'orders'" ns restore carts --from "$WORK/orders" --confirm carts
 parley backup --ns carts.0 "$WORK/shard" >/dev/null
-check "revert rejects another shard's file" fails_with 'holds shard 0' revert --ns carts.1 --all --from "$WORK/shard" --yes
+check "revert rejects another shard's file" fails_with "of 'carts.0', not" revert --ns carts.1 --all --from "$WORK/shard" --yes
+check "and another namespace's" fails_with "of 'orders', not" revert --all --from "$WORK/orders" --yes
+check "and accepts its own" parley revert --ns orders --all --from "$WORK/orders" --dry-run
 check "a time outside the span is an error" fails_with backup_not_found ns restore orders --at 2020-01-01T00:00:00Z --confirm orders
 check "default needs another name" fails_with --as ns restore default
 same "a backup that can't fit is rejected" quota_exceeded \

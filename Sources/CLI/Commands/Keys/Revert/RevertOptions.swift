@@ -30,6 +30,10 @@ package struct RevertOptions: ParsableArguments {
         if prefix == "" { throw ValidationError("--prefix is empty; use --all to revert every key") }
     }
 
+    package func liveGroups() throws(CommandFailure) -> LiveGroups {
+        try LiveGroups(from: try connection.client())
+    }
+
     /// Reverts from the backup if there is one, and otherwise from the history.
     package func run(backup: BackupReader?) throws(CommandFailure) {
         guard to != nil || backup != nil else { throw .usage("specify --to, or a backup with --from") }
