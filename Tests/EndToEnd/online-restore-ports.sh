@@ -29,6 +29,7 @@ contents() { parley export --ns "$1" | jq -cS '{key, value}' | sort | md5sum; }
 gateway() { curl -sS -N -m 20 -H "Authorization: $PARLEY_AUTH_TOKEN" "https://$etcd/v3/$1" -d "$2"; }
 consul_get() { curl -fsS -m 30 -H "X-Consul-Token: $PARLEY_AUTH_TOKEN" "https://$consul/v1/kv/k$1"; }
 
+# shellcheck disable=SC2119 # no flags
 start_secured
 enable_authentication
 cp "$WORK/root.token" "$WORK/admin.token"
