@@ -55,6 +55,21 @@ import Testing
         #expect(state.compactRevision == state.revision && state.count == 1)
     }
 
+    @Test func `the restored state can be read by time after the first write`() throws {
+        var keyspace = backup
+        apply(.coordinate(.agree(.onlineRestore)), to: &keyspace)
+        keyspace.beginNewHistory()
+        keyspace.apply(.act(IdentifyHistory { ($0.id, $0.clock) = (HistoryID(7), Self.epoch) }), time: 100)
+        let first = keyspace.revision
+        keyspace.put("a", "1", time: 200)
+        for state in [keyspace, try keyspace.restored()] {
+            let revisions = [99, 100, 199, 200].map { state.revision(notAfter: WallTime(milliseconds: $0)) }
+            #expect(revisions == [nil, first, first, first.next])
+        }
+        keyspace.apply(.compact(first.next), time: 300)
+        #expect(keyspace.oldestTime == WallTime(milliseconds: 200))
+    }
+
     @Test func `only the first proposal of a history id takes effect`() {
         let first = restored(backup, as: 7, clock: Self.epoch + Self.day)
         let second = identified(first, as: 8, clock: Self.epoch + 2 * Self.day)

@@ -42,6 +42,8 @@ public enum RowKind: UInt8, Sendable {
     case history = 59
     /// The first revision after the cluster was restored from a backup; a single row.
     case firstRevision = 49
+    /// The revision to which the counters last jumped, and when; a single row, from level 4.
+    case counterJump = 48
     /// The outcome of a request with an idempotency key, keyed by principal and key.
     case outcome = 40
     /// A request that was cancelled before it was applied, keyed by id.

@@ -23,6 +23,10 @@ extension Keyspace {
     public var oldestTime: WallTime? {
         guard compactRevision > .zero else { return nil }
         if let withCompleteHistory { return withCompleteHistory.oldestTime }
+        if let jump: CounterJump = coordination.value(RowKey(.counterJump)), jump.revision == compactRevision
+        {
+            return jump.time
+        }
         let index = events.firstIndex(after: compactRevision.previous)
         return index < events.count ? events[index].time : lastTime
     }
@@ -37,7 +41,7 @@ extension Keyspace {
         if let withCompleteHistory { return withCompleteHistory.revision(notAfter: instant) }
         let index = events.firstIndex(after: instant)
         if index == events.count { return revision }
-        return index == 0 ? Revision(1) : max(events[index - 1].revision, compactRevision)
+        return max(index == 0 ? Revision(1) : events[index - 1].revision, compactRevision)
     }
 
     /// Returns the commit time of a revision. Nil for the empty store's revision and for compacted ones.
