@@ -42,5 +42,6 @@ done < <(jq -rj '.paths[][] | objects | .["x-parley-right"] as $right | select($
 # A restore or recovery also needs the administration of its namespace.
 same "$count requests with the right that each needs" \
     " incrementKey:permission_denied:read putSchedule:permission_denied:write stepParticipant:permission_denied:write\
- restoreNamespace:permission_denied:admin uploadBackup:permission_denied:admin recoverNamespace:permission_denied:admin" "$refused"
+ restoreNamespace:permission_denied:admin cancelRestore:permission_denied:admin\
+ uploadBackup:permission_denied:admin recoverNamespace:permission_denied:admin" "$refused"
 check "that are all" [ "$count" -gt 130 ]

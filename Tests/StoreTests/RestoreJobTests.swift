@@ -51,8 +51,9 @@ import Testing
         let live = try #require(catalogue["orders"])
         var begin = action("orders")
         begin.job.source = .replica
-        begin.job.shards[0].sourceGroup = live.group
-        begin.job.shards[0].survivor = live.replicas.first { $0.nodeName == node }
+        let replica = try #require(live.replicas.first { $0.nodeName == node })
+        begin.job.shards[0].lostGroup = live.group
+        begin.job.shards[0].survivors = [RestoreJob.Survivor { $0.replica = replica }]
         #expect(catalogue.run(begin) == nil)
     }
 
@@ -187,6 +188,7 @@ import Testing
         #expect(keyspace.restoreJobs.isEmpty)
         #expect(catalogue.store.apply(.act(action("mine")), by: "operator").output(RestoreJob.self) != nil)
         #expect(catalogue.store.apply(.act(action("mine", from: "orders")), by: "root").denial == nil)
+        #expect(catalogue.store.apply(.act(CancelRestore { $0.name = "orders" }), by: "operator").isDenied)
     }
 
     @Test mutating func `a copy of the root store keeps neither users nor the catalogue`() {

@@ -7,13 +7,25 @@ package struct RecoveryPlanner {
 
     package init(nodes: [NodeID: NodeObservation]) { self.nodes = nodes }
 
+    /// Returns the survivors of an unfinished recovery. They are closed, but their nodes keep their files.
+    package static func earlierSurvivors(of entry: Namespace, in job: RestoreJob?) -> [RestoreJob.Survivor] {
+        guard entry.isRestoring else { return [] }
+        let shard: RestoreJob.Shard? = job?.shards.first {
+            [$0.entry.group, $0.lostGroup].contains(entry.group)
+        }
+        return shard?.survivors.filter { $0.group != entry.group } ?? []
+    }
+
     /// Returns a job without shards if none can be recovered. Its warnings name those without a survivor.
-    package func job(recovering shards: [Namespace]) -> RestoreJob {
+    package func job(recovering shards: [Namespace], after previous: RestoreJob?) -> RestoreJob {
         var job: RestoreJob = RestoreJob()
         job.name = shards.first?.baseName ?? ""
         job.source = .replica
         for entry in shards where entry.isReady && hasLostQuorum(entry) {
-            guard let (survivor, position) = best(of: entry) else {
+            let earlier: [RestoreJob.Survivor] = Self.earlierSurvivors(of: entry, in: previous)
+            let running: [RestoreJob.Survivor] =
+                survivors(of: entry) + earlier.filter { nodes[$0.replica.node]?.report != nil }
+            guard let best = running.first else {
                 job.warnings.append(
                     "no replica of '\(entry.name)' with data is running: start one, or use parley ns restore "
                         + "\(entry.name) --confirm \(entry.baseName)")
@@ -23,11 +35,12 @@ package struct RecoveryPlanner {
             shard.entry.name = entry.name
             shard.entry.sharding = entry.sharding
             shard.sourceName = entry.name
-            shard.sourceGroup = entry.group
-            shard.survivor = survivor
-            shard.lostNodes = entry.replicas.filter { !state(of: $0, in: entry).hasData }.map(\.nodeName)
-                .sorted()
-            shard.contents = position.contents
+            shard.lostGroup = entry.group
+            shard.survivors = running
+            shard.lostNodes = entry.replicas.filter {
+                !state(of: $0, in: entry).hasData && $0.node != best.replica.node
+            }.map(\.nodeName).sorted()
+            shard.contents = best.contents
             job.shards.append(shard)
         }
         return job
@@ -47,22 +60,20 @@ package struct RecoveryPlanner {
         return !hasLeader && !(isMajority(entry.voters) && isMajority(entry.desiredReplicas))
     }
 
-    /// Returns the replica that would win an election, which has the committed entries of all others.
-    private func best(of entry: Namespace) -> (ReplicaAssignment, ReplicaPosition)? {
-        var best: (replica: ReplicaAssignment, position: ReplicaPosition)?
+    /// Returns the replicas with data. The first would win an election, so it has the others' commits.
+    private func survivors(of entry: Namespace) -> [RestoreJob.Survivor] {
+        var found: [(survivor: RestoreJob.Survivor, last: (Term, LogIndex))] = []
         for replica in entry.replicas where state(of: replica, in: entry) != .unavailable {
-            guard
-                let position = nodes[replica.node]?.report?.positions.first(where: { $0.group == entry.group }
-                ),
+            let positions: [ReplicaPosition] = nodes[replica.node]?.report?.positions ?? []
+            guard let position = positions.first(where: { $0.group == entry.group }),
                 position.lastIndex > .zero
             else { continue }
-            if let known = best?.position,
-                (known.lastTerm, known.lastIndex) >= (position.lastTerm, position.lastIndex)
-            {
-                continue
-            }
-            best = (replica, position)
+            var survivor: RestoreJob.Survivor = RestoreJob.Survivor()
+            survivor.group = entry.group
+            survivor.replica = replica
+            survivor.contents = position.contents
+            found.append((survivor, (position.lastTerm, position.lastIndex)))
         }
-        return best
+        return found.sorted { $0.last > $1.last }.map(\.survivor)
     }
 }

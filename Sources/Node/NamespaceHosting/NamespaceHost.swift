@@ -328,10 +328,8 @@ package final class NamespaceHost: EnvironmentAccess {
         (replicas + closing).contains { $0.directory == directory }
     }
 
-    /// Until a restore is complete, its data has fewer copies than the old group had.
     private func isReplacedByUnfinishedRestore(_ group: GroupID) -> Bool {
-        restoreJobs.contains { $0.state != .done && $0.replaced.contains(group) }
-            && !catalogue.values.contains { $0.group == group }
+        restoreJobs.contains { $0.keepsFiles(of: group) } && !catalogue.values.contains { $0.group == group }
     }
 
     private func deleteObsoleteDirectories() {

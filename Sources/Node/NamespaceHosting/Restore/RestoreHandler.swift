@@ -170,18 +170,18 @@ final class RestoreHandler: EnvironmentAccess {
         let target: String = request.plan.target
         let shards: [Namespace] = root.core.keyspace.shards(of: target)
         guard !shards.isEmpty else { throw HTTPAPI.problem(NamespaceRejection.notFound(target)) }
-        guard
-            root.core.keyspace.restoreJob(of: request.plan.namespace).map({ job in
-                shards.contains { job.suspends($0.group) }
-            }) != true
-        else {
+        let previous: RestoreJob? = root.core.keyspace.restoreJob(of: request.plan.namespace)
+        guard !shards.contains(where: { previous?.suspends($0.group) == true }) else {
             throw Problem(.restoreConflict, "'\(target)' is already being recovered").with(
                 "reason", .text("running"))
         }
+        let replicas: [ReplicaAssignment] = shards.flatMap {
+            $0.replicas + RecoveryPlanner.earlierSurvivors(of: $0, in: previous).map(\.replica)
+        }
         let nodes: [NodeID: NodeObservation] = survey.observe(
-            Set(shards.flatMap(\.replicas).map(\.node)), since: request.arrivedAt)
+            Set(replicas.map(\.node)), since: request.arrivedAt)
         guard !nodes.values.contains(.silent) else { return nil }
-        let job: RestoreJob = RecoveryPlanner(nodes: nodes).job(recovering: shards)
+        let job: RestoreJob = RecoveryPlanner(nodes: nodes).job(recovering: shards, after: previous)
         guard job.shards.isEmpty else { return job }
         guard job.warnings.isEmpty else {
             throw Problem(.restoreConflict, job.warnings.joined(separator: "; "))

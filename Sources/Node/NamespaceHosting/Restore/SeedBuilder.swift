@@ -121,7 +121,7 @@ final class SeedBuilder: EnvironmentAccess {
     }
 
     private func start(_ shard: RestoreJob.Shard, of job: RestoreJob) {
-        guard running == nil, shard.survivor == nil || !host.isRunning(shard.sourceGroup) else { return }
+        guard running == nil, !shard.survivors.contains(where: { host.isRunning($0.group) }) else { return }
         let task: BackgroundTask<Outcome> = BackgroundTask(on: root.restoreWorkers) { [loader] isCancelled in
             Result { () throws(RestoreJob.Failure) in
                 try loader.build(shard, of: job, isCancelled: isCancelled)

@@ -58,7 +58,7 @@ package struct SeedLoader: Sendable {
         if let existing = ReplicaSeed.loadCheckpoint(in: seed(of: shard).path) {
             return RestoreJob.Contents(of: existing.keyspace)
         }
-        if let survivor = shard.survivor { return try write(try read(survivor, of: shard), as: shard) }
+        if let survivor = shard.survivor { return try write(try read(survivor), as: shard) }
         let repository: BackupRepository = try repository()
         let backup: LoadedBackup
         do throws(BackupReadError) {
@@ -101,9 +101,9 @@ package struct SeedLoader: Sendable {
     }
 
     /// The replica was in memory a moment ago, so no check of the memory is needed.
-    private func read(_ replica: ReplicaAssignment, of shard: RestoreJob.Shard) throws(Failure) -> Keyspace {
+    private func read(_ survivor: RestoreJob.Survivor) throws(Failure) -> Keyspace {
         let directory: ReplicaDirectory = ReplicaDirectory(
-            group: shard.sourceGroup, replica: replica.id, in: node.dataDirectory)
+            group: survivor.group, replica: survivor.replica.id, in: node.dataDirectory)
         do throws(StartError) { return try RecoveredDirectory(directory.path).keyspace } catch {
             throw Failure(.backupInvalid, "\(node.name) can't read its replica: \(error.message)")
         }

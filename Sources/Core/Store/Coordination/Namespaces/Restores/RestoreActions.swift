@@ -87,6 +87,7 @@ package struct CancelRestore: AuthorizedAction {
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&name) }
 
     package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
+    package var administeredNamespaces: [String] { [name] }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> RestoreJob {
         guard var job = state.restoreJob(of: name) else { throw .namespace(.noRestore(name)) }
@@ -198,7 +199,7 @@ extension Keyspace {
             guard let entry = live.first(where: { $0.name == shard.entry.name }) else {
                 throw .namespace(.notFound(shard.entry.name))
             }
-            guard job.source != .replica || entry.group == shard.sourceGroup else {
+            guard job.source != .replica || entry.group == shard.lostGroup else {
                 throw Self.wasChanged(job)
             }
             replaced.append(entry)

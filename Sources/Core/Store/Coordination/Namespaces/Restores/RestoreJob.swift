@@ -53,15 +53,31 @@ package struct RestoreJob: FieldCodable, ActionResult {
         }
     }
 
+    /// A surviving replica of a group that has lost its quorum.
+    package struct Survivor: FieldCodable, Equatable {
+        package var group: GroupID = .first
+        package var replica: ReplicaAssignment = ReplicaAssignment()
+        package var contents: Contents = Contents()
+        package init() {}
+
+        package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+            try f.hidden(&group)
+            try f.hidden(&replica)
+            try f.hidden(&contents)
+        }
+    }
+
     package struct Shard: FieldCodable, Equatable {
         /// The future catalogue entry. Its only replica is the seed.
         package var entry: Namespace = Namespace()
         /// The store's name and cluster ID in the backups.
         package var sourceName: String = ""
         package var sourceCluster: ClusterID = .zero
-        /// In a recovery, the old group, its best replica, and the nodes whose replicas are given up.
-        package var sourceGroup: GroupID = .first
-        package var survivor: ReplicaAssignment?
+        /// In a recovery, the group that has lost its quorum.
+        package var lostGroup: GroupID = .first
+        /// The best one comes first, and is read. A later job takes the next if its node dies.
+        package var survivors: [Survivor] = []
+        /// The nodes whose replicas are given up.
         package var lostNodes: [String] = []
         package var contents: Contents = Contents()
         package var isLoaded: Bool = false
@@ -71,8 +87,8 @@ package struct RestoreJob: FieldCodable, ActionResult {
             try f.hidden(&entry)
             try f.hidden(&sourceName)
             try f.hidden(&sourceCluster)
-            try f.hidden(&sourceGroup)
-            try f.hidden(&survivor)
+            try f.hidden(&lostGroup)
+            try f.hidden(&survivors)
             try f.hidden(&lostNodes)
             try f.hidden(&contents)
             try f.hidden(&isLoaded)
@@ -80,6 +96,7 @@ package struct RestoreJob: FieldCodable, ActionResult {
 
         /// The replica that is built from the source.
         package var seed: ReplicaAssignment { entry.replicas.first ?? ReplicaAssignment() }
+        package var survivor: Survivor? { survivors.first }
         package var index: Int { Namespace.split(entry.name).shard ?? 0 }
     }
 
@@ -152,6 +169,11 @@ package struct RestoreJob: FieldCodable, ActionResult {
             shard.contents.bytes = store.bytes
             return shard
         }
+    }
+
+    /// Whether the files of an old group must stay. Until the job is done, its data has fewer copies.
+    package func keepsFiles(of group: GroupID) -> Bool {
+        state != .done && (replaced + shards.flatMap(\.survivors).map(\.group)).contains(group)
     }
 
     /// Whether the old replicas of a group must not run, because one of them is being read.

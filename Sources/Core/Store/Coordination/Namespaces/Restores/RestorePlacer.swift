@@ -22,7 +22,7 @@ struct RestorePlacer {
 
     /// Returns the node that loads a shard. It throws if the shard's replicas would not fit.
     mutating func seedNode(of shard: RestoreJob.Shard) throws(Rejection) -> ClusterMember {
-        if let survivor = shard.survivor {
+        if let survivor = shard.survivor?.replica {
             guard let node = placer[survivor.node] else { throw .namespace(.unknownNode(survivor.nodeName)) }
             return node.member
         }
