@@ -52,6 +52,8 @@ check "a live namespace needs a confirmation" fails_with 'add --confirm orders' 
 check "a missing file is an error" fails_with 'no such file' ns restore orders --from "$WORK/none" --confirm orders
 check "a truncated one too" fails_with truncated ns restore orders --from "$WORK/truncated" --confirm orders
 check "and another namespace's" fails_with "that of 'orders'" ns restore carts --from "$WORK/orders" --confirm carts
+check "also in a dry run" fails_with "of 'orders', not" ns restore other --from "$WORK/orders" --dry-run
+check "--ns is no target" fails_with 'does not apply' ns restore orders --ns carts --confirm orders
 parley backup --ns carts.0 "$WORK/shard" >/dev/null
 check "revert rejects another shard's file" fails_with "of 'carts.0', not" revert --ns carts.1 --all --from "$WORK/shard" --yes
 check "and another namespace's" fails_with "of 'orders', not" revert --all --from "$WORK/orders" --yes
@@ -76,6 +78,11 @@ check "a file replaces a live namespace" parley ns restore orders --from "$WORK/
 wait $watch || true
 same "it has the old value" before "$(api /ns/orders/kv/a)"
 check "and the large ones" cmp "$WORK/large" <(api /ns/orders/kv/l2)
+time=$(now)
+sleep 0.1
+api /ns/orders/kv/a -X PUT -d mistake >/dev/null
+check "its first write can be reverted" parley revert --ns orders --all --to "$time" --yes
+same "to the restored value" before "$(api /ns/orders/kv/a)"
 check "its queue is back" grep -q hello <(parley queue receive --ns orders mail)
 same "and its task" resize "$(api /ns/orders/tasks | jq -r '.items[0].kind')"
 check "revisions continue above the old ones" [ "$(api /ns/orders/kv/b -X PUT -d v | jq .revision)" -gt "$revision" ]

@@ -40,6 +40,9 @@ package struct RestoreSession {
         if let confirmed = options.confirm, confirmed != target, confirmed != name {
             throw CommandFailure.usage("--confirm must repeat the name of the namespace, '\(name)'")
         }
+        if let other = options.connection.namespace, other != name, other != target {
+            throw CommandFailure.usage("--ns \(other) does not apply: this command would change '\(target)'")
+        }
         self.target = target
         self.options = options
         client = try options.connection.client(waiting: Self.responseTime)
@@ -52,6 +55,8 @@ package struct RestoreSession {
         return (try? client.perform(ParleyRequest("GET", ParleyRequest.path("/ns", namespace))))?.status
             == notFound
     }
+
+    package func liveGroups() throws(CommandFailure) -> LiveGroups { try LiveGroups(from: client) }
 
     /// Shows the plan, gets a confirmation if it is needed, and starts the job. Returns false for a dry run.
     package mutating func start(_ members: Members) throws -> Bool {
@@ -197,6 +202,7 @@ package struct RestoreSession {
         if plan.json.text("from") == "replica" {
             Terminal.line(
                 "A write whose client got no response may take effect. Lost replicas can never rejoin.")
+            Terminal.line("If parley backup list shows a later time, use parley ns restore instead.")
         } else if plan.json["replaces"]?.bool == true {
             Terminal.line("This replaces the current data of \(target).")
         }

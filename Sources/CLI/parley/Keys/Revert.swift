@@ -55,32 +55,12 @@ struct Revert: ParsableCommand, AcceptsRawBytes {
                 throw .usage(
                     "the backup's shards have no common revision: specify a time, or --ns NAME.INDEX")
             }
-            if plan.settings == nil, !BackupRepository.isLocation(from) {
-                for store in plan.stores { try checkOrigin(of: store, in: from) }
-            }
+            // With another namespace's file, a revert would delete every key.
+            try plan.checkOrigin(of: from) { () throws(CommandFailure) in try options.liveGroups() }
             var found: Keys = []
             for store in plan.stores { found += try read(store, at: time, from: repository) }
             return found
         }
-    }
-
-    /// A single store's file has no name. With another namespace's file, a revert would delete every key.
-    private func checkOrigin(of store: StorePlan, in file: String) throws(CommandFailure) {
-        let live: LiveGroups
-        do throws(CommandFailure) { live = try options.liveGroups() } catch {
-            return Terminal.write(
-                "parley: warning: cannot check that \(file) is a backup of '\(store.name)': "
-                    + "\(error.message)\n",
-                to: STDERR_FILENO)
-        }
-        let cluster: ClusterID = ClusterID(live.cluster)
-        let origin: String? =
-            store.cluster == cluster
-            ? Namespace.defaultName
-            : live.names.first { Namespace.clusterID(of: GroupID($0.key), in: cluster) == store.cluster }?
-                .value
-        guard let origin, origin != store.name else { return }
-        throw CommandFailure(.failure, "\(file) is a backup of '\(origin)', not of '\(store.name)'")
     }
 
     private func read(

@@ -50,7 +50,7 @@ struct RestoreNamespace: ParsableCommand {
                 "default can't be replaced in a running cluster: add --as NAME, or use parley revert")
         }
         var session: RestoreSession = try RestoreSession(target: newName ?? name, job)
-        if let from { return try upload(from: try keys.repository(from), at: time, &session) }
+        if let from { return try upload(from: from, at: time, &session) }
         guard keys.identityFiles.isEmpty else {
             throw CommandFailure.usage(
                 "--identity needs --from, because private keys are never sent to a node")
@@ -65,16 +65,17 @@ struct RestoreNamespace: ParsableCommand {
         if hasStarted { try session.finish() }
     }
 
-    private func upload(
-        from repository: BackupRepository, at time: RestoreTime, _ session: inout RestoreSession
-    )
-        throws
-    {
+    private func upload(from source: String, at time: RestoreTime, _ session: inout RestoreSession) throws {
+        let repository: BackupRepository = try keys.repository(source)
         let plan: NamespacePlan
         do throws(BackupReadError) {
             plan = try RecentBackups(namespace: name, at: time, isDeleted: session.isMissing(name)).plan(
                 in: repository)
         } catch { throw CommandFailure(error) }
+        // The nodes check this only when they receive the data.
+        if job.dryRun {
+            try plan.checkOrigin(of: source) { () throws(CommandFailure) in try session.liveGroups() }
+        }
         let export: NamespaceExport = NamespaceExport(plan, at: time, from: repository)
         let hasStarted: Bool = try session.start { json in
             json.field("source", name)
