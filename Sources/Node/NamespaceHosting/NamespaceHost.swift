@@ -266,6 +266,7 @@ package final class NamespaceHost: EnvironmentAccess {
         nextReconcile = min(nextReconcile, finalBackups.deadline)
         // The closed replicas have been released by now.
         if needsTrim { needsTrim = !root.process.shared.memory.trim() }
+        if needsTrim { nextReconcile = min(nextReconcile, now + Self.waitInterval) }
         openMissing(assigned, on: poller)
         environment.replicaCount = 1 + replicas.count
         root.invalidateSnapshot()
@@ -303,6 +304,7 @@ package final class NamespaceHost: EnvironmentAccess {
             untrimmed.remove(replica.directory.group)
             rebuilding.remove(replica.directory)
             closing.append(replica)
+            root.process.shared.memory.postponeTrim()
         }
         if replicas.contains(where: \.isDrained) { replicas.removeAll(where: \.isDrained) }
         let closed = closing.filter { $0.hasClosed() }
@@ -400,7 +402,7 @@ package final class NamespaceHost: EnvironmentAccess {
     {
         // The replaced replicas must free their memory first.
         let replaced: [GroupID] = restoreJobs.first { $0.name == namespace.baseName }?.replaced ?? []
-        return replaced.contains(where: isRunning)
+        return replaced.contains(where: isRunning) || needsTrim
             ? .pending : installer.prepare(directory, on: root.restoreWorkers)
     }
 

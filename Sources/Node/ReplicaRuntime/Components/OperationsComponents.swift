@@ -23,7 +23,9 @@ package struct OperationsComponents {
         resources = ResourceLimitEnforcer(
             services: services, checkpointQueue: services.queues.checkpoints, diskSpace: diskSpace,
             publish: network.peerSender.publishStatus, measureMemory: { memory?.used() ?? Memory.used() },
-            trimMemory: { if let memory { memory.trim() } else { Memory.trim() } })
+            trimMemory: { [gauge = services.shared.memory] in
+                if let memory { memory.trim() } else if !gauge.isTrimPostponed { Memory.trim() }
+            })
         serviceState = OutOfServiceHandler(
             services: services, validator: network.validator, reaper: replica.reaper)
         consistency = ConsistencyChecker(
