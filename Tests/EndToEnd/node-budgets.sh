@@ -15,7 +15,9 @@ check "all idempotency records together may use an eighth of the limit" within 2
 same "a tenant fills the memory" memory_full "$(fill /ns/carts)"
 check "default still accepts writes" writes
 check "and so does another tenant" writes /ns/orders
-check "the doctor names the node and the tenant" within 10 reports memory_full "n1 uses.*largest namespaces are carts"
+# The end of a checkpoint can free enough memory for a few more writes.
+is_reported_full() { load "/ns/carts/kv/more/$SECONDS" 30 >/dev/null && reports memory_full "n1 uses.*largest namespaces are carts"; }
+check "the doctor names the node and the tenant" within 10 is_reported_full
 check "the tenant can delete keys" succeeds -X DELETE "$(url 1)/ns/carts/kv?all"
 check "which gives it its writes back" within 30 writes /ns/carts
 same "default fills the memory" memory_full "$(fill "")"
