@@ -1,5 +1,5 @@
 package import ArgumentParser
-import CLISupport
+package import CLISupport
 import Glibc
 package import JSON
 import ParleyClient

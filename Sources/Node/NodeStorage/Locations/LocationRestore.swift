@@ -43,13 +43,14 @@ package func restoreLocation(
         let (history, notes) = try restore.rootHistory(for: memberList, node: configuration.name)
         let rootFiles: StoreSelection = try restore.select(history)
         var root: LoadedBackup = try load(rootFiles, named: Namespace.defaultName, progress)
+        let jobs: [RestoreJob] = root.keyspace.restoreJobs
         let namespaces: NamespaceRestore = try NamespaceRestore(
             &root, options.namespaces, configuration, memberList)
         let entries: [Namespace] = root.keyspace.namespaces().filter {
             namespaces.needs($0.name) && options.namespaces.files[$0.name] == nil
         }
         let stores: [(name: String, files: StoreSelection)] = try entries.map {
-            ($0.name, try restore.select($0, of: root.header.cluster, under: history))
+            ($0.name, try restore.select($0, of: root.header.cluster, under: history, jobs: jobs))
         }
         let plan: [PlannedStore] =
             [PlannedStore(Namespace.defaultName, rootFiles, isHosted: true)]
@@ -123,26 +124,34 @@ private struct LocationRestore {
         try StoreSelection(history, at: time, assumesIdle: options.assumesIdle, in: index.files)
     }
 
-    func select(_ namespace: Namespace, of cluster: ClusterID, under root: BackupHistory)
-        throws(BackupReadError)
-        -> StoreSelection
+    func select(_ namespace: Namespace, of cluster: ClusterID, under root: BackupHistory, jobs: [RestoreJob])
+        throws(BackupReadError) -> StoreSelection
     {
         do throws(BackupReadError) {
             let group: ClusterID = Namespace.clusterID(of: namespace.group, in: cluster)
             return try select(try index.history(of: namespace.name, cluster: group, under: root, at: time))
         } catch {
             guard error.affectsOneFile, error.kind != .encrypted else { throw error.about(namespace.name) }
-            guard !namespace.isRestoring else {
+            let job: RestoreJob? = jobs.first { $0.shards.map(\.entry.group).contains(namespace.group) }
+            if let job, error.kind == .notFound {
                 throw BackupReadError(
                     error.kind,
                     "namespace \(namespace.name) was being restored, and its new replicas have no backup: "
                         + "add --without-namespace \(namespace.baseName), start the cluster, and run "
-                        + "parley ns restore \(namespace.baseName) --from \(index.files.location)")
+                        + command(repeating: job))
             }
             throw BackupReadError(
                 error.kind,
                 "namespace \(namespace.name), created at \(namespace.createdAt.rfc3339): \(error). To "
                     + "restore only the others, add --without-namespace \(namespace.baseName)")
         }
+    }
+
+    private func command(repeating job: RestoreJob) -> String {
+        let source: String = Namespace.split(job.shards.first?.sourceName ?? job.name).namespace
+        var command: String = "parley ns restore \(source) --from \(index.files.location)"
+        if let time = job.time { command += " --at \(time.rfc3339)" }
+        if source != job.name { command += " --as \(job.name)" }
+        return command
     }
 }
