@@ -67,7 +67,7 @@ import Testing
             #expect(revisions == [nil, first, first, first.next])
         }
         keyspace.apply(.compact(first.next), time: 300)
-        #expect(keyspace.oldestTime == WallTime(milliseconds: 200))
+        #expect(keyspace.revision(notAfter: WallTime(milliseconds: 199)) == nil)
     }
 
     @Test func `only the first proposal of a history id takes effect`() {
