@@ -6,6 +6,7 @@ import Primitives
 import Store
 import Testing
 import WAL
+import Workers
 
 @testable import BackupStorage
 @testable import NodeSettings
@@ -73,6 +74,18 @@ private final class MemoryDestination: BackupDestination {
     ) throws
         -> String?
     {
+        let copy = try makeCopy(keep: keep, isDamaged: isDamaged, members: members, keys: keys)
+        var transfer: BackupCopy.Transfer = try copy.begin(in: destination)
+        while try transfer.upload?.advance(from: copy.source) != nil {}
+        guard case .finished(_, let failure, _) = copy.finish(transfer) else {
+            return "not finished"
+        }
+        return failure
+    }
+
+    private func makeCopy(keep: Int, isDamaged: Bool, members: Set<String>, keys: [String]) throws
+        -> BackupCopy
+    {
         let store = CheckpointStore(disk: PosixDisk(), directory: directory.path)
         let position = LogPosition(index: LogIndex(100), term: Term(1))
         var source = Store.CheckpointWriter(keyspace(100, valueBytes: 1_000), cluster: ClusterID(7))
@@ -87,13 +100,19 @@ private final class MemoryDestination: BackupDestination {
         let job = BackupJob(
             position: position, plan: plan, owner: owner, directory: directory.path, members: members,
             time: minute(100), changesSince: minute(99))
-        let copy = BackupCopy(source: try store.read(position), job: job, reports: try Reports().mailbox)
-        var transfer: BackupCopy.Transfer = try copy.begin(in: destination)
-        while try transfer.upload?.advance(from: copy.source) != nil {}
-        guard case .finished(_, let failure, _) = copy.finish(transfer) else {
-            return "not finished"
-        }
-        return failure
+        return BackupCopy(
+            source: try store.read(position), job: job, reports: try Reports().mailbox, pacer: BulkPacer())
+    }
+
+    @Test("a copy waits for the pacer only during the first half of the interval")
+    func urgentCopy() throws {
+        let copy = try makeCopy(keep: 1, isDamaged: false, members: ["n1"], keys: [])
+        let start = Clock.now()
+        let busyUntil = copy.pacer.reserve(1 << 40, at: start)
+        let early = copy.nextStep(after: 0, at: start + .seconds(200))
+        let late = copy.nextStep(after: 0, at: start + .seconds(301))
+        #expect(early == busyUntil)
+        #expect(late == start + .seconds(301))
     }
 
     @Test func `backup file names round-trip, and other names are rejected`() throws {

@@ -7,6 +7,7 @@ import Primitives
 import Store
 import Testing
 import WAL
+import Workers
 
 @testable import ReplicaRuntime
 
@@ -229,6 +230,27 @@ import WAL
         #expect(try reason(outcome(of: reference(50), by: follower)) == "a part of it is missing")
         follower.post(.receive(reference(50), offset: 100, bytes: Array(bytes[100...]), isLast: true))
         #expect(try part(50, 0, 10, of: follower) == nil)
+    }
+
+    @Test func `the pacer delays the reports of chunks until the first snapshot is complete`() throws {
+        let directory = try TemporaryDirectory()
+        let inbox = WorkQueue<CheckpointCommand>(capacity: 8)
+        let reports = try Reports()
+        let pacer = BulkPacer()
+        let busyUntil = pacer.reserve(1 << 40, at: Clock.now())
+        var worker = CheckpointWorker(
+            store: CheckpointStore(disk: PosixDisk(), directory: directory.path), cluster: ClusterID(7),
+            inbox: inbox, reports: reports.mailbox, pacer: pacer)
+        func reportedChunks(afterOneThatIsLast isLast: Bool) -> Int? {
+            inbox.deliver(.receive(reference(50), offset: 0, bytes: [], isLast: isLast))
+            let deadline = worker.step()
+            let count = try? reports.next(within: .zero) {
+                if case .chunksProcessed(let count) = $0 { count } else { nil }
+            }
+            #expect(deadline == (count == nil ? busyUntil : .never))
+            return count
+        }
+        #expect([false, true, false].map(reportedChunks) == [nil, 2, 1])
     }
 
     @Test func `a new snapshot transfer replaces the one in progress`() throws {

@@ -119,7 +119,8 @@ package final class NamespaceReplica: EnvironmentAccess {
         let store = restored.checkpoints
         let lock = restored.directory
         workers = ReplicaWorkers(
-            log: restored.log, on: shared.workers.namespaceLogs, store: store, services: services)
+            log: restored.log, on: shared.workers.namespaceLogs, store: store, services: services,
+            awaitsRestoredData: namespace.isRestoring && !namespace.isSeeded(on: directory.replica))
         self.core = core
         handle = ReplicaHandle(components)
         clock = shared.clock

@@ -44,6 +44,7 @@ package final class NodeWorkers {
         return restorePool ?? uploads
     }
     private var restorePool: WorkerPool?
+    package let bulkPacer: BulkPacer = BulkPacer()
     let peers: TransportThreads = TransportThreads(named: "ns peers", maxThreads: Threads.peers)
     package let probes: ProbeService
 

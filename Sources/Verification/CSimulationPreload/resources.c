@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -109,7 +110,15 @@ int fdatasync(int file) { return fsync(file); }
 int sync_file_range(int file, off64_t offset, off64_t count, unsigned flags) { return 0; }
 int posix_fadvise(int file, off_t offset, off_t count, int advice) { return 0; }
 
+/// The event loop of every other machine seems to wait for a CPU all the time.
+static int open_scheduler_statistics(void) {
+    int file = memfd_create("schedstat", MFD_CLOEXEC);
+    if (file >= 0) dprintf(file, "0 %ld 0\n", (long)(machine.address % 2 ? machine.now : 0));
+    return file;
+}
+
 int open(const char *path, int flags, ...) {
+    if (strcmp(path, "/proc/self/schedstat") == 0) return open_scheduler_statistics();
     // The statistics of the host's cgroups vary in length, which would change the heap.
     if (strcmp(path, "/proc/self/cgroup") == 0) path = "/dev/null";
     va_list list;

@@ -122,9 +122,10 @@ final class SeedBuilder: EnvironmentAccess {
 
     private func start(_ shard: RestoreJob.Shard, of job: RestoreJob) {
         guard running == nil, !shard.survivors.contains(where: { host.isRunning($0.group) }) else { return }
+        let pacer: BulkPacer = root.process.shared.workers.bulkPacer
         let task: BackgroundTask<Outcome> = BackgroundTask(on: root.restoreWorkers) { [loader] isCancelled in
             Result { () throws(RestoreJob.Failure) in
-                try loader.build(shard, of: job, isCancelled: isCancelled)
+                try loader.build(shard, of: job, pacer: pacer, isCancelled: isCancelled)
             }
         }
         running = (shard.entry.group, task)

@@ -4,6 +4,7 @@ package import NodeSettings
 import Platform
 package import Primitives
 package import Store
+package import Workers
 
 /// Reads the sources of restore jobs, and writes their seeds. Every method blocks.
 package struct SeedLoader: Sendable {
@@ -52,20 +53,26 @@ package struct SeedLoader: Sendable {
     }
 
     /// Builds a seed from the backup location or from an old replica, unless it exists.
-    package func build(_ shard: RestoreJob.Shard, of job: RestoreJob, isCancelled: () -> Bool) throws(Failure)
-        -> RestoreJob.Contents
-    {
+    package func build(
+        _ shard: RestoreJob.Shard, of job: RestoreJob, pacer: BulkPacer, isCancelled: () -> Bool
+    ) throws(Failure) -> RestoreJob.Contents {
         if let existing = ReplicaSeed.loadCheckpoint(in: seed(of: shard).path) {
             return RestoreJob.Contents(of: existing.keyspace)
         }
         if let survivor = shard.survivor { return try write(try read(survivor), as: shard) }
         let repository: BackupRepository = try repository()
         let backup: LoadedBackup
+        var loadedBytes: Int = 0
         do throws(BackupReadError) {
             backup = try repository.load(
                 StorePlan(name: shard.sourceName, cluster: shard.sourceCluster, bytes: shard.contents.bytes),
                 at: job.time.map { .time($0) } ?? .latest
-            ) { _ in !isCancelled() && Memory.used() < maxMemory }
+            ) { total in
+                // The total starts again after a damaged file.
+                let bytes: Int = max(0, total - exchange(&loadedBytes, with: total))
+                pacer.wait(after: bytes, isCancelled: isCancelled)
+                return !isCancelled() && Memory.used() < maxMemory
+            }
         } catch { throw error.kind == .cancelled ? memoryFailure : Failure(error) }
         let warnings: [String] = backup.summary.warnings
         var contents: RestoreJob.Contents = try write((consume backup).keyspace, as: shard)

@@ -50,6 +50,8 @@ struct BackupCopy: ~Copyable, PoolWorker {
     let source: WAL.CheckpointReader<PosixDisk>
     let job: BackupJob
     let reports: Mailbox<ReplicaInput>
+    let pacer: BulkPacer
+    private let startedAt: Instant = Clock.now()
     var transfer: Transfer?
 
     mutating func step() -> Instant? {
@@ -57,7 +59,7 @@ struct BackupCopy: ~Copyable, PoolWorker {
             var current: Transfer = try transfer.take() ?? begin(in: job.plan.open())
             if let bytes = try current.upload?.advance(from: source) {
                 transfer = current
-                return Clock.now() + .microseconds(bytes / (Self.bytesPerSecond / 1_000_000))
+                return nextStep(after: bytes, at: Clock.now())
             }
             current.upload = nil
             reports.deliver(.scheduledBackup(finish(current), failure: nil))
@@ -66,6 +68,13 @@ struct BackupCopy: ~Copyable, PoolWorker {
             reports.deliver(.scheduledBackup(nil, failure: "the node's snapshot is damaged: \(error)"))
         } catch { reports.deliver(.scheduledBackup(nil, failure: "\(error)")) }
         return nil
+    }
+
+    func nextStep(after bytes: Int, at now: Instant) -> Instant {
+        let earliest: Instant = now + .microseconds(bytes / (Self.bytesPerSecond / 1_000_000))
+        // A node that is always busy must still keep its schedule.
+        let isUrgent: Bool = (now - startedAt) * 2 > job.plan.interval
+        return isUrgent ? earliest : max(earliest, pacer.reserve(bytes, at: now))
     }
 
     /// Lists and cleans up the destination, and creates the file.

@@ -62,6 +62,7 @@ struct BackupWorker: PoolWorker {
     private let inbox: WorkQueue<BackupCommand>
     private let reports: Mailbox<ReplicaInput>
     private let uploads: WorkerPool
+    private let pacer: BulkPacer
     private var commands: [BackupCommand] = []
     private var verification: Verification?
     private var open: [RequestHandle: OpenBackup] = [:]
@@ -71,12 +72,13 @@ struct BackupWorker: PoolWorker {
 
     init(
         store: CheckpointStore<PosixDisk>, inbox: WorkQueue<BackupCommand>, reports: Mailbox<ReplicaInput>,
-        uploads: WorkerPool
+        uploads: WorkerPool, pacer: BulkPacer
     ) {
         self.store = store
         self.inbox = inbox
         self.reports = reports
         self.uploads = uploads
+        self.pacer = pacer
     }
 
     mutating func step() -> Instant? {
@@ -103,7 +105,8 @@ struct BackupWorker: PoolWorker {
         case .copyScheduled(let job):
             do {
                 uploads.start(
-                    BackupCopy(source: try store.read(job.position), job: job, reports: reports))
+                    BackupCopy(source: try store.read(job.position), job: job, reports: reports, pacer: pacer)
+                )
             } catch { reports.deliver(.scheduledBackup(nil, failure: "\(error)")) }
         case .stop: return false
         }

@@ -15,25 +15,41 @@ struct CheckpointWorker<D: Disk & Sendable>: ~Copyable, PoolWorker {
     private let reports: Mailbox<ReplicaInput>
     private var batch: [CheckpointCommand] = []
     private var pendingReports: [CheckpointReport] = []
+    /// Slows down the first snapshot that is received.
+    private var pacer: BulkPacer?
+    /// The fetch pauses until stored chunks are reported, so a late report slows it down.
+    private var unreportedChunks: Int = 0
+    private var nextReport: Instant = .zero
 
     init(
         store: CheckpointStore<D>, cluster: ClusterID, inbox: WorkQueue<CheckpointCommand>,
-        reports: Mailbox<ReplicaInput>, memory: MemoryBudget = MemoryBudget(limit: .max)
+        reports: Mailbox<ReplicaInput>, memory: MemoryBudget = MemoryBudget(limit: .max),
+        pacer: BulkPacer? = nil
     ) {
         manager = CheckpointManager(store: store, cluster: cluster) { Memory.used() < memory.full }
         self.inbox = inbox
         self.reports = reports
+        self.pacer = pacer
     }
 
     mutating func step() -> Instant? {
         inbox.drain(into: &batch)
         let shouldContinue = manager.handle(batch, at: Clock.now(), into: &pendingReports)
-        let parts = batch.count { if case .receive = $0 { true } else { false } }
+        reportChunks(at: Clock.now())
         batch.removeAll(keepingCapacity: true)
-        if parts > 0 { reports.deliver(.chunksProcessed(parts)) }
         if shouldContinue { manager.write(at: Clock.now(), into: &pendingReports) }
         for report in pendingReports { reports.deliver(.checkpoint(report)) }
         pendingReports.removeAll(keepingCapacity: true)
-        return shouldContinue ? manager.deadline : nil
+        return shouldContinue ? min(manager.deadline, unreportedChunks > 0 ? nextReport : .never) : nil
+    }
+
+    private mutating func reportChunks(at now: Instant) {
+        for case .receive(_, _, let bytes, let isLast) in batch {
+            if isLast { pacer = nil }
+            unreportedChunks += 1
+            nextReport = pacer?.reserve(bytes.count, at: now) ?? .zero
+        }
+        guard unreportedChunks > 0, nextReport <= now else { return }
+        reports.deliver(.chunksProcessed(exchange(&unreportedChunks, with: 0)))
     }
 }

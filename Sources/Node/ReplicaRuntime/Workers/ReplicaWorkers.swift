@@ -26,10 +26,10 @@ package final class ReplicaWorkers {
     private let handles: [WorkerHandle]
     private var isStopping: Bool = false
 
-    /// Starts the workers on the node's pools.
+    /// Starts the workers on the node's pools. `awaitsRestoredData` slows down the first snapshot.
     package init(
         log: consuming WriteAheadLog<PosixDisk>, on logPool: WorkerPool, store: CheckpointStore<PosixDisk>,
-        services: RequestServices
+        services: RequestServices, awaitsRestoredData: Bool = false
     ) {
         let environment: NodeEnvironment = services.environment
         let diskDelay: InjectedDiskDelay? = services.shared.faultControl?.diskDelay
@@ -44,11 +44,13 @@ package final class ReplicaWorkers {
             pools.checkpoints.start(
                 CheckpointWorker(
                     store: store, cluster: environment.memberList.cluster, inbox: queues.checkpoints,
-                    reports: reports, memory: environment.memoryBudget.forSecondState),
+                    reports: reports, memory: environment.memoryBudget.forSecondState,
+                    pacer: awaitsRestoredData ? pools.bulkPacer : nil),
                 reading: queues.checkpoints),
             pools.downloads.start(
                 BackupWorker(
-                    store: store, inbox: queues.backups, reports: reports, uploads: services.uploads),
+                    store: store, inbox: queues.backups, reports: reports, uploads: services.uploads,
+                    pacer: pools.bulkPacer),
                 reading: queues.backups),
         ]
     }
