@@ -84,6 +84,7 @@ package final class NamespaceReplica: EnvironmentAccess {
             policy: .namespace, ledger: shared.ledger,
             report: Self.logger(for: namespace.name, report))
         environment.account.divisor = options.divisor
+        environment.isJoining = namespace.isJoining(directory.replica)
         for note in restored.notes { environment.report(.warning(note)) }
         let eligibility = VoteEligibility(
             localID: members.localID, peers: members.peers.map(\.id), voterState: restored.voterState,
@@ -219,6 +220,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         if namespace != placement.namespace { recordActivity() }
         if namespace.version != placement.namespace.version { components.operations.backups.flush() }
         placement.namespace = namespace
+        environment.isJoining = namespace.isJoining(directory.replica)
         locator.update(namespace)
     }
 

@@ -61,7 +61,7 @@ package final class VoteEligibilityCheck: LoopComponent {
         log(
             core.eligibility.progress(
                 &core.node, at: now, wall: logTime, directory: configuration.dataDirectory, on: PosixDisk()))
-        guard let missingVote = core.missingVote else { return }
+        guard !environment.isJoining, let missingVote = core.missingVote else { return }
         if nextWarning == .never { nextWarning = now + .seconds(3) }
         if now >= nextWarning {
             nextWarning = now + .seconds(30)

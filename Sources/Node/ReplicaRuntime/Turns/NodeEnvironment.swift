@@ -42,6 +42,8 @@ import Store
     @exclusivity(unchecked) package var failure: String?
     /// Whether the failure has left the replica without its state, so that it can't finish its requests.
     package var hasLostState: Bool = false
+    /// Whether a move or a restore is still filling this replica, so that it is not meant to vote yet.
+    package var isJoining: Bool = false
 
     package init(
         configuration: NodeConfiguration, memberList: MemberList, policy: ReplicaPolicy,
