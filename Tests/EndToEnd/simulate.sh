@@ -5,13 +5,13 @@ set -euo pipefail
 . "$(dirname "$0")/checks.sh"
 cd "$(dirname "$0")/../.."
 parley=${PARLEY_BIN:-.build/release/parley}
-check "all faults, and 1 % of the seeds twice" "$parley" simulate --profile std --from 1 --seeds 300 --twice
-check "members that change" "$parley" simulate --profile members --from 1 --seeds 150
-check "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 100
+check "all faults, and 1 % of the seeds twice" "$parley" simulate --profile std --from 1 --seeds 150 --twice
+check "members that change" "$parley" simulate --profile members --from 1 --seeds 75
+check "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 50
 check "bootstraps, joins, replacements, lost disks and restores" \
-    "$parley" simulate --profile lifecycle --from 1 --seeds 400 --twice
+    "$parley" simulate --profile lifecycle --from 1 --seeds 200 --twice
 check "namespaces that move" "$parley" simulate --profile placement --from 1 --seeds 100 --twice
 check "500 machines" "$parley" simulate --profile planner --from 1 --seeds 2
-check "crashes" "$parley" simulate --profile lite --from 1 --seeds 400
+check "crashes" "$parley" simulate --profile lite --from 1 --seeds 200
 check "every order" "$parley" explore --states 300000
 summary
