@@ -29,6 +29,11 @@ package struct MemoryBudget: Sendable, Equatable {
     /// speed meanwhile.
     package var forSecondState: MemoryBudget { MemoryBudget(limit: limit / 3 * 2) }
 
+    /// Returns the usage at which a restore that begins at `used` is abandoned. It stays below ``full``, so
+    /// that other namespaces still accept writes. It leaves some memory even above ``warning``, where a
+    /// follower can remain indefinitely.
+    package func restoreLimit(using used: Int) -> Int { max(warning, min(full, (used + full) / 2)) }
+
     /// Returns how many bytes of writes to allow until the next memory check. It is a quarter of the free
     /// memory, because a write is held as received, for the log, for the peers and in the store.
     package func writeAllowance(using used: Int) -> Int { max(0, full - used) / 4 }

@@ -14,7 +14,6 @@ package struct SeedLoader: Sendable {
     private let cluster: ClusterID
     private let level: FormatLevel
     private let history: HistoryID?
-    /// Above this use the node would compact the history of its other namespaces, and soon reject writes.
     private let maxMemory: Int
 
     package init(node: NodeConfiguration, cluster: ClusterID, root: Keyspace, memory: MemoryBudget) {
@@ -22,7 +21,7 @@ package struct SeedLoader: Sendable {
         self.cluster = cluster
         level = root.agreedLevel
         history = root.historyID
-        maxMemory = memory.warning
+        maxMemory = memory.restoreLimit(using: Memory.used())
     }
 
     package func seed(of shard: RestoreJob.Shard) -> ReplicaSeed {
@@ -104,7 +103,8 @@ package struct SeedLoader: Sendable {
         Failure(
             .memoryFull,
             "\(node.name) has too little memory to load the backup beside its other data: raise its "
-                + "--memory-limit, or first delete the namespace that is to be replaced")
+                + "--memory-limit, discard history with parley compact, or first delete the namespace that "
+                + "is to be replaced")
     }
 
     /// The replica was in memory a moment ago, so no check of the memory is needed.
