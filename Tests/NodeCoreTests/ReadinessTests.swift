@@ -84,6 +84,16 @@ private func numbered(_ nodes: [NodeObservation]) -> [NodeID: NodeObservation] {
         #expect(readyTime { [node(.voting), node(.voting), $0 < 40 ? .silent : node(.voting)] } == 40)
     }
 
+    @Test func `a failing link to a working peer delays a start, whichever node reports it`() {
+        func peer(_ rootState: ReplicaState, failing links: [NodeID]) -> NodeObservation {
+            node(rootState, group: .first) { $0.failedLinks = links }
+        }
+        let local = node(.voting) { $0.failedLinks = [n2] }
+        #expect(readyTime { [node(.voting), peer(.voting, failing: $0 < 7 ? [n1] : []), .down] } == 7)
+        #expect(readyTime { [$0 < 9 ? local : node(.voting), peer(.voting, failing: []), .down] } == 9)
+        #expect(readyTime { _ in [local, peer(.unavailable, failing: []), .down] } == 0)
+    }
+
     @Test func `a report survives its encoding, with fields of a later release`() throws {
         let report = try #require(node(.learner, index: 9) { $0.failedLinks = [n3] }.report)
         #expect(try ReplicaReport(decoding: report.encode() + [1]) == report)

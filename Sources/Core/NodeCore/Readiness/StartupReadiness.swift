@@ -63,7 +63,12 @@ package struct StartupReadiness: Sendable {
                 pendingGroups.append(layout)
             }
         }
-        pendingPeers = peers.filter { $0.value == .silent || !callers.contains($0.key) }.keys.sorted()
+        pendingPeers = peers.filter { peer, observation in
+            // The stop check would not count this node while its link to a working peer fails.
+            let isWorking: Bool = (observation.report?[.first].state ?? .unavailable) != .unavailable
+            return observation == .silent || !callers.contains(peer)
+                || isWorking && !nodes.areConnected(localID, peer)
+        }.keys.sorted()
         if isPlanted(.readyBeforeRebuild) { pendingGroups = [] }
         isReady = pendingGroups.isEmpty && (pendingPeers.isEmpty || now - startedAt >= Self.linkTimeout)
     }

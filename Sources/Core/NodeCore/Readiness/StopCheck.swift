@@ -40,10 +40,15 @@ package enum StopCheck {
     private static func largestConnectedSet(of voters: [NodeID], _ nodes: [NodeID: NodeObservation])
         -> [NodeID]
     {
-        func reaches(_ source: NodeID, _ target: NodeID) -> Bool {
-            nodes[source]?.report?.failedLinks.contains(target) != true
-        }
-        return voters.map { leader in voters.filter { reaches(leader, $0) && reaches($0, leader) } }
+        voters.map { leader in voters.filter { nodes.areConnected(leader, $0) } }
             .max { $0.count < $1.count } ?? []
+    }
+}
+
+extension [NodeID: NodeObservation] {
+    /// Returns whether neither node reports that its link to the other has failed.
+    func areConnected(_ first: NodeID, _ second: NodeID) -> Bool {
+        self[first]?.report?.failedLinks.contains(second) != true
+            && self[second]?.report?.failedLinks.contains(first) != true
     }
 }

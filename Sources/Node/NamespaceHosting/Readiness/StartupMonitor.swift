@@ -89,7 +89,7 @@ final class StartupMonitor: EnvironmentAccess {
         root.freshness.confirm()
         if awaitsFirstReport, now - confirmedAt < Self.reportTimeout { return }
         var readiness: StartupReadiness = readiness ?? StartupReadiness(localID: memberList.localID, at: now)
-        readiness.update(groups: groups, nodes: nodes, callers: connectedCallers(among: nodes), at: now)
+        readiness.update(groups: groups, nodes: nodes, callers: callers, at: now)
         self.readiness = readiness
         log(readiness)
         guard readiness.isReady else { return }
@@ -97,18 +97,6 @@ final class StartupMonitor: EnvironmentAccess {
         deadline = .never
         root.servesClients = true
         onReady()
-    }
-
-    /// Omits the working peers whose link has failed since their request, as the stop check does.
-    private func connectedCallers(among nodes: [NodeID: NodeObservation]) -> Set<NodeID> {
-        let localID: NodeID = memberList.localID
-        let failedLinks: [NodeID] = survey.localReport.failedLinks
-        return callers.filter { peer in
-            guard case .report(let report) = nodes[peer],
-                report.replicas.contains(where: { $0.group == .first && $0.state != .unavailable })
-            else { return true }
-            return !failedLinks.contains(peer) && !report.failedLinks.contains(localID)
-        }
     }
 
     private var awaitsFirstReport: Bool {
