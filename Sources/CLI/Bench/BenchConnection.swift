@@ -11,6 +11,7 @@ struct BenchTarget {
     var address: String
     /// The value of the `Host` header, followed by the `Authorization` header if there is a token.
     var host: [UInt8]
+    let token: String?
     /// The path of the namespace; empty for the default one.
     var basePath: [UInt8]
     /// The TLS settings; nil for plain HTTP.
@@ -29,6 +30,7 @@ struct BenchTarget {
             throw .usage("--endpoints and --etcd take URLs with no path but /ns/NAME, not \(endpoint)")
         }
         tls = isEncrypted ? try BenchTLSContext(environment) : nil
+        token = endpoint.token
         let credentials = endpoint.token.map { "\r\nAuthorization: Bearer \($0)" } ?? ""
         host = Array((authority + credentials).utf8)
         address =
@@ -84,12 +86,17 @@ final class BenchConnection {
     var body: [UInt8] { grpc?.body ?? parser.body }
 
     func discardBody(first count: Int) {
-        if let grpc { grpc.body.removeFirst(count) } else { parser.body.removeFirst(count) }
+        if let grpc { grpc.discardBody(first: count) } else { parser.body.removeFirst(count) }
     }
 
     /// Describes a response that has an error status.
     func describe(status: Int) -> String {
         "status \(status)" + ((try? JSONValue(parsing: body))?["detail"]?.string.map { ": \($0)" } ?? "")
+    }
+
+    /// Starts a gRPC call beside the current one.
+    func enqueue(_ request: BenchRequest, completion: @escaping GRPCSession.Completion) {
+        grpc?.start(request, completion: completion)
     }
 
     func enqueue(_ request: BenchRequest) {

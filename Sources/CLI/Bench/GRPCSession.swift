@@ -1,7 +1,22 @@
 import CNghttp2
 
-/// The client side of a gRPC connection, with one call at a time. It does no I/O.
+/// The client side of a gRPC connection. It does no I/O.
+///
+/// It has one current call, like an HTTP/1.1 connection, and any number of calls with a completion handler.
 final class GRPCSession {
+    /// Receives the response message; nil if the call has failed.
+    typealias Completion = (ArraySlice<UInt8>?) -> Void
+
+    private final class Call {
+        var unsent: ArraySlice<UInt8> = []
+        var staysOpen: Bool = false
+        var completion: Completion?
+        var body: [UInt8] = []
+        var isOK: Bool = false
+        var message: String?
+        var hasEnded: Bool = false
+    }
+
     struct Settings {
         /// etcd's authentication token.
         var token: String?
@@ -11,16 +26,12 @@ final class GRPCSession {
     /// Large enough that flow control never slows the server.
     private static let window: Int32 = 1 << 30
 
-    /// The length-prefixed messages of the response.
-    var body: [UInt8] = []
+    private var current: Call = Call()
+    private var calls: [Int32: Call] = [:]
+    private var completed: [Call] = []
     private var session: OpaquePointer?
     private let commonHeaders: [(name: StaticString, value: String)]
     private var headerValues: [UInt8] = []
-    private var unsent: ArraySlice<UInt8> = []
-    private var staysOpen = false
-    private var isOK = false
-    private var message: String?
-    private var hasEnded = false
 
     init(_ settings: Settings, authority: String, isEncrypted: Bool) {
         var headers: [(name: StaticString, value: String)] = [
@@ -43,15 +54,25 @@ final class GRPCSession {
 
     deinit { nghttp2_session_del(session) }
 
-    func start(_ request: BenchRequest) {
-        (unsent, staysOpen, isOK, message) = (request.body[...], request.staysOpen, false, nil)
-        body.removeAll(keepingCapacity: true)
+    /// The length-prefixed messages of the current call's response.
+    var body: [UInt8] { current.body }
+
+    func discardBody(first count: Int) { current.body.removeFirst(count) }
+
+    /// Starts a call, which becomes the current one unless it has a completion handler.
+    func start(_ request: BenchRequest, completion: Completion? = nil) {
+        let call: Call = Call()
+        call.unsent = request.body[...]
+        call.staysOpen = request.staysOpen
+        call.completion = completion
+        if completion == nil { current = call }
         let headers: [(name: StaticString, value: String)] = [(":path", request.path)] + commonHeaders
         headerValues.removeAll(keepingCapacity: true)
         for header in headers { headerValues += header.value.utf8 }
         var provider = nghttp2_data_provider(source: nghttp2_data_source()) {
-            _, _, buffer, count, flags, _, owner in
-            GRPCSession.from(owner).readRequest(into: .init(start: buffer, count: count), flags: flags)
+            _, id, buffer, count, flags, _, owner in
+            GRPCSession.from(owner).readRequest(
+                of: id, into: .init(start: buffer, count: count), flags: flags)
         }
         headerValues.withUnsafeMutableBufferPointer { values in
             var next = values.baseAddress
@@ -61,7 +82,7 @@ final class GRPCSession {
                     name: UnsafeMutablePointer(mutating: name.utf8Start), value: next,
                     namelen: name.utf8CodeUnitCount, valuelen: value.utf8.count, flags: 0)
             }
-            nghttp2_submit_request(session, nil, fields, fields.count, &provider, nil)
+            calls[nghttp2_submit_request(session, nil, fields, fields.count, &provider, nil)] = call
         }
     }
 
@@ -72,37 +93,49 @@ final class GRPCSession {
         }
     }
 
-    /// Parses received bytes. A call that ends with an error counts as malformed.
+    /// Parses received bytes. A current call that ends with an error counts as malformed.
     func feed(_ bytes: ArraySlice<UInt8>) -> ResponseParser.Progress {
         let count = bytes.withUnsafeBufferPointer {
             nghttp2_session_mem_recv(session, $0.baseAddress, $0.count)
         }
+        for call in exchange(&completed, with: []) {
+            call.completion?(call.isOK ? Protobuf.firstMessage(in: call.body[...]) : nil)
+        }
         guard body.count <= Self.bodyLimit else { return .malformed("the response is too large") }
-        guard hasEnded else {
+        guard exchange(&current.hasEnded, with: false) else {
             let isOpen = count >= 0 && nghttp2_session_want_read(session) != 0
             return isOpen ? .incomplete : .malformed("not a gRPC server, or it has closed the connection")
         }
-        hasEnded = false
-        return isOK ? .complete(status: 200, closes: false) : .malformed(message ?? "the gRPC call failed")
+        return current.isOK
+            ? .complete(status: 200, closes: false) : .malformed(current.message ?? "the gRPC call failed")
     }
 
-    private func readRequest(into buffer: UnsafeMutableRawBufferPointer, flags: UnsafeMutablePointer<UInt32>?)
-        -> Int
-    {
-        let part = unsent.prefix(buffer.count)
-        if part.isEmpty && staysOpen { return Int(NGHTTP2_ERR_DEFERRED.rawValue) }
+    private func readRequest(
+        of id: Int32, into buffer: UnsafeMutableRawBufferPointer, flags: UnsafeMutablePointer<UInt32>?
+    ) -> Int {
+        guard let call = calls[id] else { return Int(NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE.rawValue) }
+        let part = call.unsent.prefix(buffer.count)
+        if part.isEmpty && call.staysOpen { return Int(NGHTTP2_ERR_DEFERRED.rawValue) }
         part.withUnsafeBytes { buffer.copyMemory(from: $0) }
-        unsent = unsent.dropFirst(part.count)
-        if unsent.isEmpty && !staysOpen { flags?.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue }
+        call.unsent = call.unsent.dropFirst(part.count)
+        if call.unsent.isEmpty && !call.staysOpen { flags?.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue }
         return part.count
     }
 
-    private func receiveHeader(_ name: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>) {
+    private func receiveHeader(
+        _ name: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>, of id: Int32
+    ) {
         if name.elementsEqual("grpc-status".utf8) {
-            isOK = value.elementsEqual("0".utf8)
+            calls[id]?.isOK = value.elementsEqual("0".utf8)
         } else if !value.isEmpty, name.elementsEqual("grpc-message".utf8) {
-            message = String(decoding: value, as: UTF8.self)
+            calls[id]?.message = String(decoding: value, as: UTF8.self)
         }
+    }
+
+    private func end(_ id: Int32) {
+        guard let call = calls.removeValue(forKey: id) else { return }
+        call.hasEnded = true
+        if call.completion != nil { completed.append(call) }
     }
 
     private static func from(_ owner: UnsafeMutableRawPointer?) -> GRPCSession {
@@ -112,17 +145,18 @@ final class GRPCSession {
 
     private static func register(_ callbacks: OpaquePointer?) {
         nghttp2_session_callbacks_set_on_header_callback(callbacks) {
-            _, _, name, nameCount, value, valueCount, _, owner in
+            _, frame, name, nameCount, value, valueCount, _, owner in
             GRPCSession.from(owner).receiveHeader(
-                .init(start: name, count: nameCount), .init(start: value, count: valueCount))
+                .init(start: name, count: nameCount), .init(start: value, count: valueCount),
+                of: frame?.pointee.hd.stream_id ?? 0)
             return 0
         }
-        nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks) { _, _, _, data, count, owner in
-            GRPCSession.from(owner).body += UnsafeBufferPointer(start: data, count: count)
+        nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks) { _, _, id, data, count, owner in
+            GRPCSession.from(owner).calls[id]?.body += UnsafeBufferPointer(start: data, count: count)
             return 0
         }
-        nghttp2_session_callbacks_set_on_stream_close_callback(callbacks) { _, _, _, owner in
-            GRPCSession.from(owner).hasEnded = true
+        nghttp2_session_callbacks_set_on_stream_close_callback(callbacks) { _, id, _, owner in
+            GRPCSession.from(owner).end(id)
             return 0
         }
     }

@@ -17,6 +17,7 @@ final class MeasuredCluster {
     private var attemptedKeys = 0
     private var extraKeys = 0
     private var hasAddedTasks = false
+    private lazy var objects: KubernetesObjects = KubernetesObjects(data)
 
     init(
         _ name: String, api: any StoreAPI, targets: [BenchTarget], data: Dataset, timeout: Instant.TimeAmount
@@ -24,7 +25,7 @@ final class MeasuredCluster {
         (self.name, self.api, self.targets, self.data, self.timeout) = (name, api, targets, data, timeout)
         for index in targets.indices {
             self.targets[index].bodyLimit = 16 << 20
-            if isEtcd { self.targets[index].grpc = GRPCSession.Settings() }
+            if isEtcd { self.targets[index].grpc = GRPCSession.Settings(token: targets[index].token) }
         }
     }
 
@@ -35,7 +36,8 @@ final class MeasuredCluster {
     func describe() -> Report.System {
         let node: NodeMetrics? = metrics().first { $0.version != nil }
         return Report.System(
-            name: isEtcd && node?.isParley == true ? "etcd API of Parley" : name, version: node?.version,
+            name: name == "etcd" && node?.isParley == true ? "etcd API of Parley" : name,
+            version: node?.version,
             api: isEtcd ? "gRPC" : "HTTP/1.1",
             nodes: targets.map { $0.address + String(decoding: $0.basePath, as: UTF8.self) },
             usesTLS: targets.contains { $0.tls != nil })
@@ -76,6 +78,15 @@ final class MeasuredCluster {
             })
         loadedKeys = keys
         try readFromEveryNode()
+    }
+
+    /// Returns the objects of a Kubernetes cluster, once those of this many nodes are stored.
+    func prepare(kubernetesNodes nodes: Int, _ interruption: Interruption) throws -> KubernetesObjects {
+        try readFromEveryNode()
+        attemptedKeys = max(attemptedKeys, KubernetesObjects.keyNumber(.pod, nodes))
+        try objects.grow(to: nodes, on: connect(0), interruption)
+        try readFromEveryNode()
+        return objects
     }
 
     /// A linearizable read proves that the node is usable, and has applied all earlier writes.

@@ -26,6 +26,11 @@ struct Measurement {
             var fanOut = try FanOut(on: cluster, watchers: connections)
             _ = try fanOut.run(for: warmUp, interruption)
             return try withMetrics { try fanOut.run(for: load.duration.span, interruption) }
+        case .kubernetes(let nodes):
+            let objects: KubernetesObjects = try cluster.prepare(kubernetesNodes: nodes, interruption)
+            let round: KubernetesLoad = try KubernetesLoad(nodes: nodes, objects, on: cluster)
+            _ = try round.run(for: warmUp, compacts: false, interruption)
+            return try withMetrics { try round.run(for: load.duration.span, compacts: true, interruption) }
         case .tasks:
             try cluster.addTasks(load.tasks, interruption)
             var run = try cluster.makeRun(connections: connections, interruption)

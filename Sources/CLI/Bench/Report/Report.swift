@@ -8,6 +8,8 @@ struct Sample {
     var elapsed: Instant.TimeAmount
     /// Latencies in milliseconds.
     var p50: Double?, p99: Double?
+    /// The time from a write's schedule to its watch event, in milliseconds.
+    var watchP99: Double?
     /// The microseconds of CPU time per operation, summed over the nodes.
     var cpu: Double?
     /// The resident MiB of the largest node.
@@ -22,6 +24,7 @@ enum Metric: String, CaseIterable {
     case rate = "per_second"
     case p50 = "p50_ms"
     case p99 = "p99_ms"
+    case watchP99 = "watch_p99_ms"
     case cpu = "server_cpu_us"
     case memory = "node_memory_mib"
     case clientCores = "client_cores"
@@ -31,6 +34,7 @@ enum Metric: String, CaseIterable {
         case .rate: sample.rate
         case .p50: sample.p50
         case .p99: sample.p99
+        case .watchP99: sample.watchP99
         case .cpu: sample.cpu
         case .memory: sample.memory
         case .clientCores: sample.clientCores
@@ -41,7 +45,7 @@ enum Metric: String, CaseIterable {
         let unit =
             switch self {
             case .rate: "/s"
-            case .p50, .p99: " ms"
+            case .p50, .p99, .watchP99: " ms"
             case .cpu: " µs"
             case .memory: " MiB"
             case .clientCores: " cores"
@@ -91,6 +95,13 @@ struct Report {
             return sorted.isEmpty ? nil : (sorted[sorted.count / 2] + sorted[(sorted.count - 1) / 2]) / 2
         }
 
+        /// Whether a step of the Kubernetes workload was passed.
+        var meetsLatencyLimit: Bool {
+            [Metric.p99, .watchP99].allSatisfy {
+                median($0) ?? .infinity < KubernetesLoad.maxLatencyMilliseconds
+            }
+        }
+
         func text(_ metric: Metric) -> String {
             median(metric).map(metric.format) ?? (failure == nil ? "n/a" : "failed")
         }
@@ -116,6 +127,13 @@ struct Report {
         }
     }
 
+    /// Returns the largest Kubernetes cluster that a system has sustained, or 0; nil without that workload.
+    func maxKubernetesNodes(of system: Int) -> Int? {
+        let steps: [Row] = rows.filter { $0.scenario.workload == .kubernetes }
+        guard !steps.isEmpty else { return nil }
+        return steps.last { $0.cells[system].meetsLatencyLimit }?.scenario.kubernetesNodes ?? 0
+    }
+
     var json: [UInt8] {
         var writer = JSONWriter(pretty: true)
         writer.beginObject()
@@ -127,12 +145,13 @@ struct Report {
         writer.field("value_bytes", load.valueSize.bytes)
         writer.name("systems")
         writer.beginArray()
-        for system in systems {
+        for (index, system) in systems.enumerated() {
             writer.beginObject()
             writer.field("name", system.name)
             if let version = system.version { writer.field("version", version) }
             writer.field("api", system.api)
             writer.field("tls", system.usesTLS)
+            if let nodes = maxKubernetesNodes(of: index) { writer.field("max_kubernetes_nodes", nodes) }
             writer.name("nodes")
             writer.value(.array(system.nodes.map(JSONValue.string)))
             writer.endObject()
@@ -159,6 +178,7 @@ struct Report {
         writer.field("connections", scenario.connections)
         writer.field("keys", scenario.keys)
         writer.field("idle_watches", scenario.idleWatches)
+        if let nodes = scenario.kubernetesNodes { writer.field("kubernetes_nodes", nodes) }
         if let failure = cell.failure { writer.field("error", failure) }
         if case .measured(let samples) = cell {
             writer.field("operations", samples.map(\.operations).reduce(0, +))

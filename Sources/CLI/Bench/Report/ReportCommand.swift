@@ -20,6 +20,7 @@ struct ReportCommand: ParsableCommand {
               latency           puts at half of the peak rate
               watch             events of one key, delivered to many clients
               tasks             tasks claimed and completed one by one
+              kubernetes        the largest Kubernetes cluster with a p99 under 100 ms
               grow-connections  reads with more and more connections
               grow-watches      puts beside more and more idle watches
               grow-keys         puts and reads among more and more keys
@@ -27,10 +28,15 @@ struct ReportCommand: ParsableCommand {
               parley bench report --etcd http://e1:2379,http://e2:2379,http://e3:2379
               parley bench report grow-keys --max-keys 10000000 --rounds 1
 
+            The kubernetes workload runs alone, and --endpoints must name Parley's etcd ports. It compacts \
+            the history of all keys, so use clusters that hold nothing else.
+
             Parley's token and TLS files come from the environment, as for parley bench cluster.
             """)
 
-    @Argument(help: ArgumentHelp("The workloads to run. (default: all but grow-*)", valueName: "workload"))
+    @Argument(
+        help: ArgumentHelp(
+            "The workloads to run. (default: all but kubernetes and grow-*)", valueName: "workload"))
     var workloads: [ReportWorkload] = []
     @Option(
         help: ArgumentHelp("The URLs of Parley's nodes. Environment: PARLEY_ENDPOINTS.", valueName: "url,…"))
@@ -97,6 +103,10 @@ struct ReportCommand: ParsableCommand {
         var maxWatches = 100_000
         @Option(help: ArgumentHelp("The last step of grow-keys.", valueName: "number"))
         var maxKeys = 1_000_000
+        @Option(help: ArgumentHelp("The first step of kubernetes.", valueName: "number"))
+        var minNodes: Int = 5_000
+        @Option(help: ArgumentHelp("The last step of kubernetes.", valueName: "number"))
+        var maxNodes: Int = 200_000
         @Option(help: ArgumentHelp("The key prefix, to which a random ID is added.", valueName: "text"))
         var prefix = "bench/"
         @Option(help: ArgumentHelp("The timeout of each request.", valueName: "time"))
@@ -108,12 +118,15 @@ struct ReportCommand: ParsableCommand {
                 ("value-size", valueSize.bytes, 64...8192), ("watchers", watchers, 1...10_000),
                 ("tasks", tasks, 1...100_000), ("max-connections", maxConnections, 1...10_000),
                 ("max-watches", maxWatches, 1...1_000_000), ("max-keys", maxKeys, 1...10_000_000),
+                ("min-nodes", minNodes, KubernetesLoad.minNodes...KubernetesObjects.maxNodes),
+                ("max-nodes", maxNodes, KubernetesLoad.minNodes...KubernetesObjects.maxNodes),
             ]
             for (name, value, range) in limits {
                 try check(
                     range.contains(value), "--\(name) must be from \(range.lowerBound) to \(range.upperBound)"
                 )
             }
+            try check(minNodes <= maxNodes, "--max-nodes must be at least --min-nodes (\(minNodes))")
             for (name, time) in [("duration", duration.span), ("timeout", timeout.span)] {
                 try check(
                     time >= .milliseconds(100) && time <= .seconds(3600), "--\(name) must be from 100ms to 1h"
@@ -128,12 +141,15 @@ struct ReportCommand: ParsableCommand {
     func validate() throws {
         try check(!output.isEmpty, "--output must name a directory")
         try check(
+            !workloads.contains(.kubernetes) || Set(workloads).count == 1,
+            "the kubernetes workload uses the etcd ports, so it can't run together with others")
+        try check(
             !workloads.contains(.growKeys) || load.maxKeys >= load.keys, "--max-keys must be at least --keys")
     }
 
     func run() throws {
         let scenarios = ReportWorkload.allCases
-            .filter { workloads.isEmpty ? $0.growingQuantity == nil : workloads.contains($0) }
+            .filter { workloads.isEmpty ? $0.isDefault : workloads.contains($0) }
             .flatMap { $0.scenarios(load) }
         let connections = scenarios.map { $0.connections + $0.idleWatches / Measurement.watchesPerConnection }
         let descriptors = connections.reduce(0, max) + 32
@@ -142,9 +158,9 @@ struct ReportCommand: ParsableCommand {
         }
         let data = Dataset(prefix: load.prefix, valueSize: load.valueSize.bytes)
         let targets = try Environment.process.endpoints(endpoints, namespace: nil).map { try BenchTarget($0) }
+        let api: any StoreAPI = workloads.contains(.kubernetes) ? EtcdStoreAPI() : NativeStoreAPI()
         var clusters = [
-            MeasuredCluster(
-                "Parley", api: NativeStoreAPI(), targets: targets, data: data, timeout: load.timeout.span)
+            MeasuredCluster("Parley", api: api, targets: targets, data: data, timeout: load.timeout.span)
         ]
         if let etcd = try peer.cluster(data: data, timeout: load.timeout.span) { clusters.append(etcd) }
         try ReportRunner(clusters: clusters, load: load, directory: output, interruption: Interruption()).run(

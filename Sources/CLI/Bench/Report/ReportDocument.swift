@@ -7,8 +7,8 @@ struct ReportDocument {
     private struct Section {
         var title: String
         var rows: [Report.Row]
-        /// The figure that the table shows beside the rate and the CPU time.
-        var extra: (name: String, metric: Metric)
+        /// The figures that the table shows beside the rate and the CPU time.
+        var extras: [(name: String, metric: Metric)]
         var charts: [BarChart]
     }
 
@@ -31,10 +31,25 @@ struct ReportDocument {
     }
 
     /// The tables as plain text.
-    var summary: String { sections.map { Terminal.table(table($0)) + "\n" }.joined() }
+    var summary: String {
+        sections.map { Terminal.table(table($0)) + "\n" }.joined() + limits.map { $0 + "\n" }.joined()
+    }
+
+    /// The results of the Kubernetes workload.
+    private var limits: [String] {
+        report.systems.enumerated().compactMap { index, system in
+            guard let nodes = report.maxKubernetesNodes(of: index) else { return nil }
+            let count: String = ProgressReporter.grouped(nodes)
+            return switch nodes {
+            case 0: "\(system.name) did not pass the first step."
+            case report.load.maxNodes: "\(system.name) sustains at least \(count) nodes, the last step."
+            default: "\(system.name) sustains \(count) nodes."
+            }
+        }
+    }
 
     private var sections: [Section] {
-        let rows = report.rows.filter { $0.scenario.workload.growingQuantity == nil }
+        let rows = report.rows.filter { $0.scenario.workload.isDefault }
         // Events are so much cheaper than requests that they need their own scale.
         let events = rows.filter { $0.scenario.kind == .fanOut }
         let requests = rows.filter { $0.scenario.kind != .fanOut }
@@ -49,8 +64,22 @@ struct ReportDocument {
                 file: "watch.svg", title: "Watch events (higher is better)", metric: .rate, rows: events),
         ]
         let main = Section(
-            title: "Results", rows: rows, extra: ("p99", .p99), charts: charts.filter { !$0.rows.isEmpty })
-        return ([main] + ReportWorkload.allCases.compactMap(growthSection)).filter { !$0.rows.isEmpty }
+            title: "Results", rows: rows, extras: [("p99", .p99)], charts: charts.filter { !$0.rows.isEmpty })
+        return ([main, kubernetesSection] + ReportWorkload.allCases.compactMap(growthSection)).filter {
+            !$0.rows.isEmpty
+        }
+    }
+
+    private var kubernetesSection: Section {
+        let rows: [Report.Row] = report.rows.filter { $0.scenario.workload == .kubernetes }
+        return Section(
+            title: "Writes of a Kubernetes cluster", rows: rows,
+            extras: [("p99", .p99), ("watch p99", .watchP99), ("memory", .memory)],
+            charts: [
+                BarChart(
+                    file: "kubernetes-latency.svg", title: "p99 of watch delivery (lower is better)",
+                    metric: .watchP99, rows: rows)
+            ])
     }
 
     private func growthSection(_ workload: ReportWorkload) -> Section? {
@@ -59,7 +88,7 @@ struct ReportDocument {
         let rows = [BenchOperation.put, .get].flatMap { kind in all.filter { $0.scenario.kind == .keys(kind) }
         }
         return Section(
-            title: "Growth with the number of \(quantity)", rows: rows, extra: ("memory", .memory),
+            title: "Growth with the number of \(quantity)", rows: rows, extras: [("memory", .memory)],
             charts: [
                 BarChart(file: "\(quantity)-cpu.svg", title: Self.cpuTitle, metric: .cpu, rows: rows),
                 BarChart(
@@ -71,7 +100,7 @@ struct ReportDocument {
 
     private func table(_ section: Section) -> [[String]] {
         let names = report.systems.map(\.name)
-        let details: [(name: String, metric: Metric)] = [("CPU", .cpu), section.extra]
+        let details: [(name: String, metric: Metric)] = [("CPU", .cpu)] + section.extras
         var header = ["workload"] + names
         if names.count > 1 { header.append("ratio") }
         for detail in details { header += names.map { "\($0) \(detail.name)" } }
@@ -94,7 +123,11 @@ struct ReportDocument {
             blocks.append(lines.map { "| \($0.joined(separator: " | ")) |" }.joined(separator: "\n"))
             blocks += section.charts.map { "![\($0.title)](\($0.file))" }
         }
-        for (title, items) in [("Failures", report.failures), ("Caveats", caveats), ("Method", method)] {
+        let lists: [(String, [String])] = [
+            ("Largest cluster", limits), ("Failures", report.failures), ("Caveats", caveats),
+            ("Method", limits.isEmpty ? method : KubernetesLoad.method(report.load)),
+        ]
+        for (title, items) in lists {
             if !items.isEmpty { blocks += ["## \(title)", list(items)] }
         }
         return blocks.joined(separator: "\n\n") + "\n"

@@ -27,14 +27,19 @@ struct ReportRunner {
         )
         for cluster in clusters {
             do {
-                try cluster.prepare(keys: load.keys, interruption)
+                try cluster.prepare(keys: scenarios.first?.keys ?? 0, interruption)
             } catch {
                 try interruption.check()
                 throw CommandFailure(.unavailable, "\(cluster.name): \(reason(error))")
             }
         }
         for (index, scenario) in scenarios.enumerated() {
-            let cells = try measure(scenario)
+            // A cluster that has missed the latency limit takes no further Kubernetes steps.
+            let previous: [Report.Cell]? = scenario.workload == .kubernetes ? report.rows.last?.cells : nil
+            let takesPart: [Bool] =
+                previous?.map(\.meetsLatencyLimit) ?? clusters.map { !$0.isEtcd || scenario.kind != .tasks }
+            guard takesPart.contains(true) else { break }
+            let cells = try measure(scenario, takesPart: takesPart)
             report.rows.append(Report.Row(scenario: scenario, cells: cells))
             try ReportDocument(report: report).write(to: directory)
             let rates = zip(clusters, cells).map { "\($0.name) \($1.text(.rate))" }
@@ -43,10 +48,8 @@ struct ReportRunner {
         return report
     }
 
-    private func measure(_ scenario: Scenario) throws -> [Report.Cell] {
-        var cells: [Report.Cell] = clusters.map {
-            $0.isEtcd && scenario.kind == .tasks ? .unsupported : .measured([])
-        }
+    private func measure(_ scenario: Scenario, takesPart: [Bool]) throws -> [Report.Cell] {
+        var cells: [Report.Cell] = takesPart.map { $0 ? .measured([]) : .unsupported }
         let order = Array(clusters.enumerated())
         for round in 0..<load.rounds {
             // One cluster's background work can reach into the next measurement, so the order alternates.
