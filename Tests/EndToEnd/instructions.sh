@@ -18,7 +18,7 @@ start_counted() { # starts $NODES. Zeroing the spare log segment is paced by tim
             --toggle-collect='*prepareSlice*' --collect-atstart=yes \
             --vgdb-prefix="$WORK/vgdb" --callgrind-out-file="$WORK/profile$node" \
             "$PARLEY_BIN" serve --name "n$node" --listen "127.0.0.1:$((PORT + node - 1))" --data-dir "$WORK/n$node" \
-            --cluster "$(cluster)" --heartbeat-interval 1s --election-timeout 10s </dev/null >>"$WORK/n$node.log" 2>&1 &
+            --cluster "$(cluster)" --threads 1 --heartbeat-interval 1s --election-timeout 10s </dev/null >>"$WORK/n$node.log" 2>&1 &
         PID[$node]=$!
     done
 }

@@ -26,7 +26,7 @@ if ! command -v cc >/dev/null; then
 fi
 cc -shared -fPIC -o "$WORK/stalled-sync.so" "$(dirname "$0")/stalled-sync.c"
 start_target
-STALL=$WORK/stall LD_PRELOAD=$WORK/stalled-sync.so start 1 --backup-to "$WORK/backups" --backup-every 1m --check-networks 127.0.0.1
+STALL=$WORK/stall LD_PRELOAD=$WORK/stalled-sync.so start 1 --threads 1 --backup-to "$WORK/backups" --backup-every 1m --check-networks 127.0.0.1
 wait_ready
 while grep Threads "/proc/${PID[1]}/status"; do sleep 0.05; done >"$WORK/threads" 2>/dev/null &
 PID[98]=$!

@@ -72,9 +72,10 @@ private final class Certificates {
         #expect(server.now.counters.accepted == 2)
     }
 
-    @Test func `large bodies arrive intact in both directions`() throws {
+    @Test(arguments: ioThreadCounts)
+    func `large bodies arrive intact in both directions`(ioThreads: Int) throws {
         let certificates = try Certificates()
-        let server = try TestServer(secrets: try certificates.secrets())
+        let server = try TestServer(secrets: try certificates.secrets(), ioThreads: ioThreads)
         var client = certificates.client()
         let body = (0..<900_000).map { UInt8(truncatingIfNeeded: $0 &* 31 >> 3) }
         let echo = try client.perform(CurlRequest("PUT", "https://\(server.address)/x", body: body))
@@ -85,10 +86,12 @@ private final class Certificates {
         #expect(poured.body.count == 3_000_000)
     }
 
-    @Test func `a client is identified by the name in its certificate`() throws {
+    @Test(arguments: ioThreadCounts)
+    func `a client is identified by the name in its certificate`(ioThreads: Int) throws {
         let certificates = try Certificates()
         try certificates.make(.client(name: "alice"), as: "alice")
-        let server = try TestServer(secrets: try certificates.secrets(asksClients: true))
+        let server = try TestServer(
+            secrets: try certificates.secrets(asksClients: true), ioThreads: ioThreads)
         for (name, told) in [("alice", "alice true"), ("n1", "n1, a node true"), (nil, "nobody true")] {
             var client = certificates.client(name)
             #expect(try client.perform(CurlRequest("GET", "https://\(server.address)/who")).text == told)
@@ -134,11 +137,12 @@ private final class Certificates {
         #expect(try old.perform(CurlRequest("GET", "https://\(server.address)/who")).text == "nobody true")
     }
 
-    @Test func `an open connection is closed when its client's CA is removed`() throws {
+    @Test(arguments: ioThreadCounts)
+    func `an open connection is closed when its client's CA is removed`(ioThreads: Int) throws {
         let (certificates, others) = (try Certificates(), try Certificates())
         try certificates.make(.client(name: "alice"), as: "alice")
         let secrets = try certificates.secrets(asksClients: true)
-        let server = try TestServer(secrets: secrets)
+        let server = try TestServer(secrets: secrets, ioThreads: ioThreads)
         var alice = certificates.client("alice")
         var anonymous = certificates.client()
         #expect(try alice.perform(CurlRequest("GET", "https://\(server.address)/who")).text == "alice true")
@@ -340,9 +344,10 @@ private final class Certificates {
         withExtendedLifetime(silent) {}
     }
 
-    @Test func `bodies of many sizes arrive intact over one reused connection`() throws {
+    @Test(arguments: ioThreadCounts)
+    func `bodies of many sizes arrive intact over one reused connection`(ioThreads: Int) throws {
         let certificates = try Certificates()
-        let server = try TestServer(secrets: try certificates.secrets())
+        let server = try TestServer(secrets: try certificates.secrets(), ioThreads: ioThreads)
         var client = certificates.client()
         let bytes = (0..<70_000).map { UInt8(truncatingIfNeeded: $0 &* 31 >> 3) }
         // Use sizes around the read-ahead limit, and sizes that span several records.

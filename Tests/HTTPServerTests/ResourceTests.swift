@@ -34,10 +34,11 @@ import Testing
         #expect(server.reaches { $0.openConnections == 0 }, "idle connections end at their deadline")
     }
 
-    @Test func `a silent client is disconnected, and an incomplete request gets 408`() throws {
+    @Test(arguments: ioThreadCounts)
+    func `a silent client is disconnected, and an incomplete request gets 408`(ioThreads: Int) throws {
         var limits = Limits()
         limits.headTimeout = .milliseconds(100)
-        let server = try TestServer(limits: limits)
+        let server = try TestServer(limits: limits, ioThreads: ioThreads)
         let client = try Client(server)
         #expect(client.read { _ in false } == "|end")
         let slow = try Client(server)
@@ -45,8 +46,9 @@ import Testing
         #expect(slow.read { _ in false }.hasPrefix("HTTP/1.1 408 "))
     }
 
-    @Test func `a connection over the limit gets 503 and is closed`() throws {
-        let server = try TestServer(maxConnections: 2)
+    @Test(arguments: ioThreadCounts)
+    func `a connection over the limit gets 503 and is closed`(ioThreads: Int) throws {
+        let server = try TestServer(maxConnections: 2, ioThreads: ioThreads)
         let first = try Client(server)
         let second = try Client(server)
         second.send("GET /wait HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -68,8 +70,11 @@ import Testing
         #expect(server.now.counters.rejected == 1)
     }
 
-    @Test func `reserved slots admit priority requests when the connection limit is reached`() throws {
-        let server = try TestServer(maxConnections: 2, reserve: .init(slots: 3) { $0.method == .delete })
+    @Test(arguments: ioThreadCounts)
+    func `reserved slots admit priority requests when the connection limit is reached`(ioThreads: Int) throws
+    {
+        let server = try TestServer(
+            maxConnections: 2, reserve: .init(slots: 3) { $0.method == .delete }, ioThreads: ioThreads)
         let (ordinary, delete) = (
             "GET /a HTTP/1.1\r\nHost: x\r\n\r\n", "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n"
         )
@@ -105,8 +110,9 @@ import Testing
         #expect(later.expects("/a?"))
     }
 
-    @Test func `an oversized body gets 413, and the server stops reading`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `an oversized body gets 413, and the server stops reading`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         client.send("PUT /x HTTP/1.1\r\nHost: x\r\nContent-Length: 104857600\r\n\r\n")
         let block = [UInt8](repeating: 0, count: 1 << 20)
@@ -118,10 +124,11 @@ import Testing
         #expect(server.now.counters.bytesReceived < 20_000_000)
     }
 
-    @Test func `when concurrent uploads exceed the buffer budget, at least one succeeds`() throws {
+    @Test(arguments: ioThreadCounts)
+    func `when concurrent uploads exceed the buffer budget, at least one succeeds`(ioThreads: Int) throws {
         var limits = Limits()
         limits.partialBodies = 1 << 20
-        let server = try TestServer(limits: limits)
+        let server = try TestServer(limits: limits, ioThreads: ioThreads)
         let clients = try (0..<4).map { _ in try Client(server) }
         let half = [UInt8](repeating: 120, count: 400 << 10)
         for client in clients {
@@ -176,8 +183,9 @@ import Testing
         }
     }
 
-    @Test func `shutdown lets in-flight requests finish and closes idle connections`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `shutdown lets in-flight requests finish and closes idle connections`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         let idle = try Client(server)
         idle.send("GET /a HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(idle.expects("/a?"))
@@ -200,8 +208,11 @@ import Testing
         #expect(server.reaches { $0.openConnections == 0 })
     }
 
-    @Test func `the owner can close a connection immediately, and later writes to it do nothing`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `the owner can close a connection immediately, and later writes to it do nothing`(ioThreads: Int)
+        throws
+    {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         client.send("GET /wait HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(server.reaches { $0.waiting == 1 })

@@ -6,8 +6,9 @@ import Primitives
 import Testing
 
 @Suite(.serialized, .timeLimit(.minutes(1))) struct ServerTests {
-    @Test func `a connection serves one request after another`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `a connection serves one request after another`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         for number in 0..<5 {
             client.send("GET /a?\(number) HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -21,8 +22,9 @@ import Testing
             })
     }
 
-    @Test func `a request may arrive in several TCP segments`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `a request may arrive in several TCP segments`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         for piece in ["PUT /x HT", "TP/1.1\r\nHost: x\r\nContent-Le", "ngth: 10\r\n\r", "\n01234", "56789"] {
             client.send(piece)
@@ -42,8 +44,9 @@ import Testing
         #expect(server.now.turns < 200)
     }
 
-    @Test func `a pipelined request waits for the previous one, and reading pauses`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `a pipelined request waits for the previous one, and reading pauses`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         client.send("GET /wait HTTP/1.1\r\nHost: x\r\n\r\nGET /next HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(server.reaches { $0.waiting == 1 })
@@ -61,8 +64,9 @@ import Testing
         #expect(server.reaches { $0.counters.requests == 3002 })
     }
 
-    @Test func `a half-closed client gets its response before the connection closes`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `a half-closed client gets its response before the connection closes`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         client.send("GET /a HTTP/1.1\r\nHost: x\r\n\r\n")
         client.finishSending()
@@ -79,8 +83,9 @@ import Testing
         #expect(server.reaches { $0.openConnections == 0 })
     }
 
-    @Test func `Connection: close closes the connection after the response`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `Connection: close closes the connection after the response`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         client.send("GET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
         #expect(client.read { _ in false }.hasSuffix("/a?|end"))
@@ -89,8 +94,9 @@ import Testing
         #expect(other.read { _ in false }.hasSuffix("/a?close|end"))
     }
 
-    @Test func `a reset during an in-flight request is reported and leaks no connection`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `a reset during an in-flight request is reported and leaks no connection`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         for _ in 0..<20 {
             let client = try Client(server)
             client.send("GET /wait HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -113,8 +119,9 @@ import Testing
         #expect(server.now.closed == 20, "only a request that the owner has is worth a report")
     }
 
-    @Test func `a watched connection's close is reported even when it is idle`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `a watched connection's close is reported even when it is idle`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         client.send("GET /watch HTTP/1.1\r\nHost: x\r\n\r\n")
         _ = client.read { $0.contains("\r\n\r\n") }
@@ -131,8 +138,9 @@ import Testing
             "a watched client that ends its side is gone")
     }
 
-    @Test func `a large response arrives intact when the client reads late`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `a large response arrives intact when the client reads late`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         client.send("GET /big?30000000 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
         usleep(100_000)
@@ -142,12 +150,13 @@ import Testing
         #expect(client.countToEnd() > 30_000_000)
     }
 
-    @Test func `a client that never reads is dropped at the write deadline`() throws {
+    @Test(arguments: ioThreadCounts)
+    func `a client that never reads is dropped at the write deadline`(ioThreads: Int) throws {
         var limits = Limits()
         limits.writeTimeout = .milliseconds(200)
         // More than the kernel buffers for a client that does not read.
         limits.outputBuffer = 16 * 1024 * 1024
-        let server = try TestServer(limits: limits)
+        let server = try TestServer(limits: limits, ioThreads: ioThreads)
         let client = try Client(server)
         client.send("GET /flood?2000000 HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(server.reaches { $0.counters.requests == 1 })
@@ -158,8 +167,11 @@ import Testing
         #expect(server.now.closed == 1, "an answered request is not the owner's any more")
     }
 
-    @Test func `the kernel buffers little of an unread stream, and all of it arrives once read`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `the kernel buffers little of an unread stream, and all of it arrives once read`(ioThreads: Int)
+        throws
+    {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         client.send("GET /pour?8000000 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
         var last = server.now.counters.bytesSent
@@ -196,8 +208,9 @@ import Testing
         #expect(server.now.turns - before >= 6)
     }
 
-    @Test func `a stream arrives in chunks`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `a stream arrives in chunks`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         client.send("GET /stream HTTP/1.1\r\nHost: x\r\n\r\n")
         let text = client.read { $0.hasSuffix("0\r\n\r\n") }
@@ -207,8 +220,9 @@ import Testing
         #expect(client.expects("/a?"))
     }
 
-    @Test func `a stream ends when the client half-closes`() throws {
-        let server = try TestServer()
+    @Test(arguments: ioThreadCounts)
+    func `a stream ends when the client half-closes`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
         let client = try Client(server)
         client.send("GET /flood?50000 HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(server.reaches { $0.waiting == 1 })

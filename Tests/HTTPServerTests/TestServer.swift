@@ -8,6 +8,9 @@ import Primitives
 import Synchronization
 import TLS
 
+/// The numbers of I/O threads with which a behaviour must be the same.
+let ioThreadCounts = [0, 2]
+
 /// The server state that tests can observe.
 struct Status: Sendable {
     var counters = HTTPServer.Counters()
@@ -15,6 +18,7 @@ struct Status: Sendable {
     var closed = 0
     var turns = 0
     var waiting = 0
+    var bufferedOutput = 0
 }
 
 /// Starts the server and stops it when the test is done.
@@ -25,17 +29,20 @@ final class TestServer: Sendable {
     let port: UInt16
     private let orders: Mailbox<Command>
     private let status: Shared
+    private let pool: IOThreadPool
     private let thread: Mutex<OwnedThread?>
 
     init(
         limits: Limits = Limits(), maxConnections: Int = 10_000, reserve: HTTPServer.Reserve = .init(),
-        secrets: TLSCredentials? = nil
+        secrets: TLSCredentials? = nil, ioThreads: Int = 0
     ) throws {
+        pool = try IOThreadPool(count: ioThreads)
         let orders = try Mailbox<Command>(capacity: 100)
         let status = Shared()
         let loop = try TestLoop(
             limits: limits, maxConnections: maxConnections, reserve: reserve,
-            handshakes: try secrets.map { try HandshakeWorker($0) }, orders: orders, shared: status)
+            handshakes: try secrets.map { try HandshakeWorker($0) }, pool: pool, orders: orders,
+            shared: status)
         address = loop.server.boundAddress.description
         port = loop.server.boundAddress.port
         self.orders = orders
@@ -48,6 +55,7 @@ final class TestServer: Sendable {
     func stop() {
         _ = orders.post(.stop)
         thread.withLock { $0.take() }?.join()
+        pool.stop()
     }
 
     func order(_ order: Command) { _ = orders.post(order) }
@@ -80,13 +88,14 @@ private struct TestLoop: ~Copyable {
 
     init(
         limits: Limits, maxConnections: Int, reserve: HTTPServer.Reserve,
-        handshakes: HandshakeWorker?, orders: Mailbox<TestServer.Command>, shared: Shared
+        handshakes: HandshakeWorker?, pool: IOThreadPool, orders: Mailbox<TestServer.Command>, shared: Shared
     ) throws {
         let poller = try Poller()
         var server = try HTTPServer(
             listeningOn: "127.0.0.1:0", limits: limits, maxConnections: maxConnections, reserve: reserve,
             name: "test", handshakes: handshakes)
         try server.register(with: poller)
+        try server.distributeConnections(over: pool, on: poller)
         try poller.add(orders.wakeup.descriptor, token: 0, for: .read)
         self.poller = poller
         self.server = server
@@ -122,6 +131,7 @@ private struct TestLoop: ~Copyable {
             status.counters = server.counters
             status.openConnections = server.openConnections
             status.waiting = waiting.count
+            status.bufferedOutput = server.bufferedOutput
             let status = status
             shared.value.withLock { $0 = status }
         }
@@ -176,6 +186,10 @@ private struct TestLoop: ~Copyable {
                 to: id, Response(status: 200, body: Array("\(name) \(connectionInfo.isEncrypted)".utf8)),
                 at: now,
                 into: &inbox)
+        case "/stall":
+            server.respond(to: id, Response(status: 200, body: Array("stalling".utf8)), at: now, into: &inbox)
+            server.flush(at: now, on: poller, into: &inbox)
+            orders.wakeup.wait(until: now + .seconds(30))
         case "/wait": waiting.append(id)
         case "/watch":
             server.watch(id)

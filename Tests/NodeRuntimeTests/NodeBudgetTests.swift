@@ -29,6 +29,21 @@ import Testing
         #expect(shares.divisor(of: "carts", on: nodes) == 48 * shares.divisor(of: "a", on: nodes))
     }
 
+    @Test(arguments: [64 << 20, 2 << 30])
+    func `a restore has some memory while writes do, but never all of it`(limit: Int) {
+        let budget = MemoryBudget(limit: limit)
+        for used in [0, budget.warning - 1, budget.warning, budget.full - (1 << 20)] {
+            #expect(budget.restoreLimit(using: used) >= used + (512 << 10))
+            #expect(budget.restoreLimit(using: used) < budget.full)
+        }
+        #expect(budget.restoreLimit(using: 0) == budget.warning)
+        #expect(budget.restoreLimit(using: budget.critical) == budget.full)
+    }
+
+    @Test func `a node on few cores has one thread, and a larger one up to four`() {
+        #expect([1, 2, 3, 4, 64].map(ThreadCount.standard) == [1, 1, 3, 4, 4])
+    }
+
     @Test func `the namespace that fills the memory stops first, however small its shards are`() {
         let shards: [ResourceAccount] = (0..<48).map { _ in account("carts", bytes: 16 << 20) }
         let medium: ResourceAccount = account("orders", bytes: 100 << 20)

@@ -43,6 +43,7 @@ private func serve(
                 "--election-timeout"
             ),
             (["serve", "--name", "n1", "--data-dir", "d", "--max-connections", "0"], "--max-connections"),
+            (["serve", "--name", "n1", "--data-dir", "d", "--threads", "65"], "--threads"),
             (["serve", "--name", "n1", "--data-dir", "d", "--log-level", "loud"], "--log-level"),
             (["dev", "--nodes", "0"], "--nodes"), (["dev", "--port", "65535"], "--port"),
             (["put", "k"], "--file"), (["put", "k", "v", "--file", "f"], "--file"), (["put"], "<key>"),

@@ -29,7 +29,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Platform": (["Primitives", "CPlatform"], ["Glibc", "Synchronization"]),
         "Curl": (["Primitives", "CCurl"], ["Glibc"]),
         "Cryptography": (["Primitives", "COpenSSL"], []),
-        "GRPC": (["Primitives", "CNghttp2"], []),
+        "GRPC": (["Primitives", "CNghttp2"], ["Synchronization"]),
     ],
     [
         "Admission": (["Primitives", "Store", "Cryptography"], []),
@@ -40,7 +40,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "WAL": (["Primitives", "Consensus"], []),
         "Replication": (["Primitives", "Consensus", "Store"], []),
-        "HTTPServer": (["Primitives", "HTTP", "Platform", "TLS"], ["Glibc"]),
+        "HTTPServer": (["Primitives", "HTTP", "Platform", "TLS"], ["Glibc", "Synchronization"]),
         "PeerTransport": (["Primitives", "Platform", "Curl"], ["Synchronization"]),
         "Telemetry": (["Primitives", "Platform", "Logging"], ["Glibc", "Synchronization"]),
         "ParleyClient": (["Primitives", "JSON", "Curl"], ["Glibc", "Synchronization"]),
@@ -261,7 +261,10 @@ private let onlyIn: [String: [String: Set<String>]] = [
     // Reads the process environment.
     "Curl": ["Glibc": ["ClientFiles.swift"]],
     // One system call per readable or writable socket; a wrapper would add nothing.
-    "HTTPServer": ["Glibc": ["HTTPServer+Sockets.swift", "Acceptor.swift"]],
+    "HTTPServer": [
+        "Glibc": ["HTTPServer+Sockets.swift", "Acceptor.swift"],
+        "Synchronization": ["HTTPServer.swift", "IOThreadPool.swift", "WorkerChannel.swift"],
+    ],
     // The sink: a thread writes lines to standard error.
     "Telemetry": ["Glibc": ["LogHandler.swift"], "Synchronization": ["LogHandler.swift"]],
 ]

@@ -61,17 +61,17 @@ extension Connection {
 
     /// Appends data to the stream. Returns false without writing if the client reads too slowly (more than
     /// ``Limits/outputBuffer`` would be queued) or the connection was abandoned (``shouldClose``).
-    public mutating func writeStream(_ bytes: [UInt8], at context: TickContext) -> Bool {
+    ///
+    /// A caller that limits the output itself can pass `ignoresLimit`.
+    public mutating func writeStream(_ bytes: [UInt8], ignoresLimit: Bool = false, at context: TickContext)
+        -> Bool
+    {
         guard phase == .streaming else { return false }
-        guard outputCount == 0 || bytes.count <= streamCapacity else { return false }
+        guard ignoresLimit || limits.allowsOutput(bytes.count, after: outputCount) else { return false }
         willOutput(at: context)
         appendBody(bytes)
         return true
     }
-
-    /// The number of bytes that the stream can accept now. A larger write is accepted only if nothing is
-    /// queued.
-    public var streamCapacity: Int { max(0, limits.outputBuffer - outputCount) }
 
     /// Writes the final bytes `last`, even if the buffer is full, and ends the stream. If the stream is
     /// shorter than its declared length, the connection closes so that the client detects the truncation.

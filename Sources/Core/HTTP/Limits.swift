@@ -57,6 +57,12 @@ public struct Limits: Sendable {
     /// Creates the default limits, which a Parley node uses.
     public init() {}
 
+    /// Returns whether a stream that has `queued` bytes of output accepts `count` more. An empty
+    /// buffer accepts any number.
+    public func allowsOutput(_ count: Int, after queued: Int) -> Bool {
+        queued == 0 || count <= max(0, outputBuffer - queued)
+    }
+
     /// A body limit for a path prefix.
     public struct BodyLimit: Sendable {
         /// The prefix of the raw path, such as `/snapshots`.

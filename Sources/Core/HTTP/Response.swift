@@ -198,6 +198,9 @@ public struct Response: Sendable {
     ]
 
     @usableFromInline static func isFraming(_ name: StaticString) -> Bool {
-        Self.framingFields.contains(name.description.lowercased())
+        // Builds with assertions check every field, so most names must be ruled out without an allocation.
+        Self.framingFields.contains {
+            $0.utf8.count == name.utf8CodeUnitCount && $0 == name.description.lowercased()
+        }
     }
 }

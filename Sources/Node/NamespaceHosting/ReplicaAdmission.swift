@@ -39,7 +39,7 @@ struct ReplicaAdmission {
         let handshakes: Int = environment.configuration.tls == nil ? 0 : HandshakeWorker.descriptors * ports
         let budget: DescriptorBudget = DescriptorBudget(
             clients: connectionsPerPort * ports,
-            descriptors: max(left - handshakes, left / 2) - environment.configuration.dnsConnections)
+            descriptors: max(left - handshakes, left / 2) - environment.configuration.optionalDescriptors)
         let count: Int = min(
             connectionsPerPort, max(1, max(Self.minClients, budget.clientConnections) / ports))
         // Peers use the same port, and must not take the clients' slots.

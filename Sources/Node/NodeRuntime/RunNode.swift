@@ -262,8 +262,11 @@ private func run(
     let channel = PeerTransportSelector(
         environment: environment, inline: inline, threaded: peers,
         usesSystemAuthorities: files.authorities == nil)
+    let ioThreads: IOThreadPool = try IOThreadPool(count: configuration.threads - 1)
+    try http.distributeConnections(over: ioThreads, on: resources.poller)
     var process: ProcessResources = ProcessResources(
-        shared: shared, http: http, mailbox: mailbox, inlineTransport: inline, resolver: addresses)
+        shared: shared, http: http, mailbox: mailbox, inlineTransport: inline, resolver: addresses,
+        ioThreads: ioThreads)
     process.secretFiles = secretFiles
     process.etcdSockets = resources.etcd
     process.consulSockets = resources.consul
@@ -282,6 +285,7 @@ private func run(
     for warning in admission.securityWarnings { report(.warning(warning)) }
     var failure: StartError?
     do throws(StartError) { try loop.run() } catch { failure = error }
+    ioThreads.stop()
     search.stopSearch()
     secretFiles.stop()
     peers.stop()

@@ -1,3 +1,4 @@
+package import HTTPServer
 package import NodeServices
 package import PeerAuthentication
 package import PeerTransport
@@ -11,18 +12,20 @@ package struct ProcessResources {
     /// The part of the root replica's `peerChannel` that the event loop drives.
     package let inlineTransport: InlinePeerTransport
     let resolver: DNSResolver
+    package let ioThreads: IOThreadPool
     package var secretFiles: SecretReloader?
     package var etcdSockets: [APISocket] = []
     package var consulSockets: [APISocket] = []
 
     package init(
         shared: SharedServices, http: HTTPTransport, mailbox: Mailbox<NodeInput>,
-        inlineTransport: InlinePeerTransport, resolver: DNSResolver
+        inlineTransport: InlinePeerTransport, resolver: DNSResolver, ioThreads: IOThreadPool
     ) {
         self.shared = shared
         self.http = http
         self.mailbox = mailbox
         self.inlineTransport = inlineTransport
         self.resolver = resolver
+        self.ioThreads = ioThreads
     }
 }

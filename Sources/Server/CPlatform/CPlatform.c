@@ -8,6 +8,7 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -145,6 +146,12 @@ int parley_start_thread(uintptr_t *thread, const char *name, void (*entry)(void 
 int parley_join_thread(uintptr_t thread) { return pthread_join((pthread_t)thread, NULL); }
 
 int parley_detach_thread(uintptr_t thread) { return pthread_detach((pthread_t)thread); }
+
+int parley_allowed_cpus(void) {
+    cpu_set_t allowed;
+    // The call fails if the machine has more CPUs than the set.
+    return sched_getaffinity(0, sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : CPU_SETSIZE;
+}
 
 int parley_set_nice(int value) { return setpriority(PRIO_PROCESS, (id_t)gettid(), value); }
 

@@ -151,11 +151,10 @@ public final class GRPCConnection {
 
     func beginStream(_ id: Int32) {
         opening = nil
-        guard budget.streams < GRPCBudget.maxStreams else {
+        guard budget.addStream() else {
             nghttp2_submit_rst_stream(session, 0, id, NGHTTP2_REFUSED_STREAM.rawValue)
             return
         }
-        budget.streams += 1
         headers.reset()
         opening = GRPCStream(id: id, connection: self)
         streams[id] = opening
@@ -219,7 +218,7 @@ public final class GRPCConnection {
     }
 
     private var isOverBudget: Bool {
-        partialBytes > Self.smallPartialBytes && budget.partialBytes > budget.maxPartialBytes
+        partialBytes > Self.smallPartialBytes && budget.hasTooManyPartialBytes
     }
 
     func setReceiving(_ isReceiving: Bool, on stream: GRPCStream) {
@@ -274,16 +273,16 @@ public final class GRPCConnection {
 
     private func countPartial(_ bytes: Int) {
         partialBytes += bytes
-        budget.partialBytes += bytes
+        budget.addPartial(bytes)
     }
 
     func closeStream(_ id: Int32) {
         guard let stream = streams.removeValue(forKey: id) else { return }
         cancel(stream)
         countPartial(-stream.partial.count)
-        budget.streams -= 1
+        budget.removeStream()
         if !stream.isPost { probes.remove(id) }
-        budget.unsentBytes -= stream.unsentBytes
+        budget.addUnsent(-stream.unsentBytes)
         countPartial(-(stream.withheldBytes ?? 0) * Self.queuedMessageFactor)
         stream.partial = []
         stream.output = OutputQueue()
@@ -362,7 +361,7 @@ public final class GRPCConnection {
     func send(_ message: [UInt8], on stream: GRPCStream) {
         let before: Int = stream.unsentBytes
         stream.output.append(message: message, isFramed: stream.isGRPC)
-        budget.unsentBytes += stream.unsentBytes - before
+        budget.addUnsent(stream.unsentBytes - before)
         if !stream.hasSentHeaders {
             stream.hasSentHeaders = true
             var provider = SessionCallbacks.dataProvider
@@ -399,7 +398,7 @@ public final class GRPCConnection {
             return nil
         }
         stream.stalledSince = nil
-        budget.unsentBytes -= count
+        budget.addUnsent(-count)
         guard stream.unsentBytes == 0, let status = stream.status else { return (count, 0) }
         guard stream.isGRPC else { return (count, NGHTTP2_DATA_FLAG_EOF.rawValue) }
         withTrailers(status) { nghttp2_submit_trailer(session, id, $0, $0.count) }

@@ -21,29 +21,6 @@ public struct GRPCStatus: Sendable, Equatable {
     }
 }
 
-/// Limits what all connections of a server may buffer together.
-public final class GRPCBudget {
-    /// The maximum number of open streams of the server.
-    static let maxStreams = 100_000
-
-    let maxMessageBytes: Int
-    /// The maximum size of the body of a ``PlainRequest``.
-    let maxBodyBytes: Int
-    /// The maximum total size of the messages that are still arriving.
-    let maxPartialBytes: Int
-    var partialBytes = 0
-    var streams = 0
-    /// The bytes of responses that wait for flow control or for the socket.
-    public internal(set) var unsentBytes = 0
-
-    /// Creates a budget.
-    public init(maxMessageBytes: Int, maxBodyBytes: Int, maxPartialBytes: Int) {
-        self.maxMessageBytes = maxMessageBytes
-        self.maxBodyBytes = maxBodyBytes
-        self.maxPartialBytes = maxPartialBytes
-    }
-}
-
 /// One call or ``PlainRequest`` on a ``GRPCConnection``.
 public final class GRPCStream {
     /// The method, such as `/etcdserverpb.KV/Range`.

@@ -5,7 +5,7 @@ import Primitives
 
 /// Accepts connections from a listener without busy-looping, even when the process is out of file
 /// descriptors.
-struct Acceptor: ~Copyable {
+final class Acceptor {
     private let listener: TCPListener
     private let token: UInt64
     /// A spare file descriptor. When the process has run out of descriptors, this one is closed so that a
@@ -28,14 +28,14 @@ struct Acceptor: ~Copyable {
 
     var address: SocketAddress { listener.address }
 
-    mutating func start(on poller: borrowing Poller) throws(SystemError) {
+    func start(on poller: borrowing Poller) throws(SystemError) {
         guard !isListening else { return }
         try poller.add(listener.descriptor, token: token, for: .read)
         isListening = true
         resumesAt = .never
     }
 
-    mutating func stop(on poller: borrowing Poller) {
+    func stop(on poller: borrowing Poller) {
         if isListening { poller.remove(listener.descriptor) }
         isListening = false
         resumesAt = .never
@@ -45,8 +45,7 @@ struct Acceptor: ~Copyable {
     func dropNewConnections() { listener.dropNewConnections() }
 
     /// Returns the next pending connection, if there is one and a descriptor is available.
-    mutating func accept(at now: Instant, on poller: borrowing Poller, rejected: inout UInt64) -> Descriptor?
-    {
+    func accept(at now: Instant, on poller: borrowing Poller, rejected: inout UInt64) -> Descriptor? {
         for _ in 0..<Self.maxAcceptsPerIteration {
             switch listener.accept() {
             case .connection(let socket): return socket
@@ -65,7 +64,7 @@ struct Acceptor: ~Copyable {
     }
 
     /// Resumes accepting once the backoff has passed.
-    mutating func resume(at now: Instant, on poller: borrowing Poller) {
+    func resume(at now: Instant, on poller: borrowing Poller) {
         guard resumesAt <= now else { return }
         if spareDescriptor == nil { spareDescriptor = Acceptor.openSpareDescriptor() }
         do throws(SystemError) {
@@ -76,7 +75,7 @@ struct Acceptor: ~Copyable {
     }
 
     /// Uses the spare descriptor to accept one connection and close it immediately.
-    private mutating func dropOne() -> Bool {
+    private func dropOne() -> Bool {
         guard spareDescriptor != nil else { return false }
         spareDescriptor = nil
         _ = listener.accept()

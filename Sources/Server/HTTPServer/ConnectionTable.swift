@@ -39,9 +39,19 @@ struct ConnectionTable: ~Copyable {
 
     /// Closes a connection's socket and frees its slot.
     mutating func remove(_ index: Int) {
+        _ = detach(index)
+        release(index)
+    }
+
+    /// Takes a connection out of its slot, which stays reserved and counted until ``release(_:)``.
+    mutating func detach(_ index: Int) -> Slot {
         precondition(metadata[index].isOpen)
-        (slots + index).deinitialize(count: 1)
         metadata[index].isOpen = false
+        return (slots + index).move()
+    }
+
+    /// Frees the slot of a detached connection.
+    mutating func release(_ index: Int) {
         metadata[index].generation &+= 1
         free.append(UInt32(index))
         count -= 1
@@ -86,8 +96,9 @@ struct ConnectionTable: ~Copyable {
     private mutating func addSlot() -> Int {
         if metadata.count == capacity {
             let larger = UnsafeMutablePointer<Slot>.allocate(capacity: capacity * 2)
-            // The table grows only when no slot is free, so all slots are initialized.
-            larger.moveInitialize(from: slots, count: capacity)
+            for index in 0..<capacity where metadata[index].isOpen {
+                (larger + index).moveInitialize(from: slots + index, count: 1)
+            }
             slots.deallocate()
             slots = larger
             capacity *= 2

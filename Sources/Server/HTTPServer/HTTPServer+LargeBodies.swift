@@ -5,22 +5,26 @@ public import Primitives
 
 extension HTTPServer {
     /// Whether ``takeLargeBodies()`` may return anything.
-    public var hasLargeBodies: Bool { !largeBodies.isEmpty }
+    public var hasLargeBodies: Bool { !largeBodies.isEmpty || remote?.newLargeBodies.isEmpty == false }
 
     /// Returns the connections on which an incomplete body has passed 64 KiB since the last call.
     public mutating func takeLargeBodies() -> [ConnectionID] {
-        defer { largeBodies = [] }
+        defer {
+            largeBodies = []
+            remote?.newLargeBodies = []
+        }
         return largeBodies.filter { table.isOpen($0) }.map { table.id(at: $0) }
+            + (remote?.newLargeBodies ?? [])
     }
 
     /// The head of the request whose body is still arriving, if there is one.
     public func arriving(on id: ConnectionID) -> Request? {
-        table.index(of: id).flatMap { table[$0].http.partialRequest }
+        table.index(of: id).flatMap { table[$0].http.partialRequest } ?? remote?.arriving[id]
     }
 
     /// Responds to the request whose body is still arriving, drops the body and ends the connection.
     public mutating func rejectArriving(on id: ConnectionID, _ response: Response, at now: Instant) {
-        guard let index = table.index(of: id) else { return }
+        guard let index = table.index(of: id) else { return forward(.rejectArriving(response), to: id) }
         advance(to: now)
         table[index].http.rejectPartialRequest(response, at: tickContext)
         countBody(of: index)

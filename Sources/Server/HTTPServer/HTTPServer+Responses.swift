@@ -12,7 +12,7 @@ extension HTTPServer {
     public mutating func respond(
         to id: ConnectionID, _ response: Response, at now: Instant, into inbox: inout [Inbound]
     ) {
-        guard let index = indexAwaitingResponse(id) else { return }
+        guard let index = indexAwaitingResponse(id) else { return forward(.respond(response), to: id) }
         advance(to: now)
         table[index].respond(response, at: tickContext)
         touch(index)
@@ -25,7 +25,9 @@ extension HTTPServer {
     public mutating func beginStream(
         _ id: ConnectionID, _ head: Response, length: Int? = nil, isFinite: Bool = false, at now: Instant
     ) -> Bool {
-        guard let index = indexAwaitingResponse(id) else { return false }
+        guard let index = indexAwaitingResponse(id) else {
+            return remote?.send(.beginStream(head, length: length, isFinite: isFinite), to: id) ?? false
+        }
         advance(to: now)
         table[index].http.beginStream(head, length: length, isFinite: isFinite, at: tickContext)
         touch(index)
@@ -39,11 +41,19 @@ extension HTTPServer {
     public mutating func write(_ id: ConnectionID, _ bytes: [UInt8], mayBatch: Bool = false, at now: Instant)
         -> Bool
     {
-        guard let index = indexAwaitingResponse(id) else { return false }
+        write(id, bytes, mayBatch: mayBatch, ignoresLimit: false, at: now)
+    }
+
+    mutating func write(
+        _ id: ConnectionID, _ bytes: [UInt8], mayBatch: Bool, ignoresLimit: Bool, at now: Instant
+    ) -> Bool {
+        guard let index = indexAwaitingResponse(id) else {
+            return remote?.send(.write(bytes, mayBatch: mayBatch), to: id) ?? false
+        }
         advance(to: now)
-        let accepted = table[index].http.writeStream(bytes, at: tickContext)
-        if mayBatch, table[index].http.outputCount < FlushBatch.maxStreamBytes {
-            bufferedOutput += table[index].takeOutputGrowth()
+        let accepted = table[index].http.writeStream(bytes, ignoresLimit: ignoresLimit, at: tickContext)
+        if mayBatch, table[index].outputCount < FlushBatch.maxStreamBytes {
+            localOutput += table[index].takeOutputGrowth()
             if !table[index].isBatched { batch.append(id) }
             table[index].isBatched = true
         } else {
@@ -53,25 +63,29 @@ extension HTTPServer {
     }
 
     /// Returns whether the connection is open and waiting for a response, or for the rest of one.
-    public func isWaiting(_ id: ConnectionID) -> Bool { indexAwaitingResponse(id) != nil }
+    public func isWaiting(_ id: ConnectionID) -> Bool {
+        indexAwaitingResponse(id) != nil || remote?[id]?.awaitsResponse == true
+    }
 
     /// Whether the connection has not been closed.
-    public func isOpen(_ id: ConnectionID) -> Bool { table.index(of: id) != nil }
+    public func isOpen(_ id: ConnectionID) -> Bool {
+        table.index(of: id) != nil || remote?[id] != nil
+    }
 
     /// Whether a stream is in progress on the connection.
     public func isStreaming(_ id: ConnectionID) -> Bool {
-        indexAwaitingResponse(id).map { table[$0].isStreaming } ?? false
+        indexAwaitingResponse(id).map { table[$0].isStreaming } ?? remote?[id]?.isStreaming ?? false
     }
 
     /// Returns the number of bytes waiting to be written, or 0 if the connection is closed.
     public func outputCount(of id: ConnectionID) -> Int {
-        table.index(of: id).map { table[$0].outputCount } ?? 0
+        table.index(of: id).map { table[$0].outputCount } ?? remote?[id]?.outputCount ?? 0
     }
 
     /// Requests one ``Inbound/drained(_:)`` event once the connection's output buffer is empty. If the buffer
     /// is already empty, the event follows the next ``flush(at:on:into:)``.
     public mutating func reportDrain(of id: ConnectionID) {
-        guard let index = table.index(of: id) else { return }
+        guard let index = table.index(of: id) else { return forward(.reportDrain, to: id) }
         table[index].reportsDrain = true
         touch(index)
     }
@@ -79,7 +93,7 @@ extension HTTPServer {
     /// Limits the unsent data in the kernel's socket buffer to about `bytes`, not counting data in flight. A
     /// slow client's backlog then stays in the application, which may be able to discard it.
     public mutating func limitUnsent(_ id: ConnectionID, to bytes: Int32) {
-        guard let index = table.index(of: id) else { return }
+        guard let index = table.index(of: id) else { return forward(.limitUnsent(bytes), to: id) }
         table[index].socket.limitUnsent(to: bytes)
     }
 
@@ -87,7 +101,7 @@ extension HTTPServer {
     public mutating func endStream(
         _ id: ConnectionID, _ last: [UInt8] = [], at now: Instant, into inbox: inout [Inbound]
     ) {
-        guard let index = indexAwaitingResponse(id) else { return }
+        guard let index = indexAwaitingResponse(id) else { return forward(.endStream(last), to: id) }
         advance(to: now)
         table[index].endStream(last, at: tickContext)
         touch(index)
@@ -101,7 +115,7 @@ extension HTTPServer {
     /// TCP keepalive also detects a client that vanishes because of a power or network failure
     /// (``enableKeepalive(on:timeout:)``).
     public mutating func watch(_ id: ConnectionID, _ isWatched: Bool = true) {
-        guard let index = table.index(of: id) else { return }
+        guard let index = table.index(of: id) else { return forward(.watch(isWatched), to: id) }
         if isWatched != table[index].isWatched {
             table[index].socket.setKeepalive(timeout: isWatched ? Self.keepaliveTimeout : nil)
         }
@@ -115,7 +129,7 @@ extension HTTPServer {
     /// connection is closed and reported as ``Inbound/closed(_:)``. Ordinary requests still get their
     /// response in that case, because the client may only have half-closed.
     public mutating func beginLongPoll(on id: ConnectionID) {
-        guard let index = indexAwaitingResponse(id) else { return }
+        guard let index = indexAwaitingResponse(id) else { return forward(.beginLongPoll, to: id) }
         table[index].isLongPoll = true
         if table[index].peerHasEnded { touch(index) }
     }
@@ -126,20 +140,28 @@ extension HTTPServer {
     /// Enables TCP keepalive, with a probe every few seconds, and closes the connection if the client's host
     /// is silent for `timeout`. Intended for streams that may be idle for hours.
     public mutating func enableKeepalive(on id: ConnectionID, timeout keepaliveTimeout: Instant.TimeAmount) {
-        guard let index = table.index(of: id) else { return }
+        guard let index = table.index(of: id) else {
+            return forward(.enableKeepalive(keepaliveTimeout), to: id)
+        }
         table[index].socket.setKeepalive(timeout: keepaliveTimeout)
     }
 
     /// Returns the time since the last packet from the client's host, or zero if the connection is closed.
     /// With TCP keepalive on and a live client, it rarely exceeds ``Platform/Descriptor/probeInterval``.
     public func silence(of id: ConnectionID) -> Instant.TimeAmount {
-        table.index(of: id).map { table[$0].socket.silence } ?? .zero
+        table.index(of: id).map { table[$0].socket.silence } ?? remote?.silence(of: id) ?? .zero
     }
 
     /// Closes a connection immediately and discards its unwritten output. No event is reported.
     public mutating func close(_ id: ConnectionID) {
-        guard let index = table.index(of: id) else { return }
-        remove(index)
+        if let index = table.index(of: id) { return remove(index) }
+        assign(id, to: 0)
+        forward(.close, to: id)
+    }
+
+    /// Passes a call to the connection's I/O thread, if it has one.
+    func forward(_ command: consuming ConnectionCommand, to id: ConnectionID) {
+        remote?.send(command, to: id)
     }
 
     /// Appends the connection's next request to `inbox`, unless an earlier request is still waiting for its
@@ -154,6 +176,7 @@ extension HTTPServer {
             }
             table[index].reserved = .qualified
         }
+        if table[index].placement == .undecided { place(index, mayMove: !reserve.matches(request)) }
         counters.requests += 1
         inbox.append(.request(table.id(at: index), request))
     }

@@ -13,6 +13,7 @@ extension HTTPServer {
     /// All ordinary responses are written first, then a bounded number of streaming responses. If streams
     /// remain, ``deadline`` is due immediately, and later calls write them in order.
     public mutating func flush(at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]) {
+        defer { remote?.flush() }
         decrypt(into: &inbox)
         for id in batch.take(at: now) {
             guard let index = table.index(of: id) else { continue }
@@ -60,7 +61,7 @@ extension HTTPServer {
 
     /// Marks a connection to be flushed at the end of the event loop iteration.
     mutating func touch(_ index: Int) {
-        bufferedOutput += table[index].takeOutputGrowth()
+        localOutput += table[index].takeOutputGrowth()
         guard !table[index].isTouched else { return }
         table[index].isTouched = true
         touched.append(UInt32(index))
@@ -79,6 +80,9 @@ extension HTTPServer {
         touch(index)
         if table[index].isTunnel {
             table[index].isWatched = true
+            if table[index].placement == .undecided { place(index, mayMove: movesTunnels) }
+            // The input moves with the connection.
+            guard table[index].placement == .stays else { return }
             return tunnelInput.append((table.id(at: index), table[index].http.takeTunnelInput()))
         }
         if table[index].bodyBytes != table[index].arrivingBytes { countBody(of: index) }
@@ -91,9 +95,10 @@ extension HTTPServer {
     mutating func countBody(of index: Int) {
         let count = table[index].arrivingBytes
         if count > Self.smallBody, table[index].bodyBytes <= Self.smallBody { largeBodies.insert(index) }
+        let total: Int = totalBodyBytes.add(count - table[index].bodyBytes)
         bodyBytes += count - table[index].bodyBytes
         table[index].bodyBytes = count
-        guard bodyBytes > limits.partialBodies, count > Self.smallBody, count < bodyBytes,
+        guard total > limits.partialBodies, count > Self.smallBody, count < total,
             let request = table[index].http.partialRequest, !reserve.matches(request)
         else { return }
         table[index].http.rejectPartialRequest(
@@ -103,7 +108,7 @@ extension HTTPServer {
 
     /// A request body up to this size is accepted even when the total size of all partially received bodies
     /// is over its limit.
-    private static var smallBody: Int { 64 * 1024 }
+    static var smallBody: Int { 64 * 1024 }
 
     private mutating func flushConnection(
         _ index: Int, on poller: borrowing Poller, into inbox: inout [Inbound]
@@ -118,12 +123,13 @@ extension HTTPServer {
         if table[index].wantsWrite {
             guard let count = table[index].write(at: tickContext) else { return drop(index, into: &inbox) }
             counters.bytesSent += UInt64(count)
-            bufferedOutput += table[index].takeOutputGrowth()
+            localOutput += table[index].takeOutputGrowth()
             self.count(count, for: index)
             dispatchNextRequest(index, into: &inbox)
         }
         guard !table[index].finish(at: tickContext) else { return drop(index, into: &inbox) }
         if table[index].takeDrainReport() { inbox.append(.drained(table.id(at: index))) }
+        if table[index].originalID != nil { flushed.append(table.id(at: index)) }
         let interest = table[index].wantedInterest
         if interest != table[index].interest {
             table[index].interest = interest
@@ -133,6 +139,7 @@ extension HTTPServer {
                 return drop(index, into: &inbox)
             }
         }
+        guard table[index].placement != .moves else { return move(index, on: poller) }
         schedule(index, table[index].deadline)
     }
 
@@ -158,6 +165,7 @@ extension HTTPServer {
     public mutating func dropReaders(
         stalledFor span: Instant.TimeAmount, at now: Instant, into inbox: inout [Inbound]
     ) {
+        remote?.broadcast(.dropReaders(stalledFor: span))
         for index in 0..<table.slotCount where table.isOpen(index) {
             if let since = table[index].http.stalledSince, now - since >= span { drop(index, into: &inbox) }
         }
@@ -171,9 +179,14 @@ extension HTTPServer {
         }
         if table[index].account > 0 { accounts[table[index].account].connections -= 1 }
         bodyBytes -= table[index].bodyBytes
-        bufferedOutput -= table[index].countedOutput
+        if table[index].bodyBytes > 0 { totalBodyBytes.add(-table[index].bodyBytes) }
+        localOutput -= table[index].countedOutput
         if table[index].tlsState == .handshake { table[index].socket.shutDown() }
-        table.remove(index)
+        guard table[index].originalID != nil else { return table.remove(index) }
+        let id: ConnectionID = table.id(at: index)
+        let socket: ClosedSocket = ClosedSocket(table.detach(index).takeSocket())
+        removed.append((id, socket))
+        table.release(index)
     }
 }
 
@@ -199,6 +212,7 @@ extension HTTPServer {
 
     /// Accepts a bounded number of pending connections.
     mutating func acceptPending(on poller: borrowing Poller) {
+        guard let acceptor else { return }
         for _ in 0..<Acceptor.maxAcceptsPerIteration {
             let socket = acceptor.accept(at: tickContext.now, on: poller, rejected: &counters.rejected)
             guard let socket else { return }

@@ -10,7 +10,7 @@ extension HTTPServer {
 
     /// Returns the client's address and TLS details, or empty information if the connection is closed.
     public func connectionInfo(of id: ConnectionID) -> ConnectionInfo {
-        table.index(of: id).map { table[$0].connectionInfo } ?? ConnectionInfo()
+        table.index(of: id).map { table[$0].connectionInfo } ?? remote?.info(of: id) ?? ConnectionInfo()
     }
 
     /// Checks whether a client's first byte starts a TLS handshake. If so, hands the connection to the
@@ -51,16 +51,18 @@ extension HTTPServer {
         pendingDecryption.removeAll(keepingCapacity: true)
     }
 
+    mutating func dropWithdrawnCertificates(into inbox: inout [Inbound]) {
+        remote?.broadcast(.dropWithdrawnCertificates)
+        for index in 0..<table.slotCount where table.isOpen(index) && table[index].isCertificateWithdrawn {
+            drop(index, into: &inbox)
+        }
+    }
+
     /// Resumes the connections whose handshakes have finished, and closes those whose certificates are no
     /// longer accepted.
     mutating func handleFinishedHandshakes(on poller: borrowing Poller, into inbox: inout [Inbound]) {
         handshakes?.finished.drain(into: &finishedHandshakes)
-        if handshakes?.takeWithdrawals() == true {
-            for index in 0..<table.slotCount where table.isOpen(index) && table[index].isCertificateWithdrawn
-            {
-                drop(index, into: &inbox)
-            }
-        }
+        if handshakes?.takeWithdrawals() == true { dropWithdrawnCertificates(into: &inbox) }
         for end in finishedHandshakes {
             let id = ConnectionID(
                 slot: UInt32(end.connection >> 32), generation: UInt32(truncatingIfNeeded: end.connection))

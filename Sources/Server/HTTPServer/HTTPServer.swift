@@ -1,6 +1,7 @@
 public import HTTP
 public import Platform
 public import Primitives
+import Synchronization
 public import TLS
 
 /// An HTTP/1.1 server without its own thread. It drives ``HTTP/Connection``s on the ``Platform/Poller`` of
@@ -57,14 +58,15 @@ public struct HTTPServer: ~Copyable {
     public typealias Admission = @Sendable (Request, ConnectionInfo) -> Response?
 
     /// The maximum number of open connections, not counting the ``Reserve``.
-    public var maxConnections: Int
+    public var maxConnections: Int = .max
     /// The counters since the server was created.
     public internal(set) var counters = Counters()
 
     let limits: Limits
+    let name: String
     let tag: UInt8
-    let admission: Admission?
-    let handshakes: HandshakeWorker?
+    private(set) var admission: Admission?
+    private(set) var handshakes: HandshakeWorker?
     var waitingHandshakes: HandshakeQueue = HandshakeQueue()
     var finishedHandshakes: [HandshakeWorker.Completion] = []
     /// The connections whose TLS records were read in this event loop iteration and are not decrypted yet.
@@ -72,7 +74,8 @@ public struct HTTPServer: ~Copyable {
     private(set) var reserve: Reserve
     /// The connections that were admitted beyond ``maxConnections`` into reserved slots, oldest first.
     var reserved: [UInt32] = []
-    var acceptor: Acceptor
+    /// Nil in a worker's server.
+    private(set) var acceptor: Acceptor?
     var table = ConnectionTable()
     var wheel: TimerWheel
     var tickContext: TickContext
@@ -83,15 +86,22 @@ public struct HTTPServer: ~Copyable {
     var streams = FIFO<UInt32>()
     var batch = FlushBatch()
     var due: [(slot: UInt32, tick: Int64)] = []
-    /// The total size of all request bodies that are still arriving.
+    /// The total size of the request bodies that are still arriving on this thread, and on all threads.
     var bodyBytes = 0
+    let totalBodyBytes: SharedCounter
     /// The slot numbers of the connections whose partially received request body has grown large since the
     /// last call of ``takeLargeBodies()``.
     var largeBodies: Set<Int> = []
     /// The bytes that HTTP/2 connections have received since the last call of ``takeTunnelInput()``.
     var tunnelInput: [(connection: ConnectionID, bytes: [UInt8])] = []
-    /// The bytes in the output buffers of all connections.
-    public internal(set) var bufferedOutput = 0
+    /// The bytes in the output buffers of this thread's connections.
+    var localOutput: Int = 0
+    /// The connections on I/O threads; nil without such threads.
+    var remote: RemoteConnections?
+    var movesTunnels: Bool = false
+    /// In a worker's server, the connections that were flushed or removed since the worker last looked.
+    var flushed: [ConnectionID] = []
+    var removed: [(id: ConnectionID, socket: ClosedSocket)] = []
     /// The connection and byte totals of each client, indexed by account number.
     public internal(set) var accounts: [Account] = []
     /// The read buffer that all connections share. After a read, a connection copies out only the bytes of a
@@ -111,21 +121,34 @@ public struct HTTPServer: ~Copyable {
         handshakes: HandshakeWorker? = nil, admission: Admission? = nil
     ) throws(ListenError) {
         precondition(maxConnections > 0 && reserve.slots > 0)
-        self.reserve = reserve
+        self.init(limits: limits, reserve: reserve, name: name, tag: tag, bodyBytes: SharedCounter())
         acceptor = try Acceptor(listeningOn: address, token: Self.token(tag, .max, 0))
-        self.limits = limits
         self.maxConnections = maxConnections
-        self.tag = tag
         self.handshakes = handshakes
         self.admission = admission
-        let now = Clock.now()
+    }
+
+    /// Creates a server that does not listen.
+    init(limits: Limits, reserve: Reserve, name: String, tag: UInt8, bodyBytes: SharedCounter) {
+        self.limits = limits
+        self.reserve = reserve
+        self.name = name
+        self.tag = tag
+        totalBodyBytes = bodyBytes
+        let now: Instant = Clock.now()
         wheel = TimerWheel(at: now)
         tickContext = TickContext(now: now, wallTime: Clock.wallTime(), server: name)
         buffer = ReceiveBuffer(capacity: 64 * 1024)
     }
 
     /// The listening address, with the actual port.
-    public var boundAddress: SocketAddress { acceptor.address }
+    public var boundAddress: SocketAddress {
+        guard let address = acceptor?.address else { preconditionFailure("a worker's server has no address") }
+        return address
+    }
+
+    /// The bytes in the output buffers of all connections.
+    public var bufferedOutput: Int { localOutput + (remote?.bufferedOutput ?? 0) }
 
     /// Changes the number of reserved slots. Connections that already hold one stay open.
     public mutating func setReservedSlots(_ count: Int) {
@@ -138,7 +161,8 @@ public struct HTTPServer: ~Copyable {
 
     /// When ``expire(at:on:into:)`` and ``flush(at:on:into:)`` are due.
     public var deadline: Instant {
-        streams.isEmpty ? min(wheel.deadline, acceptor.resumesAt, batch.deadline) : .zero
+        guard streams.isEmpty, remote?.hasCommands != true else { return .zero }
+        return min(wheel.deadline, acceptor?.resumesAt ?? .never, batch.deadline)
     }
 
     /// Whether a token that the poller reports is one of this server's.
@@ -146,7 +170,7 @@ public struct HTTPServer: ~Copyable {
 
     /// Starts accepting connections.
     public mutating func register(with poller: borrowing Poller) throws(SystemError) {
-        try acceptor.start(on: poller)
+        try acceptor?.start(on: poller)
         guard let handshakes else { return }
         try poller.add(
             handshakes.finished.wakeup.descriptor, token: Self.token(tag, Self.handshakeEventSlot, 0),
@@ -162,6 +186,7 @@ public struct HTTPServer: ~Copyable {
     /// connections accepted later, are not affected.
     public mutating func finishConnections(at now: Instant) {
         advance(to: now)
+        remote?.broadcast(.finishConnections)
         for index in 0..<table.slotCount where table.isOpen(index) && !table[index].isWatched {
             table[index].http.drain(at: tickContext)
             touch(index)
@@ -171,11 +196,12 @@ public struct HTTPServer: ~Copyable {
     /// Whether all connections have closed, except those passed to ``watch(_:_:)``.
     public var isDrained: Bool {
         !(0..<table.slotCount).contains { table.isOpen($0) && !table[$0].isWatched }
+            && remote?.isDrained != false
     }
 
     /// Stops new TCP handshakes but lets those in progress complete, so that the owner can stop the server
     /// shortly afterwards without resetting any client.
-    public func dropNewConnections() { acceptor.dropNewConnections() }
+    public func dropNewConnections() { acceptor?.dropNewConnections() }
 
     /// Handles a readiness event for one of the server's tokens, and adds the resulting events to the inbox.
     public mutating func handle(
@@ -187,6 +213,7 @@ public struct HTTPServer: ~Copyable {
         guard slot != Self.handshakeEventSlot else {
             return handleFinishedHandshakes(on: poller, into: &inbox)
         }
+        guard slot != Self.reportSlot else { return handleReports(into: &inbox) }
         let index = Int(slot)
         // Ignore a stale event for an earlier connection that used the same slot.
         guard table.isOpen(index), token(at: index) == ready.token else { return }
@@ -233,7 +260,7 @@ public struct HTTPServer: ~Copyable {
     /// Handles the connections whose deadline has passed. Call ``flush(at:on:into:)`` afterwards.
     public mutating func expire(at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]) {
         advance(to: now)
-        acceptor.resume(at: now, on: poller)
+        acceptor?.resume(at: now, on: poller)
         guard wheel.deadline <= now else { return }
         wheel.advance(to: now, into: &due)
         for (slot, tick) in due {
@@ -265,6 +292,15 @@ public struct HTTPServer: ~Copyable {
         let id = table.id(at: index)
         return Self.token(tag, id.slot, id.generation)
     }
+}
+
+/// A total to which several threads add.
+final class SharedCounter: Sendable {
+    private let value: Atomic<Int> = Atomic(0)
+
+    /// Returns the new total.
+    @discardableResult
+    func add(_ amount: Int) -> Int { value.add(amount, ordering: .relaxed).newValue }
 }
 
 /// A reusable read buffer.

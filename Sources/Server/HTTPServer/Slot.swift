@@ -33,6 +33,10 @@ struct Slot: ~Copyable {
     /// special requests.
     var reserved: Reserved?
 
+    var placement: Placement = .undecided
+    /// The ID in the server that accepted the connection; nil in that server.
+    var originalID: ConnectionID?
+
     var tlsState = TLSState.unknown
     /// The client's address and TLS details.
     private(set) var connectionInfo: ConnectionInfo
@@ -47,6 +51,12 @@ struct Slot: ~Copyable {
         /// Another thread is performing the handshake, so the socket must not be used.
         case handshake
         case established
+    }
+
+    enum Placement {
+        case undecided, stays
+        /// The next flush moves the connection to an I/O thread.
+        case moves
     }
 
     enum Reserved {
@@ -106,6 +116,8 @@ extension Slot {
         connectionInfo.isEncrypted = true
         connectionInfo.certificate = certificate
     }
+
+    consuming func takeSocket() -> Descriptor { socket }
 
     /// Whether the client's certificate is no longer accepted.
     var isCertificateWithdrawn: Bool { encryption?.isWithdrawn == true }

@@ -11,43 +11,20 @@ public enum Memory {
     public static func available() -> Int {
         let machine = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
         if isPlanted(.ignoresContainer) { return machine }
-        let groups = contents(of: "/proc/self/cgroup") ?? ""
-        return min(machine, limit(inGroups: groups, read: contents(of:)) ?? machine)
+        let limit: Int? = limit(inGroups: ControlGroups.membership, read: ControlGroups.contents(of:))
+        return min(machine, limit ?? machine)
     }
 
-    /// Returns the lowest memory limit of the cgroups listed in `/proc/self/cgroup` and their ancestors.
-    ///
-    /// The root cgroup is always checked too. Inside a container, the container's own cgroup usually appears
-    /// as the root, and the listed path does not exist.
+    /// Returns the lowest memory limit of the cgroups and their ancestors.
     static func limit(inGroups groups: String, read: (String) -> String?) -> Int? {
-        var lowest: Int?
-        for line in groups.split(separator: "\n") {
-            let parts = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
-            guard parts.count == 3 else { continue }
-            let (root, files): (String, [String])
-            if parts[1].isEmpty {
-                // cgroup v2. Treat `memory.high` as a limit too, because above it the kernel throttles the
-                // process until it hardly runs.
-                (root, files) = ("/sys/fs/cgroup", ["memory.max", "memory.high"])
-            } else if parts[1].split(separator: ",").contains("memory") {
-                // cgroup v1. Also read `memory.stat`, because it reports the limit inherited from parent
-                // cgroups that a container can't see.
-                (root, files) = ("/sys/fs/cgroup/memory", ["memory.limit_in_bytes", "memory.stat"])
-            } else {
-                continue
-            }
-            var path = parts[2]
-            while true {
-                for file in files {
-                    guard let limit = read("\(root)\(path == "/" ? "" : path)/\(file)").flatMap(parse)
-                    else { continue }
-                    lowest = min(lowest ?? limit, limit)
-                }
-                guard let slash = path.lastIndex(of: "/") else { break }
-                path = path[..<slash]
-            }
-        }
-        return lowest
+        ControlGroups.directories(of: "memory", in: groups).flatMap { directory in
+            // Above `memory.high` the kernel throttles the process until it hardly runs. `memory.stat` has
+            // the limit that is inherited from cgroups which a container can't see.
+            let files: [String] =
+                directory.isVersion2
+                ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes", "memory.stat"]
+            return files.compactMap { read("\(directory.path)/\($0)").flatMap(parse) }
+        }.min()
     }
 
     /// Parses the limit in a cgroup file. An unlimited cgroup has "max", or a number larger than any memory.
@@ -91,17 +68,6 @@ public enum Memory {
     public static func trim() {
         if isPlanted(.keepsFreedMemory) { return }
         parley_trim_memory()
-    }
-
-    /// Returns the start of a small kernel file, or nil if it can't be read.
-    private static func contents(of path: String) -> String? {
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { return nil }
-        defer { close(file) }
-        return withUnsafeTemporaryAllocation(byteCount: 4_096, alignment: 1) { buffer in
-            let count = read(file, buffer.baseAddress, buffer.count)
-            return count < 0 ? nil : String(decoding: buffer[..<count], as: UTF8.self)
-        }
     }
 }
 

@@ -12,6 +12,7 @@ final class Cluster {
     static let propagationDelay: Instant.TimeAmount = .seconds(3)
     /// In milliseconds. A longer one gives each turn more input, and makes the run cheaper.
     private static let schedulingPeriods: [Int] = [0, 5, 10, 15, 20, 20, 25, 25]
+    private static let threadCounts: [Int] = [1, 2, 4]
     private static let voterCount: Int = 3
     static let recoveryTimeout: Instant.TimeAmount = .seconds(90)
     private static let commandRetryDelay: Instant.TimeAmount = .seconds(5)
@@ -85,7 +86,7 @@ final class Cluster {
             "--listen-consul", "\(machine.host):\(API.consul.rawValue)",
             "--memory-limit", "\(Self.memoryLimit)", "--snapshot-log-size", snapshotLogSize,
             "--max-connections", "500", "--check-networks", "127.77.0.0/24", "--audit-log",
-            "audit-\(machine.name)",
+            "audit-\(machine.name)", "--threads", "\(scheduler.pick(Self.threadCounts))",
         ]
         if takesBackups { options += ["--backup-to", Self.backupDirectory, "--backup-every", "5m"] }
         let server: SimulatedProcess = try launch(["serve"] + identity(of: machine) + options, on: machine)

@@ -16,6 +16,8 @@ PARLEY = os.environ["PARLEY_BIN"]
 ETCD = os.environ.get("ETCD")
 PORT = int(os.environ["PORT"])
 PERIOD_MICROSECONDS = 20_000
+IS_CGROUP_V1 = Path("/sys/fs/cgroup/cpu/cpu.cfs_quota_us").exists()
+CGROUPS = Path("/sys/fs/cgroup", "cpu" * IS_CGROUP_V1)
 
 
 def b64(text):
@@ -58,6 +60,7 @@ class Cluster(contextlib.ExitStack):
         self.memory_mib = memory_mib
         self.scheme = "https" if has_tls else "http"
         self.tls = None
+        self.is_capped = False
         self.environment = {**os.environ, "PARLEY_ENDPOINTS": ",".join(map(self.url, self.native))}
 
     def url(self, port):
@@ -135,17 +138,36 @@ class Cluster(contextlib.ExitStack):
         self.client.require("PUT", "/auth?enabled=true", b"", token)
 
     def cap(self, percent):
-        is_v1 = Path("/sys/fs/cgroup/cpu/cpu.cfs_quota_us").exists()
+        for node in self.nodes:
+            self.limit(self.add_group(CGROUPS / f"parley-overload-{node.pid}"), percent, "cgroup.procs", node.pid)
+
+    def cap_threads(self, percent):
+        """Gives each existing thread its own quota. Handshakes have none, or connecting would time out."""
+        self.is_capped = True
+        for node in self.nodes:
+            parent = self.add_group(CGROUPS / f"parley-overload-{node.pid}")
+            (parent / "cgroup.procs").write_text(str(node.pid))
+            if not IS_CGROUP_V1:
+                (parent / "cgroup.subtree_control").write_text("+cpu")
+            for task in Path(f"/proc/{node.pid}/task").iterdir():
+                group = self.add_group(parent / task.name)
+                if not IS_CGROUP_V1:
+                    (group / "cgroup.type").write_text("threaded")
+                share = 100 if (task / "comm").read_text() == "handshakes\n" else percent
+                self.limit(group, share, "tasks" if IS_CGROUP_V1 else "cgroup.threads", task.name)
+
+    def add_group(self, group):
+        group.mkdir()
+        self.groups.callback(group.rmdir)
+        return group
+
+    def limit(self, group, percent, members, member):
         quota = PERIOD_MICROSECONDS * percent // 100
         limits = {"cpu.max": f"{quota} {PERIOD_MICROSECONDS}"}
-        if is_v1:
+        if IS_CGROUP_V1:
             limits = {"cpu.cfs_period_us": PERIOD_MICROSECONDS, "cpu.cfs_quota_us": quota}
-        for node in self.nodes:
-            group = Path("/sys/fs/cgroup", "cpu" * is_v1, f"parley-overload-{node.pid}")
-            group.mkdir()
-            self.groups.callback(group.rmdir)
-            for name, value in {**limits, "cgroup.procs": node.pid}.items():
-                (group / name).write_text(str(value))
+        for name, value in {**limits, members: member}.items():
+            (group / name).write_text(str(value))
 
     def term(self):
         return int(self.gateway.require("POST", "/v3/kv/put", {"key": b64("ready")})["header"]["raft_term"])

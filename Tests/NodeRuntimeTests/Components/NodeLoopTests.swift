@@ -57,7 +57,8 @@ private final class RunningNode {
         let process = ProcessResources(
             shared: shared, http: http, mailbox: try Mailbox(capacity: 4),
             inlineTransport: try InlinePeerTransport(limits: .init(), headers: [], files: ClientFiles()),
-            resolver: try DNSResolver(for: [], onResolved: { _, _, _ in true }))
+            resolver: try DNSResolver(for: [], onResolved: { _, _, _ in true }),
+            ioThreads: try IOThreadPool(count: 0))
         var resources = ReplicaResources(
             queues: queues, peerChannel: FakePeerChannel(), directory: restored.directory)
         resources.faultControl = shared.faultControl

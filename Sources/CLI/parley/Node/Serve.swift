@@ -172,6 +172,12 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Option(
             help: ArgumentHelp(
+                "The number of threads that serve clients. (default: one for each core, up to 4; 1 on two "
+                    + "cores)", valueName: "number"))
+        var threads: Int?
+
+        @Option(
+            help: ArgumentHelp(
                 "Accept only requests with this Host header; may be repeated. (default: any)",
                 valueName: "host"))
         var allowHost: [String] = []

@@ -199,7 +199,19 @@ extension Serve {
             }
             configuration.httpMaxConnections = connections
         }
+        configuration.threads = try threads(environment)
         return configuration
+    }
+
+    private func threads(_ environment: Environment) throws(CommandFailure) -> Int {
+        guard let count = try environment.value(http.threads, "PARLEY_THREADS") else {
+            return ThreadCount.standard(cores: Processors.available())
+        }
+        let range: ClosedRange<Int> = ThreadCount.range
+        guard range.contains(count) else {
+            throw .usage("--threads \(count): it must be from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return count
     }
 
     private func scheduledBackups(_ environment: Environment) throws(CommandFailure) -> ScheduledBackups? {

@@ -18,7 +18,10 @@ package final class ConsulComponents: EventSource {
         on poller: borrowing Poller
     ) throws(SystemError) {
         guard !sockets.isEmpty else { return nil }
-        for socket in sockets { try socket.server.register(with: poller) }
+        for socket in sockets {
+            try socket.server.register(with: poller)
+            try socket.server.distributeConnections(over: namespaces.root.process.ioThreads, on: poller)
+        }
         let environment: NodeEnvironment = namespaces.root.environment
         metrics = namespaces.root.services.metrics
         listeners = sockets.map {

@@ -4,24 +4,18 @@ import EtcdAPI
 import GRPC
 import HTTP
 import HTTPServer
-import Primitives
 
 extension EtcdCall {
     var connection: ConnectionID? {
         (channel as? GRPCChannel)?.connection ?? (channel as? GatewayChannel)?.exchange.connection
     }
-
-    /// Applies a `grpc-timeout` header.
-    func setTimeout(_ header: [UInt8], at now: Instant) {
-        deadline = Instant.TimeAmount(grpcTimeout: header).map { now + $0 } ?? .never
-    }
 }
 
 final class GRPCChannel: CallChannel {
     let connection: ConnectionID
-    private let stream: GRPCStream
+    private let stream: any ServerStream
 
-    init(_ stream: GRPCStream, on connection: ConnectionID) {
+    init(_ stream: any ServerStream, on connection: ConnectionID) {
         self.stream = stream
         self.connection = connection
     }

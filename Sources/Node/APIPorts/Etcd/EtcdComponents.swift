@@ -25,6 +25,7 @@ package final class EtcdComponents: EventSource {
             let listener = EtcdListener(
                 socket, namespaces: namespaces)
             listeners.append(listener)
+            try listener.transport.distributeConnections(over: namespaces.root.process.ioThreads, on: poller)
             let scope = socket.settings.namespace.map { " for the namespace '\($0)'" } ?? ""
             listener.report(.notice("serving the etcd API\(scope) at \(listener.url)"))
         }

@@ -28,7 +28,9 @@ struct EtcdGateway {
         let call: EtcdCall = EtcdCall(method, .json, from: exchange.client, on: channel)
         exchange.attach(call, channel)
         call.token = request.field("authorization").map(Array.init)
-        if let timeout = request.field("grpc-timeout") { call.setTimeout(Array(timeout), at: now) }
+        if let timeout = request.field("grpc-timeout") {
+            call.deadline = Instant(grpcTimeout: Array(timeout), after: now)
+        }
         call.requiresLeader = request.fieldText("grpc-metadata-hasleader") == "true"
         do throws(EtcdError) {
             for message in method.streamsRequests

@@ -83,7 +83,7 @@ final class EtcdListener: EnvironmentAccess {
     func close() {
         // A pending transfer's completion holds the replica, which holds the transfer.
         binding?.replica.finishTransfers(at: .never)
-        transport.closeAll()
+        transport.closeAll(self)
         binding = nil
         port.bind(to: nil)
     }

@@ -44,7 +44,7 @@ struct HTTP1Exchange: GatewayExchange {
 }
 
 struct HTTP2Exchange: GatewayExchange {
-    let stream: GRPCStream
+    let stream: any ServerStream
     let connection: ConnectionID
     let client: ClientInfo
     let omitsBody: Bool

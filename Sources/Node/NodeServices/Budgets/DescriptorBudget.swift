@@ -79,7 +79,7 @@ package func makeServer(
     // Each connection has at most one TLS handshake, so handshakes never need more than half of the
     // descriptors.
     let available = max(descriptors - handshakeDescriptors, descriptors / 2)
-    let budget = DescriptorBudget(clients: wanted, descriptors: available - configuration.dnsConnections)
+    let budget = DescriptorBudget(clients: wanted, descriptors: available - configuration.optionalDescriptors)
     if budget.clientConnections < wanted {
         report(
             .warning(
@@ -105,12 +105,16 @@ package func peerLimits(_ configuration: NodeConfiguration) -> PeerTransport.Lim
 }
 
 extension NodeConfiguration {
-    package var dnsConnections: Int { dnsPort == nil ? 0 : DNSPort.maxConnections }
+    /// The descriptors of the DNS port and the I/O threads.
+    package var optionalDescriptors: Int {
+        (dnsPort == nil ? 0 : DNSPort.maxConnections)
+            + IOThreadPool.descriptors(threads: threads - 1, servers: 1 + etcdPorts.count + consulPorts.count)
+    }
 
     /// How many further peer connections the process's descriptor limit allows, in each direction.
     package var sparePeerConnections: Int {
         DescriptorBudget.sparePeerConnections(
             clients: httpMaxConnections * (1 + etcdPorts.count + consulPorts.count),
-            descriptors: ProcessLimits.raiseDescriptorLimit(0) - dnsConnections)
+            descriptors: ProcessLimits.raiseDescriptorLimit(0) - optionalDescriptors)
     }
 }

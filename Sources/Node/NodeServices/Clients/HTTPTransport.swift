@@ -35,6 +35,12 @@ package final class HTTPTransport {
 
     // MARK: Event loop
 
+    package func distributeConnections(over pool: IOThreadPool, on poller: borrowing Poller)
+        throws(SystemError)
+    {
+        try server.distributeConnections(over: pool, on: poller)
+    }
+
     package var deadline: Instant {
         // Sending or flushing a response can produce new input, which the next event loop iteration handles
         // without waiting.

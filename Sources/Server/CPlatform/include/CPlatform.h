@@ -45,6 +45,9 @@ int parley_start_thread(uintptr_t *thread, const char *name, void (*entry)(void 
 int parley_join_thread(uintptr_t thread);
 int parley_detach_thread(uintptr_t thread);
 
+/// The number of CPUs in the calling thread's affinity mask.
+int parley_allowed_cpus(void);
+
 /// Sets the nice value of the calling thread alone.
 int parley_set_nice(int value);
 

@@ -1,0 +1,99 @@
+import GRPC
+import HTTPServer
+
+/// An HTTP/2 stream, as the event loop uses it. For details, see `GRPCStream`.
+protocol ServerStream: AnyObject {
+    var unsentBytes: Int { get }
+    var context: AnyObject? { get set }
+    func sendHead(status: Int, fields: [(name: [UInt8], value: [UInt8])])
+    func send(_ message: [UInt8])
+    func setReceiving(_ isReceiving: Bool)
+    func finish(_ status: GRPCStatus)
+}
+
+extension GRPCStream: ServerStream {}
+
+/// The event loop's view of the streams that one ``StreamWorker`` has.
+final class RemoteStreams {
+    final class Stream: ServerStream {
+        // The event loop only reads or assigns these whole, so they need no exclusivity checks.
+        @exclusivity(unchecked) var context: AnyObject?
+        /// The output that the worker has not confirmed yet, and that which it has not sent.
+        @exclusivity(unchecked) fileprivate var queuedBytes: Int = 0
+        @exclusivity(unchecked) fileprivate var reportedBytes: Int = 0
+        /// Nil once the stream is finished or closed.
+        @exclusivity(unchecked) fileprivate var owner: RemoteStreams?
+        private var isReceiving: Bool = true
+        private let id: StreamID
+
+        fileprivate init(_ id: StreamID, _ owner: RemoteStreams) {
+            self.id = id
+            self.owner = owner
+        }
+
+        var unsentBytes: Int { queuedBytes + reportedBytes }
+
+        func sendHead(status: Int, fields: [(name: [UInt8], value: [UInt8])]) {
+            owner?.send(.sendHead(id, status: status, fields: fields))
+        }
+
+        func send(_ message: [UInt8]) {
+            guard let owner else { return }
+            queuedBytes += message.count
+            owner.queuedBytes += message.count
+            owner.send(.send(id, message))
+        }
+
+        func setReceiving(_ isReceiving: Bool) {
+            if isReceiving != self.isReceiving { owner?.send(.setReceiving(id, isReceiving)) }
+            self.isReceiving = isReceiving
+        }
+
+        func finish(_ status: GRPCStatus) {
+            owner.take()?.send(.finish(id, status))
+            context = nil
+        }
+    }
+
+    // No access to these calls out of the class.
+    /// The output that is on its way to the worker. The port's `GRPCBudget` counts it from there on.
+    @exclusivity(unchecked) private(set) var queuedBytes: Int = 0
+    @exclusivity(unchecked) private var commands: [StreamCommand] = []
+    /// By slot. The worker reports a stream's close before it reuses the slot.
+    @exclusivity(unchecked) private var streams: [Stream?] = []
+
+    var hasCommands: Bool { !commands.isEmpty }
+
+    subscript(id: StreamID) -> Stream? { streams[Int(id.slot)] }
+
+    func send(_ command: StreamCommand) { commands.append(command) }
+    func takeCommands() -> StreamBatch<StreamCommand> { StreamBatch(messages: commands.takeBatch()) }
+
+    func open(_ id: StreamID) -> Stream {
+        while streams.count <= id.slot { streams.append(nil) }
+        let stream: Stream = Stream(id, self)
+        streams[Int(id.slot)] = stream
+        return stream
+    }
+
+    func recordProgress(of id: StreamID, accepted: Int, unsent: Int) {
+        guard let stream = self[id] else { return }
+        queuedBytes -= accepted
+        stream.queuedBytes -= accepted
+        stream.reportedBytes = unsent
+    }
+
+    /// Forgets a stream, and returns its context unless it was finished.
+    func close(_ id: StreamID) -> AnyObject? { streams[Int(id.slot)].take().flatMap(close) }
+
+    /// Forgets all streams, and returns the contexts of those that were not finished.
+    func closeAll() -> [AnyObject] { streams.indices.compactMap { streams[$0].take().flatMap(close) } }
+
+    private func close(_ stream: Stream) -> AnyObject? {
+        queuedBytes -= stream.queuedBytes
+        stream.queuedBytes = 0
+        stream.reportedBytes = 0
+        stream.owner = nil
+        return stream.context.take()
+    }
+}

@@ -1,0 +1,183 @@
+import Admission
+import EtcdAPI
+import GRPC
+import HTTP
+import HTTPServer
+import Platform
+import Primitives
+
+/// Runs an etcd port's HTTP/2 sessions on an I/O thread, and connects their streams to ``RemoteStreams``.
+final class StreamWorker {
+    private final class Entry {
+        let id: StreamID
+        let stream: GRPCStream
+        let connection: ConnectionID
+        var acceptedBytes: Int = 0
+        var reportedUnsent: Int = 0
+        /// Whether the entry is in `changed`, or in `blocked`.
+        var isChanged: Bool = false
+        var isBlocked: Bool = false
+
+        init(_ id: StreamID, _ stream: GRPCStream, _ connection: ConnectionID) {
+            self.id = id
+            self.stream = stream
+            self.connection = connection
+        }
+    }
+
+    private let sessions: HTTP2Sessions
+    // No access to these calls back into the worker, so they need no exclusivity checks.
+    @exclusivity(unchecked) private var entries: [Entry?] = []
+    @exclusivity(unchecked) private var freeSlots: [UInt32] = []
+    /// The streams whose output may differ from their last report.
+    @exclusivity(unchecked) private var changed: [Entry] = []
+    @exclusivity(unchecked) private var reports: [StreamReport] = []
+    /// The streams whose output waits for their client.
+    private var blocked: [ConnectionID: [Entry]] = [:]
+    private var generation: UInt32 = 0
+    private var isUrgent: Bool = false
+    private var requestCount: Int = 0
+    private var requestBytes: Int = 0
+
+    init(budget: GRPCBudget) {
+        sessions = HTTP2Sessions(budget: budget)
+        sessions.onProgress = { [unowned self] id in
+            guard !blocked.isEmpty else { return }
+            for entry in blocked.removeValue(forKey: id) ?? [] {
+                entry.isBlocked = false
+                markChanged(entry)
+            }
+        }
+    }
+
+    private func add(_ stream: GRPCStream, on session: HTTP2Sessions.Session) -> StreamID {
+        if freeSlots.isEmpty {
+            freeSlots.append(UInt32(entries.count))
+            entries.append(nil)
+        }
+        generation &+= 1
+        let id: StreamID = StreamID(slot: freeSlots.removeLast(), generation: generation)
+        let entry: Entry = Entry(id, stream, session.id)
+        entries[Int(id.slot)] = entry
+        stream.context = entry
+        return id
+    }
+
+    private func entry(_ id: StreamID) -> Entry? { entries[Int(id.slot)].flatMap { $0.id == id ? $0 : nil } }
+
+    private func remove(_ id: StreamID) {
+        entries[Int(id.slot)]?.stream.context = nil
+        entries[Int(id.slot)] = nil
+        freeSlots.append(id.slot)
+        reports.append(.closed(id))
+    }
+
+    private func markChanged(_ entry: Entry) {
+        if !entry.isChanged { changed.append(entry) }
+        entry.isChanged = true
+    }
+
+    private func reportNow(_ report: StreamReport) {
+        reports.append(report)
+        isUrgent = true
+    }
+
+    private func reportProgress(of entry: Entry) {
+        entry.isChanged = false
+        guard self.entry(entry.id) != nil else { return }
+        let unsent: Int = entry.stream.unsentBytes
+        guard entry.stream.isOpen || unsent > 0 else {
+            // Only the memory of a large response is waited for.
+            if entry.acceptedBytes + entry.reportedUnsent > ResponseMemory.smallBytes { isUrgent = true }
+            return remove(entry.id)
+        }
+        if entry.acceptedBytes > 0 || unsent != entry.reportedUnsent {
+            reportNow(.progress(entry.id, accepted: entry.acceptedBytes, unsent: unsent))
+        }
+        entry.acceptedBytes = 0
+        entry.reportedUnsent = unsent
+        guard unsent > 0, !entry.isBlocked else { return }
+        entry.isBlocked = true
+        blocked[entry.connection, default: []].append(entry)
+    }
+}
+
+extension StreamWorker: TunnelHandler {
+    var deadline: Instant { changed.isEmpty ? sessions.deadline : .zero }
+    var wantsInput: Bool { sessions.wantsInput }
+    var isReportUrgent: Bool? { reports.isEmpty ? nil : isUrgent }
+
+    func perform(_ command: any Sendable, on server: inout HTTPServer, at now: Instant) {
+        for command in (command as? StreamBatch<StreamCommand>)?.messages ?? [] {
+            switch command {
+            case .sendHead(let id, let status, let fields):
+                entry(id)?.stream.sendHead(status: status, fields: fields)
+            case .send(let id, let message):
+                guard let entry = entry(id) else { continue }
+                entry.acceptedBytes += message.count
+                entry.stream.send(message)
+                markChanged(entry)
+            case .setReceiving(let id, let isReceiving): entry(id)?.stream.setReceiving(isReceiving)
+            case .finish(let id, let status):
+                // A stream that is not open was cancelled, and its event is on the way.
+                guard let entry = entry(id), entry.stream.isOpen else { continue }
+                entry.stream.finish(status)
+                markChanged(entry)
+            case .control(let control): sessions.perform(control, on: &server, at: now)
+            }
+        }
+    }
+
+    func receive(from server: inout HTTPServer, at now: Instant) {
+        sessions.receive(from: &server, at: now)
+        sessions.deliverEvents(to: self, at: now)
+    }
+
+    func flush(to server: inout HTTPServer, at now: Instant) {
+        sessions.flush(to: &server, at: now)
+        sessions.deliverEvents(to: self, at: now)
+        while let entry = changed.popLast() { reportProgress(of: entry) }
+    }
+
+    func connectionClosed(_ id: ConnectionID) { sessions.connectionClosed(id) }
+    func connectionDrained(_ id: ConnectionID) { sessions.connectionDrained(id) }
+
+    func takeReport() -> (value: any Sendable, requests: Int, bytes: Int) {
+        isUrgent = false
+        return (
+            StreamBatch(messages: reports.takeBatch()), exchange(&requestCount, with: 0),
+            exchange(&requestBytes, with: 0)
+        )
+    }
+}
+
+extension StreamWorker: HTTP2Consumer {
+    func open(_ stream: GRPCStream, _ head: CallHead, on session: HTTP2Sessions.Session) {
+        // A unary call is counted with its message.
+        if head.method.streamsRequests { requestCount += 1 }
+        reportNow(.opened(add(stream, on: session), head, session.origin))
+    }
+
+    func serve(_ request: Request?, _ stream: GRPCStream, on session: HTTP2Sessions.Session) {
+        requestCount += 1
+        requestBytes += request?.body.count ?? 0
+        reportNow(.request(add(stream, on: session), request, session.origin))
+    }
+
+    func receive(_ message: [UInt8], context: AnyObject) {
+        guard let entry = context as? Entry else { return }
+        requestCount += 1
+        requestBytes += message.count
+        reportNow(.message(entry.id, message))
+    }
+
+    func halfClose(context: AnyObject) {
+        if let entry = context as? Entry { reportNow(.halfClosed(entry.id)) }
+    }
+
+    func cancel(context: AnyObject) {
+        guard let id = (context as? Entry)?.id, entry(id) != nil else { return }
+        isUrgent = true
+        remove(id)
+    }
+}

@@ -1,0 +1,147 @@
+// Moves connections between two servers: the one that has accepted them, and that of a `ConnectionWorker`.
+
+import HTTP
+public import Platform
+import Primitives
+
+extension HTTPServer {
+    /// Moves each connection to a thread of the pool once its first request has arrived, unless that request
+    /// qualifies for the ``Reserve``. The connection keeps its ID, and all methods work on it as before.
+    ///
+    /// HTTP/2 connections move only with `makeTunnelHandler`, which is called once on each thread.
+    public mutating func distributeConnections(
+        over pool: IOThreadPool, on poller: borrowing Poller,
+        makeTunnelHandler: (@Sendable () -> any TunnelHandler)? = nil
+    ) throws(SystemError) {
+        guard !pool.threads.isEmpty else { return }
+        let remote: RemoteConnections = try RemoteConnections(threads: pool.threads, limits: limits)
+        try poller.add(remote.wakeup.event.descriptor, token: Self.token(tag, Self.reportSlot, 0), for: .read)
+        self.remote = remote
+        movesTunnels = makeTunnelHandler != nil
+        for (thread, channel) in zip(pool.threads, remote.channels) {
+            thread.add { [limits, reserve, name, tag, totalBodyBytes] in
+                ConnectionWorker(
+                    server: HTTPServer(
+                        limits: limits, reserve: reserve, name: name, tag: tag, bodyBytes: totalBodyBytes),
+                    channel: channel, tunnels: makeTunnelHandler?())
+            }
+        }
+    }
+
+    /// Queues a value for the ``TunnelHandler`` of a thread. It is sent with the next flush.
+    public func sendToTunnelHandler(_ value: any Sendable, on thread: Int) {
+        remote?.send(.tunnel(value), on: thread)
+    }
+
+    /// Removes and returns what the ``TunnelHandler``s have reported, in order.
+    public func takeTunnelReports() -> [(thread: Int, value: any Sendable)] {
+        guard let remote, !remote.tunnelReports.isEmpty else { return [] }
+        return exchange(&remote.tunnelReports, with: [])
+    }
+
+    /// Returns the ID that a ``TunnelHandler``'s connection has in the server that accepted it.
+    public func originalID(of id: ConnectionID) -> ConnectionID {
+        table.index(of: id).flatMap { table[$0].originalID } ?? id
+    }
+
+    // MARK: The server that accepts
+
+    /// A pseudo slot number, whose poller token signals reports from the workers.
+    static var reportSlot: UInt32 { .max - 2 }
+
+    /// Decides at a connection's first request, or first HTTP/2 input, where it is served.
+    mutating func place(_ index: Int, mayMove: Bool) {
+        table[index].placement = mayMove && remote != nil && table[index].reserved == nil ? .moves : .stays
+    }
+
+    mutating func move(_ index: Int, on poller: borrowing Poller) {
+        poller.remove(table[index].socket)
+        bodyBytes -= table[index].bodyBytes
+        localOutput -= table[index].countedOutput
+        table[index].placement = .stays
+        table[index].isBatched = false
+        let id: ConnectionID = table.id(at: index)
+        let slot: Slot = table.detach(index)
+        remote?.add(slot, as: id)
+    }
+
+    mutating func handleReports(into inbox: inout [Inbound]) {
+        guard let remote else { return }
+        remote.wakeup.reset()
+        for (thread, channel) in remote.channels.enumerated() {
+            channel.takeReports { handle($0, from: thread, of: remote, into: &inbox) }
+        }
+    }
+
+    private mutating func handle(
+        _ report: consuming WorkerReport, from thread: Int, of remote: RemoteConnections,
+        into inbox: inout [Inbound]
+    ) {
+        switch consume report {
+        case .request(let id, let request, let progress):
+            count(progress.transferredBytes, in: remote.record(progress, of: id))
+            guard remote.recordRequest(on: id) else { return }
+            counters.requests += 1
+            inbox.append(.request(id, request))
+        case .progress(let id, let progress):
+            count(progress.transferredBytes, in: remote.record(progress, of: id))
+        case .largeBody(let id, let head): if isOpen(id) { remote.recordLargeBody(head, on: id) }
+        case .drained(let id): if isOpen(id) { inbox.append(.drained(id)) }
+        case .closed(let id, let progress, _):
+            count(progress.transferredBytes, in: remote.record(progress, of: id))
+            assign(id, to: 0)
+            let state: RemoteConnections.State = remote.remove(id)
+            if state.isOpen, state.awaitsResponse || state.isWatched { inbox.append(.closed(id)) }
+            counters.closed += 1
+            table.release(Int(id.slot))
+        case .traffic(let received, let sent):
+            counters.bytesReceived += received
+            counters.bytesSent += sent
+        case .tunnel(let value): remote.tunnelReports.append((thread, value))
+        }
+    }
+
+    // MARK: A worker's server
+
+    mutating func adopt(_ slot: consuming Slot, originalID: ConnectionID, on poller: borrowing Poller)
+        -> ConnectionID
+    {
+        slot.originalID = originalID
+        slot.account = 0
+        bodyBytes += slot.bodyBytes
+        localOutput += slot.countedOutput
+        let id: ConnectionID = table.insert(slot)
+        let index: Int = Int(id.slot)
+        // Each slot has its own account, which counts the connection's bytes.
+        assign(id, to: index + 1)
+        do throws(SystemError) {
+            try poller.add(table[index].socket, token: token(at: index), for: table[index].interest)
+        } catch {
+            remove(index)
+            return id
+        }
+        if table[index].isTunnel { tunnelInput.append((id, table[index].http.takeTunnelInput())) }
+        if table[index].bodyBytes > Self.smallBody { largeBodies.insert(index) }
+        touch(index)
+        return id
+    }
+
+    /// The bytes of all connections that the slot has had.
+    func transferredBytes(inSlotOf id: ConnectionID) -> UInt64 { account(Int(id.slot) + 1).bytes }
+
+    func bufferedOutput(of id: ConnectionID) -> Int {
+        table.index(of: id).map { table[$0].countedOutput } ?? 0
+    }
+    func isTunnel(_ id: ConnectionID) -> Bool { table.index(of: id).map { table[$0].isTunnel } ?? false }
+
+    /// Writes once before closing, because the output may be from an earlier turn of the application.
+    mutating func closeAfterWriting(_ id: ConnectionID, at now: Instant) {
+        guard let index = table.index(of: id) else { return }
+        advance(to: now)
+        if table[index].wantsWrite, let bytes = table[index].write(at: tickContext) {
+            counters.bytesSent += UInt64(bytes)
+            count(bytes, for: index)
+        }
+        remove(index)
+    }
+}

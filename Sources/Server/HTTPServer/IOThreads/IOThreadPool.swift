@@ -1,0 +1,117 @@
+public import Platform
+import Primitives
+import Synchronization
+
+/// The threads that serve the client connections of any number of servers.
+public final class IOThreadPool: Sendable {
+    let threads: [IOThread]
+
+    /// Starts `count` threads. Without any, the servers keep their connections.
+    public init(count: Int) throws(SystemError) {
+        var started: [IOThread] = []
+        do throws(SystemError) {
+            for number in 0..<count { started.append(try IOThread(name: "io \(number + 1)")) }
+        } catch {
+            for thread in started { thread.stop() }
+            throw error
+        }
+        threads = started
+    }
+
+    deinit { stop() }
+
+    /// The number of threads.
+    public var count: Int { threads.count }
+
+    /// Returns the number of descriptors that a pool needs.
+    public static func descriptors(threads: Int, servers: Int) -> Int {
+        threads == 0 ? 0 : 2 * threads + servers
+    }
+
+    /// Writes the output that the servers have flushed, closes the connections, and waits for the threads.
+    public func stop() { for thread in threads { thread.stop() } }
+}
+
+/// The handle of one thread.
+final class IOThread: Sendable {
+    let wakeup: Wakeup
+    private let isStopping: Atomic<Bool> = Atomic(false)
+    private let newWorkers: Mutex<[@Sendable () -> ConnectionWorker]> = Mutex([])
+    private let thread: Mutex<OwnedThread?> = Mutex(nil)
+
+    init(name: String) throws(SystemError) {
+        wakeup = try Wakeup()
+        let poller: Poller = try Poller(batch: IOLoop.eventsPerTurn)
+        try poller.add(wakeup.event.descriptor, token: IOLoop.wakeupToken, for: .read)
+        var started: OwnedThread? = try startThread(named: name, owning: poller) { [self] in
+            var loop: IOLoop = IOLoop(thread: self, poller: $0)
+            loop.run()
+        }
+        thread.withLock { $0 = started.take() }
+    }
+
+    /// Creates a worker on the thread.
+    func add(_ makeWorker: @escaping @Sendable () -> ConnectionWorker) {
+        newWorkers.withLock { $0.append(makeWorker) }
+        wakeup.signal()
+    }
+
+    func stop() {
+        isStopping.store(true, ordering: .releasing)
+        wakeup.signal()
+        thread.withLock { $0.take() }?.join()
+    }
+
+    fileprivate var shouldStop: Bool { isStopping.load(ordering: .acquiring) }
+
+    fileprivate func takeWorkers() -> [ConnectionWorker] {
+        newWorkers.withLock { exchange(&$0, with: []) }.map { $0() }
+    }
+}
+
+/// The event loop of an I/O thread.
+private struct IOLoop: ~Copyable {
+    /// Few enough that the server's thread gets work early.
+    static let eventsPerTurn: Int = 64
+    /// No server has the tag 0.
+    static let wakeupToken: UInt64 = 0
+
+    private let thread: IOThread
+    private var poller: Poller
+    private var workers: [ConnectionWorker] = []
+    private var ready: [Poller.Ready] = []
+
+    init(thread: IOThread, poller: consuming Poller) {
+        self.thread = thread
+        self.poller = poller
+    }
+
+    mutating func run() {
+        while turn() {}
+        for worker in workers { worker.writeRemainingOutput(at: Clock.now(), on: poller) }
+    }
+
+    /// Returns false after the last turn.
+    private mutating func turn() -> Bool {
+        let isPaused: Bool = workers.contains { $0.isPaused }
+        if isPaused {
+            thread.wakeup.event.wait(until: .never)
+            ready = [Poller.Ready(token: Self.wakeupToken)]
+        } else {
+            poller.wait(until: workers.reduce(.never) { min($0, $1.deadline) }, into: &ready)
+        }
+        let now: Instant = Clock.now()
+        var shouldStop: Bool = false
+        if ready.contains(where: { $0.token == Self.wakeupToken }) {
+            thread.wakeup.reset()
+            shouldStop = thread.shouldStop
+            workers += thread.takeWorkers()
+            for worker in workers { worker.performCommands(at: now, on: poller) }
+        }
+        if !isPaused {
+            for worker in workers { worker.read(ready, at: now, on: poller) }
+        }
+        for worker in workers { worker.write(at: now, on: poller) }
+        return !shouldStop
+    }
+}

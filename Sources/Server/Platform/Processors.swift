@@ -1,0 +1,24 @@
+import CPlatform
+
+/// The CPUs of this process.
+public enum Processors {
+    /// Returns how many whole cores the process can keep busy, given its affinity and its cgroup's quota.
+    public static func available() -> Int {
+        let quota: Int? = quota(inGroups: ControlGroups.membership, read: ControlGroups.contents(of:))
+        return max(1, min(Int(parley_allowed_cpus()), quota ?? .max))
+    }
+
+    /// Returns the lowest CPU quota of the cgroups and their ancestors, in whole cores.
+    static func quota(inGroups groups: String, read: (String) -> String?) -> Int? {
+        ControlGroups.directories(of: "cpu", in: groups).compactMap { directory in
+            let files: [String] =
+                directory.isVersion2 ? ["cpu.max"] : ["cpu.cfs_quota_us", "cpu.cfs_period_us"]
+            // Without a limit, the quota is "max" or -1.
+            let numbers: [Int] = files.flatMap {
+                read("\(directory.path)/\($0)")?.split { $0.isWhitespace } ?? []
+            }
+            .compactMap { Int($0) }.filter { $0 > 0 }
+            return numbers.count == 2 ? numbers[0] / numbers[1] : nil
+        }.min()
+    }
+}

@@ -1,0 +1,33 @@
+#!/usr/bin/env bash
+# `--threads`: its default follows the CPUs, clients are spread over the I/O threads, and each API behaves as with one thread.
+# `PARLEY_THREADS=4 bash .ci/integration` runs all scripts that way.
+# shellcheck source=lib.sh
+source "$(dirname "$0")/lib.sh"
+unset PARLEY_THREADS
+NODES=1
+io_tasks() { grep -ls '^io ' "/proc/${PID[1]}"/task/*/comm | xargs -r dirname || true; }
+serve() { "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1" "$@"; }
+
+check "no threads are rejected" fails_with 'it must be from 1 to 64' serve --threads 0
+PARLEY_THREADS=many check "so is a word" fails_with PARLEY_THREADS serve
+
+first_cpu=$(awk -F'[\t,-]' '/^Cpus_allowed_list/ { print $2 }' /proc/self/status)
+taskset -c "$first_cpu" "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1" --cluster "$(cluster)" \
+    2>"$WORK/n1.log" &
+PID[1]=$!
+wait_ready
+same "a node on one core has no I/O thread" "" "$(io_tasks)"
+end TERM 1
+
+start 1 --threads 4
+wait_ready
+"$PARLEY_BIN" bench get --endpoints "$(url 1)" --connections 30 --keys 100 --duration 1s >/dev/null
+busy_io_threads() { io_tasks | while read -r task; do awk '$1 > 10e6' "$task/schedstat"; done | wc -l; }
+same "each of three I/O threads has served clients" 3 "$(busy_io_threads)"
+end TERM 1
+same "the node stops cleanly" 0 "$STATUS"
+
+export PARLEY_BIN PORT PARLEY_THREADS=4
+for script in etcd consul slow-clients limits; do
+    check "$script passes with 4 threads" bash "$(dirname "$0")/$script.sh"
+done

@@ -1,0 +1,69 @@
+import Glibc
+import HTTP
+import HTTPServer
+import Testing
+
+@Suite(.serialized, .timeLimit(.minutes(1))) struct IOThreadTests {
+    /// Returns a client whose connection has moved to an I/O thread.
+    private func movedClient(of server: TestServer) throws -> Client {
+        let client = try Client(server)
+        client.send("GET /first HTTP/1.1\r\nHost: x\r\n\r\n")
+        #expect(client.expects("/first?"))
+        return client
+    }
+
+    @Test func `an I/O thread parses requests while the event loop is stalled, but not those of peers`()
+        throws
+    {
+        let server = try TestServer(reserve: .init { $0.hasPathPrefix("/peer") }, ioThreads: 1)
+        let client = try movedClient(of: server)
+        let peer = try Client(server)
+        peer.send("GET /peer HTTP/1.1\r\nHost: x\r\n\r\n")
+        #expect(peer.expects("/peer?"))
+        let staller = try movedClient(of: server)
+        staller.send("GET /stall HTTP/1.1\r\nHost: x\r\n\r\n")
+        #expect(staller.expects("stalling"))
+        for sender in [peer, client] { sender.send("no request\r\n\r\n") }
+        #expect(client.read { $0.contains("\r\n") }.hasPrefix("HTTP/1.1 400"))
+        var input = pollfd(fd: peer.number, events: Int16(POLLIN), revents: 0)
+        #expect(poll(&input, 1, 100) == 0)
+        server.order(.release)
+        #expect(peer.read { $0.contains("\r\n") }.hasPrefix("HTTP/1.1 400"))
+    }
+
+    @Test func `an I/O thread stops reading while the event loop takes no requests`() throws {
+        let server = try TestServer(ioThreads: 1)
+        let uploader = try movedClient(of: server)
+        let client = try movedClient(of: server)
+        let staller = try movedClient(of: server)
+        staller.send("GET /stall HTTP/1.1\r\nHost: x\r\n\r\n")
+        #expect(staller.expects("stalling"))
+        let size = 3 << 19
+        uploader.send("PUT /big?1 HTTP/1.1\r\nHost: x\r\nContent-Length: \(size)\r\n\r\n")
+        #expect(uploader.send([UInt8](repeating: 0, count: size)))
+        // A thread that still reads rejects this at once. The upload may take a moment to be parsed.
+        usleep(1_000_000)
+        client.send("no request\r\n\r\n")
+        var input = pollfd(fd: client.number, events: Int16(POLLIN), revents: 0)
+        #expect(poll(&input, 1, 200) == 0)
+        server.order(.release)
+        #expect(uploader.expects("x"))
+        #expect(client.read { $0.contains("\r\n") }.hasPrefix("HTTP/1.1 400"))
+    }
+
+    @Test func `the totals are exact after connections have come and gone`() throws {
+        let server = try TestServer(ioThreads: 3)
+        let request = "GET /big?100000 HTTP/1.1\r\nHost: x\r\n\r\n"
+        for _ in 0..<10 {
+            let clients = try (0..<20).map { _ in try Client(server) }
+            for client in clients { client.send(request + request) }
+            for (number, client) in clients.enumerated() {
+                client.finishSending()
+                #expect(number.isMultiple(of: 2) || client.countToEnd() > 200_000)
+            }
+            for client in clients { client.reset() }
+        }
+        #expect(server.reaches { $0.counters.closed == 200 && $0.openConnections == 0 })
+        #expect(server.now.bufferedOutput == 0)
+    }
+}
