@@ -34,7 +34,12 @@ package struct SeedLoader: Sendable {
     package func plan(restoring target: String, from source: RecentBackups, rootBytes: Int) throws(Failure)
         -> RestoreJob?
     {
-        try checkMemory(adding: rootBytes)
+        guard Memory.used() + rootBytes < maxMemory else {
+            throw Failure(
+                .memoryFull,
+                "\(node.name) has too little memory to search its backups, which loads a second copy of "
+                    + "'default': add --from with the backups' location, so that the command searches them")
+        }
         let repository: BackupRepository = try repository()
         let found: NamespacePlan?
         do throws(BackupReadError) { found = try source.tryPlan(in: repository) } catch {
@@ -103,8 +108,7 @@ package struct SeedLoader: Sendable {
         Failure(
             .memoryFull,
             "\(node.name) has too little memory to load the backup beside its other data: raise its "
-                + "--memory-limit, discard history with parley compact, or first delete the namespace that "
-                + "is to be replaced")
+                + "--memory-limit, or free memory by deleting data or with parley compact --keep 1000")
     }
 
     /// The replica was in memory a moment ago, so no check of the memory is needed.
