@@ -74,7 +74,10 @@ same "none of that has changed the namespace" "$group after" "$(api /ns/orders |
 
 api "/ns/orders/watch?key=a&from=$revision&wait=30s" -N >"$WORK/watch" &
 watch=$!
+api '/ns/orders/locks/held/acquire?hold&ttl=5m' -N -X POST >"$WORK/hold" &
+within 10 grep -q token "$WORK/hold"
 check "a file replaces a live namespace" parley ns restore orders --from "$WORK/orders" --confirm orders
+check "which ends its holds at once" within 5 grep -q 'lease_not_found.*was restored' "$WORK/hold"
 wait $watch || true
 same "it has the old value" before "$(api /ns/orders/kv/a)"
 check "and the large ones" cmp "$WORK/large" <(api /ns/orders/kv/l2)
