@@ -18,6 +18,16 @@ PARLEY_NS=k "$PARLEY_BIN" bench report stale --output "$WORK/own" --duration 100
     --etcd "$(etcd_url 1)" --etcd-ca "$PARLEY_CA" >/dev/null
 check "the report names the namespace" grep -q '^- Parley .*/ns/k' "$WORK/own/report.md"
 check "Parley's etcd port is not called etcd" grep -q '^- etcd API of Parley ' "$WORK/own/report.md"
+kubernetes() {
+    "$PARLEY_BIN" bench report kubernetes --output "$WORK/own" --duration 500ms --rounds 1 --min-nodes 1000 --max-nodes 1250 "$@"
+}
+check "the Kubernetes workload runs on both systems" \
+    kubernetes --endpoints "$(etcd_url 1)" --etcd "$AT" --etcd-ca "$PARLEY_CA" --etcd-user root <<<secret
+check "each has the scheduled write rate, and latencies of writes and events" json_holds \
+    '.results[:2] | length == 2 and all((.per_second.median - 120 | fabs) < 10 and .p99_ms.median > 0 and .watch_p99_ms.median > 0)' \
+    "$WORK/own/report.json"
+check "a native port is named as the cause" fails_with 'is a native port' kubernetes
+check "so is a real etcd" fails_with 'not a Parley node' kubernetes --endpoints "$AT"
 enable_authentication
 admin put bench/other 1 >/dev/null
 grant bench 'read,write,watch=kv:bench/*' 'write,acquire=tasks:bench-*'

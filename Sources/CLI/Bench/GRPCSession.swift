@@ -4,8 +4,12 @@ import CNghttp2
 ///
 /// It has one current call, like an HTTP/1.1 connection, and any number of calls with a completion handler.
 final class GRPCSession {
-    /// Receives the response message; nil if the call has failed.
-    typealias Completion = (ArraySlice<UInt8>?) -> Void
+    /// Receives the response message.
+    typealias Completion = (Result<ArraySlice<UInt8>, Failure>) -> Void
+
+    struct Failure: Error {
+        let message: String
+    }
 
     private final class Call {
         var unsent: ArraySlice<UInt8> = []
@@ -15,6 +19,8 @@ final class GRPCSession {
         var isOK: Bool = false
         var message: String?
         var hasEnded: Bool = false
+
+        var failure: Failure? { isOK ? nil : Failure(message: message ?? "the gRPC call failed") }
     }
 
     struct Settings {
@@ -99,15 +105,16 @@ final class GRPCSession {
             nghttp2_session_mem_recv(session, $0.baseAddress, $0.count)
         }
         for call in exchange(&completed, with: []) {
-            call.completion?(call.isOK ? Protobuf.firstMessage(in: call.body[...]) : nil)
+            call.completion?(
+                call.failure.map { .failure($0) } ?? .success(Protobuf.firstMessage(in: call.body[...]) ?? [])
+            )
         }
         guard body.count <= Self.bodyLimit else { return .malformed("the response is too large") }
         guard exchange(&current.hasEnded, with: false) else {
             let isOpen = count >= 0 && nghttp2_session_want_read(session) != 0
             return isOpen ? .incomplete : .malformed("not a gRPC server, or it has closed the connection")
         }
-        return current.isOK
-            ? .complete(status: 200, closes: false) : .malformed(current.message ?? "the gRPC call failed")
+        return current.failure.map { .malformed($0.message) } ?? .complete(status: 200, closes: false)
     }
 
     private func readRequest(

@@ -43,6 +43,19 @@ final class MeasuredCluster {
             usesTLS: targets.contains { $0.tls != nil })
     }
 
+    /// Fails if an endpoint is known to be a native port, or a real etcd. Other errors show later.
+    func requireEtcdPortsOfParley() throws(CommandFailure) {
+        for (target, node) in zip(targets, metrics()) where node.version != nil {
+            guard node.isParley else {
+                throw .usage("\(target.address) is not a Parley node; name an etcd cluster with --etcd")
+            }
+            guard node.isEtcdPort else {
+                throw .usage(
+                    "\(target.address) is a native port; --endpoints must name the ports of --listen-etcd")
+            }
+        }
+    }
+
     func unusedKey() -> String {
         extraKeys += 1
         return "\(data.prefix)x\(extraKeys)"

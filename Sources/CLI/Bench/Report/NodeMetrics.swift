@@ -6,6 +6,7 @@ struct NodeMetrics {
     var residentBytes: Double?
     var isLeader = false
     var isParley: Bool = false
+    var isEtcdPort: Bool = false
     var version: String?
 
     /// Has no values if the node does not serve metrics at its client URL.
@@ -20,6 +21,7 @@ struct NodeMetrics {
         for line in connection.body.split(separator: 10) {
             let words = line.split(separator: 32).map { String(decoding: $0, as: UTF8.self) }
             guard words.count == 2, let value = Double(words[1]), (0..<1e15).contains(value) else { continue }
+            if words[0] == "etcd_server_is_leader" { isEtcdPort = true }
             switch words[0] {
             case "process_cpu_seconds_total": cpuSeconds = value
             case "process_resident_memory_bytes": residentBytes = value

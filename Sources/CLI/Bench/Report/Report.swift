@@ -127,10 +127,11 @@ struct Report {
         }
     }
 
-    /// Returns the largest Kubernetes cluster that a system has sustained, or 0; nil without that workload.
+    /// Returns the largest Kubernetes cluster that a system has sustained, or 0. It is nil without that
+    /// workload, and if an error has ended the series.
     func maxKubernetesNodes(of system: Int) -> Int? {
         let steps: [Row] = rows.filter { $0.scenario.workload == .kubernetes }
-        guard !steps.isEmpty else { return nil }
+        guard !steps.isEmpty, steps.allSatisfy({ $0.cells[system].failure == nil }) else { return nil }
         return steps.last { $0.cells[system].meetsLatencyLimit }?.scenario.kubernetesNodes ?? 0
     }
 

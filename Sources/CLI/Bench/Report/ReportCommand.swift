@@ -162,6 +162,7 @@ struct ReportCommand: ParsableCommand {
         var clusters = [
             MeasuredCluster("Parley", api: api, targets: targets, data: data, timeout: load.timeout.span)
         ]
+        if workloads.contains(.kubernetes) { try clusters[0].requireEtcdPortsOfParley() }
         if let etcd = try peer.cluster(data: data, timeout: load.timeout.span) { clusters.append(etcd) }
         try ReportRunner(clusters: clusters, load: load, directory: output, interruption: Interruption()).run(
             scenarios)

@@ -125,7 +125,7 @@ struct ReportDocument {
         }
         let lists: [(String, [String])] = [
             ("Largest cluster", limits), ("Failures", report.failures), ("Caveats", caveats),
-            ("Method", limits.isEmpty ? method : KubernetesLoad.method(report.load)),
+            ("Method", kubernetesSection.rows.isEmpty ? method : KubernetesLoad.method(report.load)),
         ]
         for (title, items) in lists {
             if !items.isEmpty { blocks += ["## \(title)", list(items)] }

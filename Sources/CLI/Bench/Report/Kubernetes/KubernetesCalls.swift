@@ -57,3 +57,8 @@ enum KubernetesCalls {
         return (Protobuf.field(5, in: pair)?.bytes ?? [], Protobuf.field(3, in: pair)?.value ?? 0)
     }
 }
+
+extension GRPCSession.Failure {
+    /// Whether another client has compacted the revision that the call names.
+    var isCompacted: Bool { message.hasSuffix("required revision has been compacted") }
+}

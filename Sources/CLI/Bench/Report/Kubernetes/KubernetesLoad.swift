@@ -146,7 +146,7 @@ final class KubernetesLoad {
             objects.key(kind, node), to: isDeletion ? nil : objects.value(kind, scheduledAt: time),
             ifAt: objects[revisionOf: kind, node])
         call(request, on: node) { [unowned self] response in
-            guard let response else { return writes.record(timeout) }
+            guard case .success(let response) = response else { return writes.record(timeout) }
             writes.record(UInt64((Clock.now() - time).nanoseconds))
             let outcome: KubernetesCalls.Outcome = KubernetesCalls.outcome(
                 ofUpdate: response, isDeletion: isDeletion)
@@ -169,8 +169,12 @@ final class KubernetesLoad {
             from: objects.key(.pod, listedPods), to: cluster.data.end, limit: Self.pageSize, at: listRevision)
         listedPods += Self.pageSize
         call(request, on: 0) { [unowned self] response in
-            guard let response else { return failure = "a page of a list has failed" }
-            if listRevision == 0 { listRevision = KubernetesCalls.revision(of: response) }
+            switch response {
+            case .success(let page):
+                if listRevision == 0 { listRevision = KubernetesCalls.revision(of: page) }
+            case .failure(let error) where error.isCompacted: listRevision = 0
+            case .failure(let error): failure = "a list has failed: \(error.message)"
+            }
         }
     }
 
@@ -178,7 +182,8 @@ final class KubernetesLoad {
     private func compact() {
         let revision: UInt64 = exchange(&objects.compactionRevision, with: lastWriteRevision)
         call(KubernetesCalls.compact(to: revision), on: 0) { [unowned self] response in
-            if response == nil { failure = "the compaction has failed; it needs an administrator" }
+            guard case .failure(let error) = response, !error.isCompacted else { return }
+            failure = "the compaction has failed: \(error.message)"
         }
     }
 
@@ -200,15 +205,16 @@ final class KubernetesLoad {
     static func method(_ load: ReportCommand.Load) -> [String] {
         [
             """
-            \(apiServers) API servers have one multiplexed gRPC connection each, and watch all keys with their \
-            previous values.
+            \(apiServers) API servers have one multiplexed gRPC connection each, and watch all keys with \
+            their previous values.
             """,
             """
             Each node has a lease of \(KubernetesObjects.leaseBytes) bytes, which is updated every \
-            \(leaseSeconds) s, and a pod of \(KubernetesObjects.podBytes) bytes, which is deleted and created \
-            every \(podSeconds) s. All writes are compare-and-swap transactions.
+            \(leaseSeconds) s, and a pod of \(KubernetesObjects.podBytes) bytes, which is deleted and \
+            created every \(podSeconds) s. All writes are compare-and-swap transactions.
             """,
-            "The pods are listed every \(listSeconds) s, in pages of \(pageSize). Each round compacts the history.",
+            "The pods are listed every \(listSeconds) s, in pages of \(pageSize).",
+            "Each round compacts the history.",
             """
             A step is passed if the p99 of writes and of watch events are both under \
             \(Int(maxLatencyMilliseconds)) ms, as the median of \(formatCount(load.rounds, "round")) of \
