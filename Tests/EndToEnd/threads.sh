@@ -24,6 +24,25 @@ wait_ready
 "$PARLEY_BIN" bench get --endpoints "$(url 1)" --connections 30 --keys 100 --duration 1s >/dev/null
 busy_io_threads() { io_tasks | while read -r task; do awk '$1 > 10e6' "$task/schedstat"; done | wc -l; }
 same "each of three I/O threads has served clients" 3 "$(busy_io_threads)"
+"$PARLEY_BIN" limit set '*' --connections 1 --endpoints "$(url 1)" >/dev/null
+reconnect() {
+    python3 - "$PORT" <<'PYTHON'
+import collections, http.client, sys
+statuses = collections.Counter()
+def request():
+    connection = http.client.HTTPConnection("127.0.0.1", int(sys.argv[1]), timeout=10)
+    connection.request("GET", "/kv/absent?consistency=stale")
+    response = connection.getresponse()
+    response.read()
+    statuses[response.status] += 1
+    return connection
+for _ in range(300):
+    request().close()
+both = [request(), request()]
+print(dict(statuses))
+PYTHON
+}
+same "an open connection counts against the next, and a closed one does not" '{404: 301, 429: 1}' "$(reconnect)"
 end TERM 1
 same "the node stops cleanly" 0 "$STATUS"
 

@@ -230,6 +230,18 @@ import Testing
         #expect(server.reaches { $0.closed == 1 && $0.openConnections == 0 })
     }
 
+    @Test(arguments: ioThreadCounts)
+    func `a stream ends if the half-close has arrived before it began`(ioThreads: Int) throws {
+        let server = try TestServer(ioThreads: ioThreads)
+        let client = try Client(server)
+        client.send("GET /wait HTTP/1.1\r\nHost: x\r\n\r\nGET /listen HTTP/1.1\r\nHost: x\r\n\r\n")
+        client.finishSending()
+        #expect(server.reaches { $0.waiting == 1 })
+        usleep(50_000)
+        server.order(.release)
+        #expect(server.reaches { $0.closed == 1 && $0.openConnections == 0 })
+    }
+
     @Test(arguments: [true, false])
     func `a client that disappears without closing its connection is detected`(whileTold: Bool) throws {
         let server = try TestServer()

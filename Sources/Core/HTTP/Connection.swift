@@ -273,6 +273,9 @@ extension Connection {
     /// Whether the current response is a stream.
     public var isStreaming: Bool { phase == .streaming }
 
+    /// Whether the current response is a stream that a half-close by the client ends.
+    public var isStreamingEndlessly: Bool { phase == .streaming && !isFinite }
+
     /// Starts a graceful shutdown: at most one more response is sent, with `Connection: close`, for the
     /// current request or one in transit. An idle connection ends after ``Limits/drainIdle`` of inactivity.
     public mutating func drain(at context: TickContext) {
@@ -419,6 +422,8 @@ extension Connection {
     /// Whether the driver should close the socket now.
     public var shouldClose: Bool {
         if isAbandoned { return true }
+        // The half-close has arrived before the stream began.
+        if peerHasEnded, isStreamingEndlessly { return true }
         guard phase == .ended, outputCount == 0 else { return false }
         return peerHasEnded || hasShutDown && lingered >= limits.lingerBytes
     }

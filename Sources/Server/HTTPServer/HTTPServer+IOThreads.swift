@@ -55,7 +55,9 @@ extension HTTPServer {
     }
 
     mutating func move(_ index: Int, on poller: borrowing Poller) {
-        poller.remove(table[index].socket)
+        // A client that closes a connection and opens another must not be seen to have both, so this thread
+        // can't wait for the worker's report.
+        try? poller.change(table[index].socket, token: token(at: index), to: .peerClosed)
         bodyBytes -= table[index].bodyBytes
         localOutput -= table[index].countedOutput
         table[index].placement = .stays
@@ -63,6 +65,21 @@ extension HTTPServer {
         let id: ConnectionID = table.id(at: index)
         let slot: Slot = table.detach(index)
         remote?.add(slot, as: id)
+    }
+
+    /// Handles the end of a client's input on a connection that has moved.
+    mutating func handleRemoteClose(
+        of id: ConnectionID, on poller: borrowing Poller, into inbox: inout [Inbound]
+    ) {
+        guard let state = remote?.lastState(of: id) else { return }
+        poller.remove(number: state.socket)
+        guard state.isOpen else { return }
+        if state.endsAtHalfClose {
+            close(id)
+            inbox.append(.closed(id))
+        } else if !state.awaitsResponse {
+            assign(id, to: 0)
+        }
     }
 
     mutating func handleReports(into inbox: inout [Inbound]) {

@@ -216,7 +216,10 @@ public struct HTTPServer: ~Copyable {
         guard slot != Self.reportSlot else { return handleReports(into: &inbox) }
         let index = Int(slot)
         // Ignore a stale event for an earlier connection that used the same slot.
-        guard table.isOpen(index), token(at: index) == ready.token else { return }
+        guard token(at: index) == ready.token else { return }
+        guard table.isOpen(index) else {
+            return handleRemoteClose(of: table.id(at: index), on: poller, into: &inbox)
+        }
         if ready.isWritable && table[index].isBlocked {
             table[index].isBlocked = false
             touch(index)

@@ -193,6 +193,7 @@ extension Slot {
 
     var isStreaming: Bool { http.isStreaming }
     var isTunnel: Bool { http.isTunnel }
+    var isOpenEnded: Bool { isLongPoll || http.isStreamingEndlessly }
 
     /// Returns true if the application has asked for a drain notification and the output buffer is now empty.
     /// Returns true only once per requested notification.

@@ -21,8 +21,12 @@ public struct Poller: ~Copyable, Sendable {
         /// The descriptor is writable.
         public static let write = Interest(rawValue: 2)
 
+        /// The peer has closed its sending side, even if data is still unread.
+        public static let peerClosed: Interest = Interest(rawValue: 4)
+
         fileprivate var events: UInt32 {
             (contains(.read) ? EPOLLIN.rawValue : 0) | (contains(.write) ? EPOLLOUT.rawValue : 0)
+                | (contains(.peerClosed) ? EPOLLRDHUP.rawValue : 0)
         }
     }
 
@@ -120,7 +124,7 @@ public struct Poller: ~Copyable, Sendable {
     /// Waits until a descriptor is ready or the deadline passes, and replaces the contents of `ready`.
     ///
     /// A past deadline polls without blocking, and ``Instant/never`` waits indefinitely. A signal ends the
-    /// wait early with no events.
+    /// wait early.
     public mutating func wait(until deadline: Instant, into ready: inout [Ready]) {
         ready.removeAll(keepingCapacity: true)
         let epoll = epoll.number
@@ -131,11 +135,13 @@ public struct Poller: ~Copyable, Sendable {
                 parley_epoll_wait(epoll, events.baseAddress, Int32(events.count), timeout)
             }
         } while count == 0 && Clock.now() < deadline
+        // After SIGCONT, the input that has arrived meanwhile must be read before any timeout is handled.
+        if count < 0, errno == EINTR { return wait(until: .zero, into: &ready) }
         let code = count < 0 ? errno : 0
         precondition(
-            count >= 0 || code == EINTR,
+            count >= 0,
             "epoll_wait failed with errno \(code), which indicates a bug in this program")
-        for index in 0..<max(0, Int(count)) { ready.append(Ready(events[index])) }
+        for index in 0..<Int(count) { ready.append(Ready(events[index])) }
     }
 
     private func control(

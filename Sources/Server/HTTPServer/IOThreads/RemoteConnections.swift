@@ -13,17 +13,22 @@ final class RemoteConnections {
         var worker: Int = 0
         var socket: Int32 = -1
         var account: Int = 0
+        /// The last account other than 0, which gets the bytes that are reported late.
+        var chargedAccount: Int = 0
         /// False in an unused slot, and once the application has closed the connection.
         var isOpen: Bool = false
         var awaitsResponse: Bool = false
         var isStreaming: Bool = false
         var isWatched: Bool = false
+        /// Whether the request in flight is a long poll or an endless stream.
+        var isOpenEnded: Bool = false
         /// The output that the worker has not confirmed yet.
         var queuedBytes: Int = 0
         var unsentBytes: Int = 0
         var bufferedBytes: Int = 0
 
         var outputCount: Int { queuedBytes + unsentBytes }
+        var endsAtHalfClose: Bool { awaitsResponse && (isOpenEnded || isWatched) }
     }
 
     let wakeup: Wakeup
@@ -61,6 +66,11 @@ final class RemoteConnections {
         return state.isOpen && state.generation == id.generation ? state : nil
     }
 
+    /// The state of a connection until its worker has closed it.
+    func lastState(of id: ConnectionID) -> State? {
+        id.slot < states.count && states[Int(id.slot)].socket >= 0 ? states[Int(id.slot)] : nil
+    }
+
     func info(of id: ConnectionID) -> ConnectionInfo? { self[id] == nil ? nil : infos[Int(id.slot)] }
 
     func silence(of id: ConnectionID) -> Instant.TimeAmount {
@@ -87,8 +97,10 @@ final class RemoteConnections {
         infos[Int(id.slot)] = slot.connectionInfo
         states[Int(id.slot)] = State(
             generation: id.generation, worker: worker, socket: slot.socket.number, account: slot.account,
+            chargedAccount: slot.account,
             isOpen: true, awaitsResponse: slot.awaitsResponse, isStreaming: slot.isStreaming,
-            isWatched: slot.isWatched, unsentBytes: slot.outputCount, bufferedBytes: slot.countedOutput)
+            isWatched: slot.isWatched, isOpenEnded: slot.isOpenEnded, unsentBytes: slot.outputCount,
+            bufferedBytes: slot.countedOutput)
         bufferedOutput += slot.countedOutput
         commands[worker].append(.adopt(id, MovedConnection(slot)))
     }
@@ -103,9 +115,11 @@ final class RemoteConnections {
             guard state.awaitsResponse else { return false }
             state.awaitsResponse = false
             state.isStreaming = false
-        case .beginStream:
+            state.isOpenEnded = false
+        case .beginStream(_, let length, let isFinite):
             guard state.awaitsResponse else { return false }
             state.isStreaming = true
+            if length == nil, !isFinite { state.isOpenEnded = true }
         case .write:
             guard state.isStreaming, limits.allowsOutput(bytes, after: state.outputCount) else {
                 return false
@@ -113,7 +127,8 @@ final class RemoteConnections {
         case .watch(let isWatched): state.isWatched = isWatched
         case .rejectArriving: arriving[id] = nil
         case .close: state.isOpen = false
-        case .reportDrain, .limitUnsent, .beginLongPoll, .enableKeepalive: break
+        case .beginLongPoll: state.isOpenEnded = state.awaitsResponse
+        case .reportDrain, .limitUnsent, .enableKeepalive: break
         }
         state.queuedBytes += bytes
         states[Int(id.slot)] = state
@@ -129,7 +144,9 @@ final class RemoteConnections {
     }
 
     func setAccount(_ account: Int, of id: ConnectionID) {
-        if self[id] != nil { states[Int(id.slot)].account = account }
+        guard self[id] != nil else { return }
+        states[Int(id.slot)].account = account
+        if account > 0 { states[Int(id.slot)].chargedAccount = account }
     }
 
     var hasCommands: Bool { commands.contains { !$0.isEmpty } }
@@ -143,7 +160,7 @@ final class RemoteConnections {
 
     // MARK: Reports
 
-    /// Returns the connection's account.
+    /// Returns the account for the connection's bytes.
     func record(_ progress: ConnectionProgress, of id: ConnectionID) -> Int {
         let index: Int = Int(id.slot)
         let before: Int = states[index].bufferedBytes
@@ -151,7 +168,7 @@ final class RemoteConnections {
         states[index].queuedBytes -= progress.acceptedBytes
         states[index].unsentBytes = progress.unsentBytes
         states[index].bufferedBytes = progress.bufferedBytes
-        return states[index].account
+        return states[index].chargedAccount
     }
 
     /// Returns false if the application has closed the connection.

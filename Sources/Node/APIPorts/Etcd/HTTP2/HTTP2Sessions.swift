@@ -100,7 +100,7 @@ final class HTTP2Sessions {
             for session in sessions.values {
                 session.grpc.resetReaders(stalledFor: ResponseMemory.stallTimeout, at: now)
             }
-        case .closeAll: for id in Array(sessions.keys) { close(id, on: &server) }
+        case .closeAll: for session in Array(sessions.values) { finish(session, on: &server, at: now) }
         }
     }
 
@@ -148,6 +148,16 @@ final class HTTP2Sessions {
     private func close(_ id: ConnectionID, on server: inout HTTPServer) {
         server.close(id)
         connectionClosed(id)
+    }
+
+    /// Closes a connection after the responses and statuses that are ready.
+    private func finish(_ session: Session, on server: inout HTTPServer, at now: Instant) {
+        guard !session.isUndecided else { return close(session.id, on: &server) }
+        session.grpc.beginShutdown()
+        _ = session.grpc.takeOutput(into: &frames, limit: Self.maxBufferedFrames)
+        server.writeTunnel(session.id, frames, isLast: true, at: now)
+        frames.removeAll(keepingCapacity: true)
+        connectionClosed(session.id)
     }
 
     private func openSession(_ id: ConnectionID, on server: inout HTTPServer, at now: Instant) -> Session {
