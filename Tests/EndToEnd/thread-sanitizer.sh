@@ -11,4 +11,4 @@ fi
 mkdir "$WORK/reports"
 export PARLEY_BIN=$SANITIZED_BIN PORT PARLEY_THREADS=4 TSAN_OPTIONS="log_path=$WORK/reports/race exitcode=0"
 for script in smoke etcd consul slow-clients; do check "$script passes" bash "$scripts/$script.sh"; done
-same "ThreadSanitizer reports nothing" "" "$(find "$WORK/reports" -type f -exec head -n 80 {} +)"
+no_output "ThreadSanitizer reports nothing" find "$WORK/reports" -type f -exec head -n 80 {} +

@@ -6,17 +6,17 @@ source "$(dirname "$0")/lib.sh"
 unset PARLEY_THREADS
 NODES=1
 io_tasks() { grep -ls '^io ' "/proc/${PID[1]}"/task/*/comm | xargs -r dirname || true; }
-serve() { "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1" "$@"; }
+start_error() { timeout 10 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1" "$@" 2>&1 || true; }
 
-check "no threads are rejected" fails_with 'it must be from 1 to 64' serve --threads 0
-PARLEY_THREADS=many check "so is a word" fails_with PARLEY_THREADS serve
+check "a count of 0 is rejected" grep -q 'it must be from 1 to 64' <<<"$(start_error --threads 0)"
+check "so is a word" grep -q PARLEY_THREADS <<<"$(PARLEY_THREADS=many start_error)"
 
 first_cpu=$(awk -F'[\t,-]' '/^Cpus_allowed_list/ { print $2 }' /proc/self/status)
 taskset -c "$first_cpu" "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1" --cluster "$(cluster)" \
     2>"$WORK/n1.log" &
 PID[1]=$!
 wait_ready
-same "a node on one core has no I/O thread" "" "$(io_tasks)"
+same "a node on one core has no I/O thread" "0 threads" "$(io_tasks | wc -l) threads"
 end TERM 1
 
 start 1 --threads 4
@@ -24,7 +24,8 @@ wait_ready
 "$PARLEY_BIN" bench get --endpoints "$(url 1)" --connections 30 --keys 100 --duration 1s >/dev/null
 busy_io_threads() { io_tasks | while read -r task; do awk '$1 > 10e6' "$task/schedstat"; done | wc -l; }
 same "each of three I/O threads has served clients" 3 "$(busy_io_threads)"
-"$PARLEY_BIN" limit set '*' --connections 1 --endpoints "$(url 1)" >/dev/null
+PARLEY_AUTH_TOKEN=$(get -X POST "$(url 1)/auth/bootstrap" | jq -r .token) \
+    "$PARLEY_BIN" limit set '*' --connections 1 --endpoints "$(url 1)" >/dev/null
 reconnect() {
     python3 - "$PORT" <<'PYTHON'
 import collections, http.client, sys
