@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs scripts for all APIs on nodes with 4 threads under ThreadSanitizer. SANITIZED_BIN saves the build.
+# Three nodes with 4 threads and TLS serve all APIs under ThreadSanitizer. SANITIZED_BIN saves the build.
 # shellcheck source=lib.sh
 source "$(dirname "$0")/lib.sh"
 scripts=$(cd "$(dirname "$0")" && pwd)
@@ -8,7 +8,27 @@ if [ -z "${SANITIZED_BIN:-}" ]; then
         --product parley
     SANITIZED_BIN=$scripts/../../.build-sanitized/debug/parley
 fi
+clang -shared -fPIC -o "$WORK/mutex.so" "$scripts/sanitized-mutex.c"
 mkdir "$WORK/reports"
-export PARLEY_BIN=$SANITIZED_BIN PORT PARLEY_THREADS=4 TSAN_OPTIONS="log_path=$WORK/reports/race exitcode=0"
-for script in smoke etcd consul slow-clients; do check "$script passes" bash "$scripts/$script.sh"; done
+
+url() { echo "https://127.0.0.1:$((PORT + $1 - 1))"; }
+export PARLEY_CA=$WORK/ca.crt CURL_CA_BUNDLE=$WORK/ca.crt
+for i in $NODES; do
+    "$PARLEY_BIN" certs "$WORK" --node "n$i=127.0.0.1" >/dev/null
+    PARLEY_BIN=$SANITIZED_BIN LD_PRELOAD=$WORK/mutex.so TSAN_OPTIONS="log_path=$WORK/reports/race" \
+        start "$i" --threads 4 --election-timeout 3s --tls-cert "$WORK/n$i.crt" --tls-key "$WORK/n$i.key" --tls-ca "$PARLEY_CA" \
+        --listen-etcd "127.0.0.1:$((PORT + 9 + i))" --listen-consul "127.0.0.1:$((PORT + 19 + i))"
+done
+wait_ready
+report() { "$PARLEY_BIN" bench report --duration 300ms --rounds 1 --keys 100 --timeout 60s --output "$WORK/report" "$@"; }
+check "the native and etcd APIs serve writes and watches" \
+    report mixed watch --watchers 30 --endpoints "$(endpoints)" --etcd "$(url 11),$(url 12)" --etcd-ca "$PARLEY_CA"
+check "and multiplexed calls" report kubernetes --min-nodes 200 --max-nodes 200 --endpoints "$(url 11),$(url 12),$(url 13)"
+same "the Consul API serves concurrent writes" 100 \
+    "$(curl -s -m 60 -Z --parallel-max 10 -X PUT -d v "$(url 21)/v1/kv/k[1-100]" 2>/dev/null | grep -o true | wc -l)"
+check "the history is linearizable" "$PARLEY_BIN" check --endpoints "$(endpoints)" --duration 5s
+for i in $NODES; do
+    end TERM "$i"
+    same "n$i stops cleanly" 0 "$STATUS"
+done
 no_output "ThreadSanitizer reports nothing" find "$WORK/reports" -type f -exec head -n 80 {} +
