@@ -26,7 +26,7 @@ check "the native and etcd APIs serve writes and watches" \
 check "and multiplexed calls" report kubernetes --min-nodes 200 --max-nodes 200 --endpoints "$(url 11),$(url 12),$(url 13)"
 same "the Consul API serves concurrent writes" 100 \
     "$(curl -s -m 60 -Z --parallel-max 10 -X PUT -d v "$(url 21)/v1/kv/k[1-100]" 2>/dev/null | grep -o true | wc -l)"
-check "the history is linearizable" "$PARLEY_BIN" check --endpoints "$(endpoints)" --duration 5s
+check "the history is linearizable" env -C "$WORK" "$PARLEY_BIN" check --endpoints "$(endpoints)" --duration 5s
 for i in $NODES; do
     end TERM "$i"
     same "n$i stops cleanly" 0 "$STATUS"
