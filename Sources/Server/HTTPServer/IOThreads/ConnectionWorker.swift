@@ -5,7 +5,7 @@ import Primitives
 /// Serves the connections that a server has moved to one I/O thread: reads, decrypts and parses their
 /// requests, and writes the responses.
 final class ConnectionWorker {
-    /// How long a report that nobody waits for is held, so that it needs no wake-up of its own.
+    /// The maximum delay of a non-urgent report, which saves it a wake-up of its own.
     private static let reportDelay: Instant.TimeAmount = .milliseconds(10)
     /// The application may wait for the progress of a stream, or of a larger response than this.
     private static let smallOutput: Int = 4 << 10
