@@ -28,7 +28,7 @@ final class PortBinding {
         self.apiName = apiName
         self.minLevel = minLevel
         admission = root.services.admission
-        admission.limiter.add(socket)
+        admission.limiter.add(socket.meter)
     }
 
     func bind(to replica: ReplicaAdapter?) {
@@ -61,7 +61,7 @@ final class PortBinding {
         }
         if replica.core.isRemoved { return .permanent(.unavailable(replica.policy.removalDetail)) }
         guard exposure != .nothing else { return nil }
-        guard replica.namespace?.isReady(accessVersion: root.accessVersion) ?? true else {
+        guard replica.namespace?.status.isReady(accessVersion: root.accessVersion) ?? true else {
             return .temporary(.notCaughtUp(nil))
         }
         guard replica.core.keyspace.agreedLevel < minLevel else { return nil }

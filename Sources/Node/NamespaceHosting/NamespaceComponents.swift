@@ -1,3 +1,5 @@
+import Admission
+import NodeServices
 import NodeSettings
 import PeerTransport
 import Platform
@@ -50,7 +52,7 @@ package final class NamespaceComponents {
             sizeLimits.catalogueChanged()
             restores.catalogueChanged()
         }
-        host.onHoldDetached = { [unowned relay] in relay.continueHold($0, of: $1, in: $2, on: $3) }
+        host.loops.onReport = { [unowned self] in handle($0) }
         components.stateObserver.onCatalogueChanged = { [unowned host] in host.catalogueChanged() }
         components.inputRouter.onAddresses = {
             [unowned host, inline = components.process.inlineTransport] found, peer in
@@ -75,7 +77,7 @@ package final class NamespaceComponents {
     func finishTurn(on poller: borrowing Poller) {
         host.followRoot(on: poller)
         startup.advance()
-        host.synchronizeWithRoot()
+        host.gateway.publish()
         stopChecks.advance()
         restores.advance()
         balancer.advance()
@@ -84,8 +86,23 @@ package final class NamespaceComponents {
         sizeLimits.advance()
         ports.advance()
         router.retryParked()
-        host.runReplicas()
+        host.loops.flush()
+        host.loops.runLocalReplicas()
         relay.finishTurn(on: poller)
+    }
+
+    private func handle(_ report: LoopReport) {
+        switch report {
+        case .status(let status, let id): host.recordStatus(status, of: id.group)
+        case .returned(let request): router.routeAgain(request)
+        case .root(let request, let id): host.gateway.handle(request, from: id)
+        case .holdDetached(let hold, let request, let namespace, let handle):
+            relay.continueHold(hold, of: request, in: namespace, on: handle)
+        case .failed(let directory, let reason): host.recordFailure(reason, of: directory)
+        case .fatal(let reason): root.environment.failure = reason
+        case .rejections(let count): root.process.shared.scheduler.monitor.onRejections(count)
+        case .responseShortage: root.process.shared.scheduler.responses.recordShortage()
+        }
     }
 
     func close() {

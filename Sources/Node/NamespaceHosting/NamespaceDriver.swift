@@ -1,4 +1,3 @@
-import NamespaceRuntime
 import NodeServices
 import Platform
 import Primitives
@@ -22,13 +21,13 @@ package final class NamespaceDriver: EventSource {
     var deadline: Instant { namespaces.deadline }
 
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
-        guard event.token == PollerToken.relay else { return namespaces.host.handle(event) }
+        guard event.token == PollerToken.relay else { return namespaces.host.loops.handle(event) }
         namespaces.relay.client.drainReports()
         return true
     }
 
     func readUrgentInput() {
-        for replica in namespaces.host.replicas { replica.drainMailbox() }
+        namespaces.host.loops.readUrgentInput()
         namespaces.relay.client.drainReports()
     }
 
@@ -38,16 +37,20 @@ package final class NamespaceDriver: EventSource {
             case .request(let handle, let request): namespaces.router.route(request, on: handle)
             case .closed(let handle):
                 rootScheduler.requestClosed(handle)
-                namespaces.router.replica(serving: handle)?.requestClosed(handle)
+                namespaces.router.requestClosed(handle)
                 namespaces.relay.requestClosed(handle)
             case .drained(let handle):
                 rootWatches.reportUnsent(on: handle)
-                namespaces.router.replica(serving: handle)?.requestDrained(handle)
+                namespaces.router.requestDrained(handle)
                 namespaces.relay.requestDrained(handle)
             }
         }
+        // The other loops can begin while this one runs the root replica.
+        namespaces.host.loops.flush()
     }
 
     func finishTurn(on poller: borrowing Poller) { namespaces.finishTurn(on: poller) }
+    func endTurn() { namespaces.host.loops.endTurn() }
+
     func close() { namespaces.close() }
 }

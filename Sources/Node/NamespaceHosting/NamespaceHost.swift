@@ -12,7 +12,7 @@ import RootRuntime
 package import Store
 import Workers
 
-/// Opens, runs and closes the namespace replicas that the catalogue assigns to this node.
+/// Opens and closes the namespace replicas that the catalogue assigns to this node.
 package final class NamespaceHost: EnvironmentAccess {
     /// The interval at which replicas adopt changed URLs, and failed ones are opened again.
     private static let reconcileInterval = Instant.TimeAmount.seconds(1)
@@ -28,7 +28,8 @@ package final class NamespaceHost: EnvironmentAccess {
     package let finalBackups: FinalBackupQueue
     private let root: RootReplica
     private let peerSlots: PeerSlots
-    private let gateway: RootGateway
+    let loops: ReplicaLoops
+    let gateway: RootGateway
     private let admission: ReplicaAdmission
     private var shares: BudgetShares = BudgetShares()
     /// The replicas that are being rebuilt, and whose damaged files are still kept.
@@ -40,20 +41,6 @@ package final class NamespaceHost: EnvironmentAccess {
     private var installer: SeedInstaller = SeedInstaller()
     /// The entries of the catalogue that have a replica on this node.
     private var assigned: [ReplicaDirectory: Namespace] = [:]
-    package private(set) var replicas: [NamespaceReplica] = [] {
-        didSet {
-            byGroup = Dictionary(replicas.map { ($0.directory.group, $0) }) { first, _ in first }
-            assert(byGroup.count == replicas.count, "a node runs at most one replica of a group")
-            sleepsUntil = replicas.map { _ in .zero }
-            for (index, replica) in replicas.enumerated() {
-                replica.onWake = { [unowned self] in sleepsUntil[index] = .zero }
-            }
-        }
-    }
-    /// For each quiescent replica its next turn, and zero for the others. Visiting hundreds of idle replicas
-    /// in every turn would cost more than their heartbeats.
-    private var sleepsUntil: [Instant] = []
-    private var byGroup: [GroupID: NamespaceReplica] = [:]
     /// The closed replicas whose workers have not ended yet.
     private var closing: [NamespaceReplica] = []
     /// Why replicas that are assigned to this node have failed or could not be opened.
@@ -61,25 +48,33 @@ package final class NamespaceHost: EnvironmentAccess {
     private var retryTimes: [ReplicaDirectory: Instant] = [:]
     @exclusivity(unchecked) private var nextReconcile = Instant.zero
     @exclusivity(unchecked) private var isCatalogueStale = true
+    private var isDraining: Bool = false
     private var needsTrim = false
     private var untrimmed: Set<GroupID> = []
     /// Called when the catalogue has been read again.
     var onCatalogueChanged: () -> Void = {}
-    /// Called for the hold of a directly connected client, when its replica moves to another node.
-    var onHoldDetached: (HoldDescriptor, Request, Namespace, RequestHandle) -> Void = { _, _, _, _ in }
 
     init(root: RootReplica, peerSlots: PeerSlots) {
         environment = root.environment
         self.root = root
         self.peerSlots = peerSlots
-        gateway = RootGateway(root: root)
+        loops = ReplicaLoops(root: root)
+        gateway = RootGateway(root: root, loops: loops)
         finalBackups = FinalBackupQueue(environment: root.environment)
         admission = ReplicaAdmission(environment: root.environment, process: root.process)
     }
 
     private var maintenance: WorkerPool { root.process.shared.workers.maintenance }
 
-    package func replica(of group: GroupID) -> NamespaceReplica? { byGroup[group] }
+    /// Borrows all event loops, so it is not for the path of a request. Like every borrowed replica, the
+    /// result is valid only in this step of the turn.
+    package var replicas: [NamespaceReplica] {
+        loops.borrowAll()
+        return loops.all.map { $0.borrow() }
+    }
+
+    /// Borrows the replica's event loop.
+    package func replica(of group: GroupID) -> NamespaceReplica? { loops[group]?.borrow() }
 
     /// Returns the directory of this node's replica of a namespace; nil if the node has none.
     func directory(of namespace: Namespace) -> ReplicaDirectory? {
@@ -88,9 +83,10 @@ package final class NamespaceHost: EnvironmentAccess {
         }
     }
 
-    /// Returns the replica that a port for this namespace serves; nil if this node has none.
+    /// Returns the replica that a port for this namespace serves; nil if this node has none. The main event
+    /// loop runs it.
     package func servingReplica(ofNamespace name: String) -> NamespaceReplica? {
-        catalogue[name].flatMap { replica(of: $0.group) }.flatMap { $0.servesRequests ? $0 : nil }
+        catalogue[name].flatMap { loops.local.replica(of: $0.group) }.flatMap { $0.servesRequests ? $0 : nil }
     }
 
     /// Returns the future catalogue entry of a group that a restore job is loading.
@@ -98,13 +94,15 @@ package final class NamespaceHost: EnvironmentAccess {
         restoreJobs.filter { $0.state == .loading }.flatMap(\.shards).first { $0.entry.group == group }?.entry
     }
 
-    func isRunning(_ group: GroupID) -> Bool { (replicas + closing).contains { $0.directory.group == group } }
+    func isRunning(_ group: GroupID) -> Bool {
+        loops[group] != nil || closing.contains { $0.directory.group == group }
+    }
 
     func catalogueChanged() { isCatalogueStale = true }
 
     func setAddresses(_ addresses: ResolvedAddresses, of node: NodeID) {
         root.addresses[node] = addresses
-        if !replicas.isEmpty { nextReconcile = .zero }
+        if !loops.all.isEmpty { nextReconcile = .zero }
     }
 
     // MARK: Event loop
@@ -113,89 +111,40 @@ package final class NamespaceHost: EnvironmentAccess {
     package func prepare(on poller: borrowing Poller) {
         ReplicaDirectory.removeLeftovers(in: configuration.dataDirectory, on: maintenance)
         reconcile(on: poller)
+        loops.flush()
     }
 
-    var deadline: Instant {
-        var deadline = root.needsTurn || gateway.hasRequests ? .zero : nextReconcile
-        for (index, until) in sleepsUntil.enumerated() {
-            deadline = min(deadline, until == .zero ? replicas[index].deadline : until)
-        }
-        return deadline
-    }
-
-    /// Returns false if the event belongs to no replica's mailbox.
-    func handle(_ event: Poller.Ready) -> Bool {
-        guard PollerToken.replicas.contains(event.token) else { return false }
-        replica(of: GroupID(event.token - PollerToken.replicas.lowerBound))?.drainMailbox()
-        return true
-    }
+    var deadline: Instant { root.needsTurn ? .zero : min(nextReconcile, loops.deadline) }
 
     /// Follows the catalogue. Called after the root replica's turn.
     func followRoot(on poller: borrowing Poller) {
         root.needsTurn = false
         if isCatalogueStale || nextReconcile <= now { reconcile(on: poller) }
-        guard !replicas.isEmpty else { return }
-        if environment.isStopping { for replica in replicas { replica.drain() } }
-        if !account.ledger.conditions.isEmpty, now >= nextPressureTurn {
+        guard !loops.all.isEmpty else { return }
+        if environment.isStopping, !exchange(&isDraining, with: true) { loops.broadcast(.drainAll) }
+        if now >= nextPressureTurn, account.ledger.hasConditions {
             // Quiescent replicas must free space too, and notice when a shortage ends.
             nextPressureTurn = now + ResourceMonitor.idleCheckInterval
-            for replica in replicas { replica.wake() }
+            loops.broadcast(.wakeAll)
         }
     }
 
-    /// Exchanges the snapshot and the queued messages between the root replica and the others.
-    func synchronizeWithRoot() {
-        gateway.publish(to: replicas)
-        if gateway.hasRequests { gateway.handleRequests(of: byGroup) }
+    func recordStatus(_ status: ReplicaSummary, of group: GroupID) {
+        // Opening a replica leaves freed buffers behind.
+        if status.isQuiescent, untrimmed.remove(group) != nil { needsTrim = true }
+        // While the node shuts down, a drained replica stays open, because its peers need its vote.
+        if status.isDrained, !environment.isStopping { nextReconcile = .zero }
     }
 
-    /// Runs the turns of the replicas that have input or are due.
-    func runReplicas() {
-        let now = now
-        for index in replicas.indices where sleepsUntil[index] <= now && replicas[index].deadline <= now {
-            let replica = replicas[index]
-            if replica.hasHolds, !replica.acceptsClients { detachHolds(of: replica) }
-            replica.finishTurn()
-            sleepsUntil[index] = replica.isQuiescent ? replica.deadline : .zero
-            // Opening a replica leaves freed buffers behind.
-            if replica.isQuiescent, untrimmed.remove(replica.directory.group) != nil { needsTrim = true }
-            checkHealth(of: replica)
-            // While the node shuts down, a drained replica stays open, because its peers need its vote.
-            if replica.isDrained, !environment.isStopping { nextReconcile = .zero }
-        }
-    }
+    func recordFailure(_ reason: String, of directory: ReplicaDirectory) { failures[directory] = reason }
 
-    /// Stops a replica that has failed or does not fit. It acknowledges nothing that is not durable, so it
-    /// can hand over its leadership and its clients while the node serves the others.
-    private func checkHealth(of replica: NamespaceReplica) {
-        if let obstacle = admission.obstacle(toJoining: replica.account.condition), replica.isJoining {
-            replica.environment.failure = obstacle
-        }
-        guard let failure = replica.environment.failure else { return }
-        if replica.environment.hasLostState {
-            environment.failure = "namespace \(replica.namespace.name): \(failure)"
-        }
-        guard !replica.environment.isStopping else { return }
-        failures[replica.directory] = failure
-        replica.report(.warning("closing this node's replica: \(failure)"))
-        detachHolds(of: replica)
-        replica.drain()
-    }
-
-    /// A node that stops ends the holds of its own clients instead.
-    private func detachHolds(of replica: NamespaceReplica) {
-        guard !environment.isStopping else { return }
-        for (hold, request, handle) in replica.detachHolds() {
-            onHoldDetached(hold, request, replica.namespace, handle)
-        }
-    }
-
-    var isDrained: Bool { replicas.allSatisfy(\.isDrained) }
+    var isDrained: Bool { loops.all.allSatisfy(\.status.isDrained) }
 
     func close() {
-        for replica in replicas { replica.close() }
-        for replica in replicas + closing { join(replica) }
-        (replicas, closing) = ([], [])
+        closing += replicas
+        loops.closeAll()
+        for replica in exchange(&closing, with: []) { join(replica) }
+        loops.flush()
         backUpUnusedDirectories()
     }
 
@@ -252,11 +201,12 @@ package final class NamespaceHost: EnvironmentAccess {
         // The catalogue of a node that is out of service may be wrong, or belong to another cluster.
         let isTrusted = root.core.outOfService == nil && !root.core.isRemoved
         let isIdle =
-            replicas.count == assigned.count && !needsTrim && !hasChanged && !sleepsUntil.contains(.zero)
+            loops.all.count == assigned.count && !needsTrim && !hasChanged
+            && loops.all.allSatisfy(\.status.isQuiescent)
         if !assigned.isEmpty { nextReconcile = now + Self.reconcileInterval * (isIdle ? 10 : 1) }
         let assigned = isTrusted ? assigned : [:]
         root.invalidateSnapshot()
-        gateway.publish(to: replicas)
+        gateway.publish()
         let hasClosed = updateReplicas(assigned, on: poller)
         failures = failures.filter { assigned[$0.key] != nil }
         retryTimes = retryTimes.filter { now < $0.value }
@@ -268,7 +218,7 @@ package final class NamespaceHost: EnvironmentAccess {
         if needsTrim { needsTrim = !root.process.shared.memory.trim() }
         if needsTrim { nextReconcile = min(nextReconcile, now + Self.waitInterval) }
         openMissing(assigned, on: poller)
-        environment.replicaCount = 1 + replicas.count
+        environment.replicaCount = 1 + loops.all.count
         root.invalidateSnapshot()
         admission.limitClients(beside: replicas + closing)
         peerSlots.setNamespaceLinks(replicas.reduce(0) { $0 + $1.memberList.peers.count })
@@ -279,7 +229,10 @@ package final class NamespaceHost: EnvironmentAccess {
     private func updateReplicas(_ assigned: [ReplicaDirectory: Namespace], on poller: borrowing Poller)
         -> Bool
     {
-        for replica in replicas {
+        var drained: [OpenReplica] = []
+        loops.borrowAll()
+        for open in loops.all {
+            let replica: NamespaceReplica = open.borrow()
             if let namespace = assigned[replica.directory] {
                 replica.update(namespace)
                 replica.account.divisor = divisor(of: namespace)
@@ -291,22 +244,19 @@ package final class NamespaceHost: EnvironmentAccess {
                     replica.report(.notice("this node's replica has been rebuilt"))
                 }
             } else {
-                detachHolds(of: replica)
+                open.loop.borrow().detachHolds(of: replica)
                 // A new replica of the same group can open only after this one has closed.
                 let isReplaced: Bool = assigned.keys.contains { $0.group == replica.directory.group }
                 replica.drain(awaitingDownloads: !isReplaced && replica.environment.failure == nil)
             }
             guard replica.isDrained else { continue }
-            // A worker that copies a backup may keep the mailbox open for much longer.
-            poller.remove(number: replica.mailbox.wakeup.descriptor.number)
-            replica.close()
-            gateway.closeLink(of: replica.directory.group)
+            drained.append(open)
             untrimmed.remove(replica.directory.group)
             rebuilding.remove(replica.directory)
             closing.append(replica)
             root.process.shared.memory.postponeTrim()
         }
-        if replicas.contains(where: \.isDrained) { replicas.removeAll(where: \.isDrained) }
+        loops.close(drained, on: poller)
         let closed = closing.filter { $0.hasClosed() }
         for replica in closed { join(replica) }
         for replica in closed where replica.environment.failure != nil {
@@ -327,7 +277,7 @@ package final class NamespaceHost: EnvironmentAccess {
     }
 
     private func isInUse(_ directory: ReplicaDirectory) -> Bool {
-        (replicas + closing).contains { $0.directory == directory }
+        loops[directory.group]?.directory == directory || closing.contains { $0.directory == directory }
     }
 
     private func isReplacedByUnfinishedRestore(_ group: GroupID) -> Bool {
@@ -356,7 +306,7 @@ package final class NamespaceHost: EnvironmentAccess {
     private func openMissing(_ assigned: [ReplicaDirectory: Namespace], on poller: borrowing Poller) {
         var hasCreated = false
         installer.discard { assigned[$0]?.isSeeded(on: $0.replica) == true }
-        for (directory, namespace) in assigned.filter({ byGroup[$0.key.group] == nil }).sorted(by: {
+        for (directory, namespace) in assigned.filter({ loops[$0.key.group] == nil }).sorted(by: {
             $0.key.group < $1.key.group
         }) {
             guard retryTimes[directory] == nil, !isInUse(directory)
@@ -418,18 +368,12 @@ package final class NamespaceHost: EnvironmentAccess {
         var options: NamespaceReplica.Options = .init(divisor: divisor(of: namespace))
         options.loadedCheckpoint = loaded
         do {
-            let replica = try NamespaceReplica(
-                namespace, in: directory, node: configuration, shared: root.process.shared,
-                root: gateway.makeLink(for: directory.group), options: options, report: environment.report)
-            do {
-                let token = PollerToken.replicas.lowerBound + directory.group.rawValue
-                try poller.add(replica.mailbox.wakeup.descriptor, token: token, for: .read)
-            } catch {
-                replica.close()
-                replica.join()
-                throw error
+            let replica = try loops.open(namespace, in: directory, on: poller) { shared, link in
+                try NamespaceReplica(
+                    namespace, in: directory, node: configuration, shared: shared, root: link,
+                    options: options,
+                    report: environment.report)
             }
-            replicas.append(replica)
             finalBackups.replicaOpened(in: directory, replica.backups.source)
             untrimmed.insert(directory.group)
             failures[directory] = nil

@@ -1,4 +1,5 @@
 import Diagnostics
+import NamespaceRuntime
 import NodeSettings
 import Primitives
 import ReplicaRuntime
@@ -50,8 +51,10 @@ package final class PortMonitor: EnvironmentAccess {
         guard nextCheck <= now else { return }
         nextCheck = now + .seconds(1)
         failedQueries = failedQueries.filter { port, time in
-            now - time < Self.failureRetention && host.catalogue[port.namespace] != nil
-                && host.servingReplica(ofNamespace: port.namespace) == nil
+            guard now - time < Self.failureRetention, let group = host.catalogue[port.namespace]?.group else {
+                return false
+            }
+            return host.loops[group]?.status.servesRequests != true
         }
         var current: [NamespacePort: Problem] = failedQueries.mapValues { _ in .unpublished }
         for port in configuration.namespacePorts {

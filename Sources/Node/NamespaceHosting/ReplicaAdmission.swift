@@ -76,7 +76,8 @@ struct ReplicaAdmission {
     }
 
     /// Returns why a replica that is still copying its data must give up; nil if it may continue.
-    func obstacle(toJoining condition: ResourceCondition) -> String? {
+    static func obstacle(toJoining environment: NodeEnvironment) -> String? {
+        let condition: ResourceCondition = environment.account.condition
         if condition.diskShortage != nil { return Self.diskObstacle }
         return condition.isMemoryFull && Memory.used() >= environment.memoryBudget.full
             ? Self.memoryObstacle : nil

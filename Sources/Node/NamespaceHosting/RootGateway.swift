@@ -10,38 +10,26 @@ import Store
 /// The root replica's end of each `RootLink`.
 final class RootGateway {
     private let root: RootReplica
-    /// Emptied in every turn. Each request stands for a waiting call, a failed link or a placement step.
-    private var requests: [(sender: GroupID, request: RootRequest)] = []
+    private let loops: ReplicaLoops
     private var published: RootSnapshot?
 
-    init(root: RootReplica) { self.root = root }
-
-    var hasRequests: Bool { !requests.isEmpty }
-
-    func makeLink(for group: GroupID) -> RootLink {
-        RootLink(snapshot: root.snapshot()) { [self] in requests.append((group, $0)) }
+    init(root: RootReplica, loops: ReplicaLoops) {
+        self.root = root
+        self.loops = loops
     }
 
-    /// Drops the requests of a closed replica, whose successor must not get their replies.
-    func closeLink(of group: GroupID) { requests.removeAll { $0.sender == group } }
-
-    /// Passes the current snapshot to the replicas, and wakes those that must act on it.
-    func publish(to replicas: [NamespaceReplica]) {
-        guard !replicas.isEmpty else { return }
+    /// Passes the current snapshot to the replicas.
+    func publish() {
+        guard !loops.all.isEmpty else { return }
         let snapshot: RootSnapshot = root.snapshot()
-        guard snapshot !== published else { return }
-        for replica in replicas {
-            replica.receive(snapshot)
-            if snapshot.level != published?.level { replica.recordActivity() }
-            if snapshot.access.version != published?.access.version, !replica.isQuiescent { replica.wake() }
-        }
-        published = snapshot
+        guard snapshot !== exchange(&published, with: snapshot) else { return }
+        loops.broadcast(.snapshot(snapshot))
     }
 
-    func handleRequests(of replicas: [GroupID: NamespaceReplica]) {
-        for (sender, request) in exchange(&requests, with: []) {
-            handle(request) { [weak replica = replicas[sender]] in replica?.receive($0) }
-        }
+    /// Ignores the requests of a closed replica.
+    func handle(_ request: RootRequest, from id: ReplicaID) {
+        guard loops[id] != nil else { return }
+        handle(request) { [weak loops] in loops?[id]?.loop.send(.reply($0, id)) }
     }
 
     private func handle(_ request: RootRequest, reply: @escaping (RootReply) -> Void) {

@@ -84,7 +84,9 @@ package final class RootReplica: EnvironmentAccess {
     func invalidateSnapshot() { cachedSnapshot = nil }
 
     /// The members that are alive according to gossip, including this node.
-    var liveNodes: Set<NodeID> { Set(process.shared.datagrams.membership.liveMembers + [memberList.localID]) }
+    var liveNodes: Set<NodeID> {
+        Set(process.shared.mainLoop.datagrams.membership.liveMembers + [memberList.localID])
+    }
 
     /// Whether an injected fault blocks a request to a node or its response.
     func isPartitioned(from node: NodeID) -> Bool {

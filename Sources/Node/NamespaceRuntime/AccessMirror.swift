@@ -20,7 +20,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     private let submitter: CommandSubmitter
     private let root: RootLink
     private let namespace: String
-    private let passwords: PasswordCache
+    private let passwords: VerifiedPasswords
     /// When the next update may be proposed, and the versions of both states when that was decided.
     private var next: (time: Instant, root: UInt64, copy: UInt64)?
     /// The work that waits until the copy has reached a version of the root group's state, oldest first.
@@ -55,14 +55,17 @@ final class AccessMirror: LoopComponent, AccessAuthority {
 
     /// Whether the copy includes every change that this node knows of.
     private var isCurrent: Bool { includes(root.snapshot.access.version) }
-    func includes(_ rootVersion: UInt64) -> Bool {
+    private func includes(_ rootVersion: UInt64) -> Bool { version.map { $0 >= rootVersion } ?? false }
+
+    /// The version of the root group's permissions that the copy has; nil if there is no copy.
+    var version: UInt64? {
         if isPlanted(.mirrorKeepsTokens),
             core.keyspace.access.tokens.count
                 > root.snapshot.access.tokens.count
         {
-            return true
+            return .max
         }
-        return core.keyspace.access.mirrors(rootVersion)
+        return core.keyspace.access.rootVersion
     }
     var hasResults: Bool { !replies.isEmpty }
 
@@ -132,7 +135,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
         // The copy has only the version of each hash.
         let original: AccessUser? = root.snapshot.access.users[user]
         return original?.passwordVersion == core.keyspace.access.users[user]?.passwordVersion
-            && passwords.isVerified(user, password, original?.password, at: now)
+            && passwords.contains(user, password, original?.password, at: now)
     }
 
     func verify(

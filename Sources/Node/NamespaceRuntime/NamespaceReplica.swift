@@ -13,7 +13,7 @@ import Replication
 package import Store
 import WAL
 
-/// One replica of a namespace. It takes its turns within the event loop's turn.
+/// One replica of a namespace. It takes its turns within those of its event loop.
 package final class NamespaceReplica: EnvironmentAccess {
     /// The longest time between turns. Some components do periodic work without a deadline.
     private static let maxSleep = Instant.TimeAmount.milliseconds(500)
@@ -186,9 +186,15 @@ package final class NamespaceReplica: EnvironmentAccess {
     package var isQuiescent: Bool { core.raft.isQuiescent }
     package var memoryBytes: Int { core.node.replica.memoryUsage.total }
 
-    /// Whether the replica knows how fresh its state is, and has this version of the permissions.
-    package func isReady(accessVersion: UInt64?) -> Bool {
-        !isWaking && accessVersion.map { root.snapshot.freshness.isUsable && mirror.includes($0) } ?? true
+    package var status: ReplicaSummary {
+        let acceptsClients: Bool = acceptsClients
+        return ReplicaSummary(
+            acceptsClients: acceptsClients,
+            servesRequests: acceptsClients && placement.namespace.servesClients,
+            isWaking: isWaking, isQuiescent: isQuiescent, isDrained: isDrained,
+            hasSizeLimit: core.keyspace.sizeLimit.isSet,
+            outOfServiceReason: core.outOfService?.reason,
+            accessVersion: root.snapshot.freshness.isUsable ? mirror.version : nil)
     }
 
     /// Keeps the group from quiescing, or wakes it.

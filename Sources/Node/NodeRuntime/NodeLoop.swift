@@ -92,6 +92,7 @@ final class NodeLoop: EnvironmentAccess {
         http.flush(on: poller)
         scheduler.run(.idle)
         http.clock.endTurn()
+        for source in sources { source.endTurn() }
     }
 
     private func waitForEvents() {

@@ -251,6 +251,7 @@ private func run(
     var shared: SharedServices = try SharedServices(
         configuration, memberList: memberList, clock: http.clock, transport: http, gate: admission,
         socket: resources.socket, auditFile: auditFile)
+    shared.limiter.add(http.meter)
     shared.serverSecrets = secrets
     shared.clientFiles = files
     shared.recoveryToken = makeMachineToken(configuration, report)
@@ -271,7 +272,7 @@ private func run(
     process.etcdSockets = resources.etcd
     process.consulSockets = resources.consul
     var owned: ReplicaResources = ReplicaResources(queues: queues, peerChannel: channel, directory: directory)
-    owned.faultControl = shared.faultControl
+    owned.faultControl = shared.mainLoop.faultControl
     let core = ReplicaCore(
         environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
     let loop = NodeLoop(

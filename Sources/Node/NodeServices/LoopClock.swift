@@ -19,6 +19,9 @@ package final class LoopClock {
         if time - now >= Self.longTurn { busyUntil = time + Self.recovery }
     }
 
+    /// The requests of this loop also pass through one that has had a long turn.
+    package func recordDelay(until time: Instant) { busyUntil = max(busyUntil, time) }
+
     package func beginTurn() {
         let time: Instant = Clock.now()
         assert(time >= now, "the monotonic clock went backwards")

@@ -46,7 +46,6 @@ package final class NodeWorkers {
     private var restorePool: WorkerPool?
     package let bulkPacer: BulkPacer = BulkPacer()
     let peers: TransportThreads = TransportThreads(named: "ns peers", maxThreads: Threads.peers)
-    package let probes: ProbeService
 
     init(_ configuration: NodeConfiguration) throws(SystemError) {
         let hasBackups: Bool = configuration.scheduledBackups != nil
@@ -66,8 +65,6 @@ package final class NodeWorkers {
         downloads = try WorkerPool(named: "backup reads", maxThreads: Threads.downloads, priority: .low)
         maintenance = try WorkerPool(named: "maintenance", maxThreads: Threads.maintenance)
         uploads = try WorkerPool(named: "backup copy", maxThreads: uploadThreads, priority: .low)
-        probes = ProbeService(
-            networks: configuration.checkNetworks, authorities: configuration.checkAuthorities)
     }
 }
 

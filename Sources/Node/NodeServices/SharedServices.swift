@@ -8,26 +8,28 @@ package import Platform
 package import Primitives
 package import TLS
 
-/// What exists once in a process, and every replica borrows. Nothing here depends on a replica's state.
+/// What the replicas of one event loop use in common. Nothing here depends on a replica's state.
 package struct SharedServices {
-    package let clock: LoopClock
-    package let transport: any ClientTransport
-    package let accounting: any ConnectionAccounting
+    // Each event loop has its own.
+    package private(set) var clock: LoopClock
+    package private(set) var transport: any ClientTransport
+    package private(set) var accounting: any ConnectionAccounting
+    package private(set) var scheduler: NodeScheduler
+    package private(set) var audit: any AuditSink
+    package private(set) var node: any ProcessView
+    package private(set) var probes: ProbeService
+    /// Nil on the other event loops.
+    package private(set) var main: MainLoopServices?
+
+    // All event loops share these.
     package let gate: ConnectionAdmission
-    package let datagrams: DatagramTransport
     package let workers: NodeWorkers
     package let ledger: ResourceLedger
     package let memory: SharedMemoryGauge = SharedMemoryGauge()
     package let limiter: RateLimiter = RateLimiter()
-    package let scheduler: NodeScheduler
-    package let passwords: PasswordCache = PasswordCache()
-    package let inboxes: Inboxes
-    /// The delivery records of the messages that this node sent.
-    package let outbox: Outbox = Outbox()
-    package let auditTrail: AuditTrail
+    package let passwords: VerifiedPasswords
     package let auditFile: AuditFile?
-    /// The injected faults; nil unless fault injection is enabled.
-    package let faultControl: FaultControl?
+    package let diskDelay: InjectedDiskDelay?
     /// Distinguishes this run of the node from earlier ones.
     package let processID: UInt64 = UInt64(clamping: Clock.wallMicroseconds())
     /// The server's TLS certificates; nil without TLS.
@@ -37,29 +39,62 @@ package struct SharedServices {
     /// The token with which a locked-out administrator regains access from this machine.
     package var recoveryToken: RecoveryToken?
 
+    /// Creates the services of the main event loop.
     package init(
         _ configuration: NodeConfiguration, memberList: MemberList, clock: LoopClock,
         transport: some ClientTransport & ConnectionAccounting, gate: ConnectionAdmission,
         socket: consuming UDPSocket, auditFile: AuditFile?
     ) throws(SystemError) {
         workers = try NodeWorkers(configuration)
+        let main: MainLoopServices = MainLoopServices(
+            configuration, memberList: memberList, socket: socket, processID: processID,
+            hasAuditFile: auditFile != nil)
+        self.main = main
         self.clock = clock
         self.transport = transport
         self.gate = gate
         self.auditFile = auditFile
         accounting = transport
-        datagrams = DatagramTransport(
-            socket: socket, memberList: memberList, keys: configuration.clusterKeys, processID: processID)
+        audit = main.auditTrail
+        node = main
+        probes = ProbeService(configuration)
+        passwords = main.passwords.verified
+        diskDelay = main.faultControl?.diskDelay
         ledger = ResourceLedger(directory: configuration.dataDirectory)
-        inboxes = Inboxes(
-            localName: configuration.name, capacity: configuration.memory.share(of: Inboxes.byteLimit))
-        auditTrail = AuditTrail(process: processID, hasFile: auditFile != nil)
-        faultControl = configuration.enablesFaults ? FaultControl() : nil
         scheduler = NodeScheduler(
-            meter: CostMeter(now: Clock.now, cpuTime: Clock.threadTime),
-            memoryLimit: configuration.memory.limit, reads: workers.reads, passwords: workers.passwords)
-        scheduler.responses.addMeter { [ledger] in transport.bufferedOutput + ledger.responseBytes }
-        limiter.add(transport)
+            meter: Self.makeMeter(), memoryLimit: configuration.memory.limit, reads: workers.reads,
+            passwords: workers.passwords)
+        scheduler.responses.addMeter { transport.bufferedOutput }
+        scheduler.responses.heldBytes = { [ledger] in ledger.responseBytes }
+    }
+
+    /// Returns the services of another event loop, which reaches its clients through the main one.
+    package func forOtherLoop(
+        _ configuration: NodeConfiguration, transport: ForwardingTransport, reads: ThreadExecutor
+    ) -> SharedServices {
+        var shared: SharedServices = self
+        shared.main = nil
+        shared.clock = transport.clock
+        shared.transport = transport
+        shared.accounting = transport
+        shared.audit = transport
+        shared.node = transport.node
+        shared.probes = ProbeService(configuration)
+        // The queues of these loops together get as much memory as those of the main one.
+        shared.scheduler = NodeScheduler(
+            meter: Self.makeMeter(), memoryLimit: configuration.memory.limit / (configuration.threads - 1),
+            reads: reads, passwords: reads, first: scheduler)
+        shared.scheduler.responses.addMeter { transport.bufferedOutput }
+        shared.scheduler.responses.heldBytes = { [ledger] in ledger.responseBytes }
+        return shared
+    }
+
+    private static func makeMeter() -> CostMeter { CostMeter(now: Clock.now, cpuTime: Clock.threadTime) }
+
+    /// For the components that exist only beside the root replica.
+    package var mainLoop: MainLoopServices {
+        guard let main else { preconditionFailure("another event loop uses the state of the main one") }
+        return main
     }
 
     /// Starts a namespace's transport on the shared threads.
@@ -75,8 +110,8 @@ package struct SharedServices {
 
     /// Whether an injected fault blocks a request between two nodes, or its response.
     package func isPartitioned(_ first: NodeID, from second: NodeID) -> Bool {
-        guard let faultControl else { return false }
-        return faultControl.table.isBlocked(first, second, at: clock.now)
-            || faultControl.table.isBlocked(second, first, at: clock.now)
+        guard let faults = node.faults else { return false }
+        return faults.isBlocked(first, second, at: clock.now)
+            || faults.isBlocked(second, first, at: clock.now)
     }
 }

@@ -19,6 +19,13 @@ package final class ThreadExecutor: JobExecutor {
         reports = try Mailbox(capacity: threads)
     }
 
+    /// Creates the executor of another event loop, with the same threads.
+    package init(sharing other: ThreadExecutor) throws(SystemError) {
+        threadCount = other.threadCount
+        pool = other.pool
+        reports = try Mailbox(capacity: threadCount)
+    }
+
     package func register(with poller: borrowing Poller, token: UInt64) throws(SystemError) {
         try poller.add(reports.wakeup.descriptor, token: token, for: .read)
     }

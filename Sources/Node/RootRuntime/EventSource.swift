@@ -13,6 +13,8 @@ package protocol EventSource: AnyObject {
     func dispatch(on poller: borrowing Poller)
     /// Runs after the root replica's `deliver` phase.
     func finishTurn(on poller: borrowing Poller)
+    /// Runs after the connections have been flushed, as the last step before the loop waits.
+    func endTurn()
     /// Runs after the last turn. Sources close in reverse order.
     func close()
 }
@@ -20,6 +22,7 @@ package protocol EventSource: AnyObject {
 extension EventSource {
     package func finishTurn(on poller: borrowing Poller) {}
     package func readUrgentInput() {}
+    package func endTurn() {}
     package func close() {}
 }
 
@@ -32,6 +35,8 @@ package enum PollerToken {
     static let jobs: UInt64 = 5
     static let nodeMailbox: UInt64 = 6
     package static let peers: UInt64 = 9
+    /// The reports of the other event loops.
+    package static let loops: UInt64 = 10
     /// The mailboxes of the namespaces' replicas, offset by group ID.
     package static let replicas: Range<UInt64> = (1 << 32)..<(1 << 56)
 }

@@ -13,7 +13,7 @@ package final class NodeQueryHandler: EnvironmentAccess {
     private let clocks: ClockService
     private let responder: Responder
     private let permissions: PermissionChecker
-    private let flows: FlowTable
+    private let calls: NodeScheduler
     private let longPolls: LongPollManager
     private let statusReporter: StatusReporter
     private let queries: ReplicaQueryHandler
@@ -33,7 +33,7 @@ package final class NodeQueryHandler: EnvironmentAccess {
         clocks = replica.services.clocks
         responder = replica.services.responder
         permissions = replica.services.permissions
-        flows = replica.services.shared.scheduler.monitor.flows
+        calls = replica.services.shared.scheduler
         longPolls = replica.hostedReplica.longPolls
         statusReporter = replica.operations.statusReporter
         queries = replica.queries
@@ -71,12 +71,13 @@ package final class NodeQueryHandler: EnvironmentAccess {
 
     private func serve(_ query: TopQuery, _ traits: RequestTraits, on handle: RequestHandle) {
         let own: RateLimitKey? = permissions.unrestrictedUser(on: handle).map(RateLimitKey.user)
+        let flows: (all: [Flow], window: Instant.TimeAmount) = calls.load.flows(at: now)
         let visible: [Flow] =
             permissions.seesAllClients(on: handle) ? flows.all : flows.all.filter { $0.source == own }
         responder.send(
             handle,
             responder.api.render(
-                query, flows: visible, window: flows.window(at: now), traits: traits,
+                query, flows: visible, window: flows.window, traits: traits,
                 context: core.responseContext()))
     }
 
@@ -97,7 +98,7 @@ package final class NodeQueryHandler: EnvironmentAccess {
             status.clock = clocks.status(after: .read)
             datagrams.links.addStats(in: &status, memberList)
         case .clock(let question): status.clock = clocks.status(after: question)
-        case .gossip, .detector: status.gossip = datagrams.status(memberList, at: now)
+        case .gossip, .detector: status.gossip = datagrams.state.status(memberList, at: now)
         default: break
         }
         responder.send(

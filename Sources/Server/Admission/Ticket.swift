@@ -72,22 +72,21 @@ open class Ticket {
     }
 
     /// Counts bytes that no ``ConnectionMeter`` sees.
-    package final func charge(bytes: Int) { usage?.unsettledBytes += bytes }
+    package final func charge(bytes: Int) { usage?.charge(bytes: bytes) }
 
     package final func holds(_ slot: Slot) -> Bool { slots[slot] > 0 }
 
     /// Takes one of the client's watches or waiters, or returns the limit that forbids it.
     package final func acquire(_ slot: Slot) -> LimitExceeded? {
-        if let exceeded = usage?.limit(onAnother: slot) { return exceeded }
+        if let exceeded = usage?.acquire(slot) { return exceeded }
         slots[slot] += 1
-        usage?.slots[slot] += 1
         return nil
     }
 
     package final func release(_ slot: Slot) {
         assert(holds(slot), "a call released a slot that it does not hold")
         slots[slot] -= 1
-        usage?.slots[slot] -= 1
+        usage?.release(slot)
     }
 
     /// Releases all slots at the end of the call, and stops charging it.
@@ -98,9 +97,9 @@ open class Ticket {
 
     final func move(to account: ClientUsage?) {
         guard account !== usage else { return }
-        usage?.slots.add(slots, times: -1)
+        usage?.add(slots, times: -1)
         usage = account
-        usage?.slots.add(slots, times: 1)
+        usage?.add(slots, times: 1)
     }
 
     // MARK: Metrics and the audit log

@@ -1,44 +1,37 @@
 // Per-client accounting of connections and bytes.
 
 extension HTTPServer {
-    /// The total usage of one client's connections.
-    public struct Account: Sendable, Equatable {
-        /// The number of open connections.
-        public internal(set) var connections: Int
-        /// The bytes read and written, including on connections that have closed.
-        public internal(set) var bytes: UInt64
-
-        /// Creates an account with these totals.
-        public init(connections: Int = 0, bytes: UInt64 = 0) {
-            (self.connections, self.bytes) = (connections, bytes)
-        }
-    }
-
     /// Returns the number of the client account that a connection's usage is counted against, or 0 if there
     /// is none.
     public func account(of id: ConnectionID) -> Int {
         table.index(of: id).map { table[$0].account } ?? remote?[id]?.account ?? 0
     }
 
-    /// Returns an account's totals.
-    public func account(_ number: Int) -> Account { number < accounts.count ? accounts[number] : Account() }
-
-    /// Counts a connection's usage against a client account. The caller chooses account numbers, starting at
-    /// 1; 0 means no account.
+    /// Counts a connection's usage against one of the ``accounts``.
     public mutating func assign(_ id: ConnectionID, to account: Int) {
-        let index: Int? = table.index(of: id)
-        guard let previous = index.map({ table[$0].account }) ?? remote?[id]?.account, previous != account
-        else { return }
-        while accounts.count <= account { accounts.append(Account()) }
-        if previous > 0 { accounts[previous].connections -= 1 }
-        if let index { table[index].account = account } else { remote?.setAccount(account, of: id) }
-        if account > 0 { accounts[account].connections += 1 }
+        if let previous = setAccount(account, of: id) { accounts.moveConnection(from: previous, to: account) }
     }
 
-    /// Adds transferred bytes to the connection's account, if it has one.
-    mutating func count(_ bytes: Int, for index: Int) { count(UInt64(bytes), in: table[index].account) }
+    /// Like ``assign(_:to:)``, after the caller has moved the connection's count out of `assumed`. The
+    /// connection may have closed or changed its account since.
+    public mutating func assign(_ id: ConnectionID?, to account: Int, countedFrom assumed: Int) {
+        let previous: Int? = id.flatMap { setAccount(account, of: $0) }
+        accounts.moveConnection(from: previous ?? account, to: assumed)
+    }
 
-    mutating func count(_ bytes: UInt64, in account: Int) {
-        if account > 0 { accounts[account].bytes += bytes }
+    /// Returns the previous account; nil if the connection is closed.
+    private mutating func setAccount(_ account: Int, of id: ConnectionID) -> Int? {
+        if let index = table.index(of: id) { return exchange(&table[index].account, with: account) }
+        guard let previous = remote?[id]?.account else { return nil }
+        if previous != account { remote?.setAccount(account, of: id) }
+        return previous
+    }
+
+    /// Adds transferred bytes to the connection's account. A worker reports them to the accepting server.
+    mutating func count(_ bytes: Int, for index: Int) {
+        guard index < slotBytes.count else {
+            return accounts.add(bytes: UInt64(bytes), to: table[index].account)
+        }
+        slotBytes[index] += UInt64(bytes)
     }
 }

@@ -14,7 +14,7 @@ extension HTTPServer {
         makeTunnelHandler: (@Sendable () -> any TunnelHandler)? = nil
     ) throws(SystemError) {
         guard !pool.threads.isEmpty else { return }
-        let remote: RemoteConnections = try RemoteConnections(threads: pool.threads, limits: limits)
+        let remote: RemoteConnections = try RemoteConnections(threads: pool.threads)
         try poller.add(remote.wakeup.event.descriptor, token: Self.token(tag, Self.reportSlot, 0), for: .read)
         self.remote = remote
         movesTunnels = makeTunnelHandler != nil
@@ -96,16 +96,16 @@ extension HTTPServer {
     ) {
         switch consume report {
         case .request(let id, let request, let progress):
-            count(progress.transferredBytes, in: remote.record(progress, of: id))
+            accounts.add(bytes: progress.transferredBytes, to: remote.record(progress, of: id))
             guard remote.recordRequest(on: id) else { return }
             counters.requests += 1
             inbox.append(.request(id, request))
         case .progress(let id, let progress):
-            count(progress.transferredBytes, in: remote.record(progress, of: id))
+            accounts.add(bytes: progress.transferredBytes, to: remote.record(progress, of: id))
         case .largeBody(let id, let head): if isOpen(id) { remote.recordLargeBody(head, on: id) }
         case .drained(let id): if isOpen(id) { inbox.append(.drained(id)) }
         case .closed(let id, let progress, _):
-            count(progress.transferredBytes, in: remote.record(progress, of: id))
+            accounts.add(bytes: progress.transferredBytes, to: remote.record(progress, of: id))
             assign(id, to: 0)
             let state: RemoteConnections.State = remote.remove(id)
             if state.isOpen, state.awaitsResponse || state.isWatched { inbox.append(.closed(id)) }
@@ -129,8 +129,7 @@ extension HTTPServer {
         localOutput += slot.countedOutput
         let id: ConnectionID = table.insert(slot)
         let index: Int = Int(id.slot)
-        // Each slot has its own account, which counts the connection's bytes.
-        assign(id, to: index + 1)
+        while slotBytes.count <= index { slotBytes.append(0) }
         do throws(SystemError) {
             try poller.add(table[index].socket, token: token(at: index), for: table[index].interest)
         } catch {
@@ -142,9 +141,6 @@ extension HTTPServer {
         touch(index)
         return id
     }
-
-    /// The bytes of all connections that the slot has had.
-    func transferredBytes(inSlotOf id: ConnectionID) -> UInt64 { account(Int(id.slot) + 1).bytes }
 
     func bufferedOutput(of id: ConnectionID) -> Int {
         table.index(of: id).map { table[$0].countedOutput } ?? 0

@@ -38,16 +38,15 @@ extension HTTPServer {
     /// slowly that the output would exceed ``HTTP/Limits/outputBuffer``.
     ///
     /// With `mayBatch`, the chunk may wait briefly for more while many such streams are busy.
-    public mutating func write(_ id: ConnectionID, _ bytes: [UInt8], mayBatch: Bool = false, at now: Instant)
-        -> Bool
-    {
-        write(id, bytes, mayBatch: mayBatch, ignoresLimit: false, at: now)
-    }
-
-    mutating func write(
-        _ id: ConnectionID, _ bytes: [UInt8], mayBatch: Bool, ignoresLimit: Bool, at now: Instant
+    /// `ignoresLimit` is for a caller that has checked the limit on another thread.
+    public mutating func write(
+        _ id: ConnectionID, _ bytes: [UInt8], mayBatch: Bool = false, ignoresLimit: Bool = false,
+        at now: Instant
     ) -> Bool {
         guard let index = indexAwaitingResponse(id) else {
+            guard let state = remote?[id],
+                ignoresLimit || limits.allowsOutput(bytes.count, after: state.outputCount)
+            else { return false }
             return remote?.send(.write(bytes, mayBatch: mayBatch), to: id) ?? false
         }
         advance(to: now)
@@ -149,7 +148,12 @@ extension HTTPServer {
     /// Returns the time since the last packet from the client's host, or zero if the connection is closed.
     /// With TCP keepalive on and a live client, it rarely exceeds ``Platform/Descriptor/probeInterval``.
     public func silence(of id: ConnectionID) -> Instant.TimeAmount {
-        table.index(of: id).map { table[$0].socket.silence } ?? remote?.silence(of: id) ?? .zero
+        socketNumber(of: id).map(Descriptor.silence(of:)) ?? .zero
+    }
+
+    /// Returns the number of the connection's socket; nil if it is closed.
+    public func socketNumber(of id: ConnectionID) -> Int32? {
+        table.index(of: id).map { table[$0].socket.number } ?? remote?[id]?.socket
     }
 
     /// Closes a connection immediately and discards its unwritten output. No event is reported.

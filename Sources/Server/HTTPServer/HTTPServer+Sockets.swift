@@ -177,7 +177,7 @@ extension HTTPServer {
             if reservation == .unproven { counters.rejected += 1 }
             reserved.removeAll { $0 == UInt32(index) }
         }
-        if table[index].account > 0 { accounts[table[index].account].connections -= 1 }
+        accounts.moveConnection(from: table[index].account, to: 0)
         bodyBytes -= table[index].bodyBytes
         if table[index].bodyBytes > 0 { totalBodyBytes.add(-table[index].bodyBytes) }
         localOutput -= table[index].countedOutput

@@ -62,7 +62,8 @@ public struct HTTPServer: ~Copyable {
     /// The counters since the server was created.
     public internal(set) var counters = Counters()
 
-    let limits: Limits
+    /// The limits of each connection.
+    public let limits: Limits
     let name: String
     let tag: UInt8
     private(set) var admission: Admission?
@@ -102,8 +103,10 @@ public struct HTTPServer: ~Copyable {
     /// In a worker's server, the connections that were flushed or removed since the worker last looked.
     var flushed: [ConnectionID] = []
     var removed: [(id: ConnectionID, socket: ClosedSocket)] = []
-    /// The connection and byte totals of each client, indexed by account number.
-    public internal(set) var accounts: [Account] = []
+    /// In a worker's server, the bytes of all connections that each slot has had.
+    var slotBytes: [UInt64] = []
+    /// The connection and byte totals of each client.
+    public let accounts: AccountTable = AccountTable()
     /// The read buffer that all connections share. After a read, a connection copies out only the bytes of a
     /// request that is still incomplete.
     let buffer: ReceiveBuffer

@@ -198,8 +198,8 @@ extension Descriptor {
     public static var probeInterval: Instant.TimeAmount { .seconds(5) }
 
     /// The time since the last data or acknowledgement from the peer's host, whether or not its process is
-    /// reading. Zero if the kernel does not report it.
-    public var silence: Instant.TimeAmount {
+    /// reading. Zero if the kernel does not report it, or the number is no longer that of a socket.
+    public static func silence(of number: Int32) -> Instant.TimeAmount {
         var info = tcp_info()
         var size = socklen_t(MemoryLayout<tcp_info>.size)
         guard getsockopt(number, Int32(IPPROTO_TCP), TCP_INFO, &info, &size) == 0 else { return .zero }

@@ -105,9 +105,10 @@ package struct MirrorAccess: AccessAction {
 
 extension Access {
     /// Returns whether this copy includes every change to the root group's state up to `rootVersion`.
-    package func mirrors(_ rootVersion: UInt64) -> Bool {
-        mirroredVersion.map { $0 >= rootVersion } ?? (rootVersion == 0 && !isBootstrapped)
-    }
+    package func mirrors(_ version: UInt64) -> Bool { rootVersion.map { $0 >= version } ?? false }
+
+    /// The newest version of the root group's state that this copy includes.
+    package var rootVersion: UInt64? { mirroredVersion ?? (isBootstrapped ? nil : 0) }
 
     /// In the root group, throws unless a namespace's copy would grant the caller `admin` on `cluster`.
     package func requireAdministrator(of namespace: String, _ caller: Authorizer, at time: WallTime)

@@ -41,7 +41,8 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
             )
             member.isLocal = known.id == memberList.localID
             member.isAlive =
-                member.isLocal || root.process.shared.datagrams.membership.state(of: known.id) != .dead
+                member.isLocal
+                || root.process.shared.mainLoop.datagrams.membership.state(of: known.id) != .dead
             return member
         }
     }

@@ -35,10 +35,11 @@ final class SizeLimitController: EnvironmentAccess {
     func advance() {
         guard nextCheck <= now else { return }
         nextCheck = now + Self.interval
-        let led: [NamespaceReplica] = host.replicas.filter { replica in
-            (replica.namespace.maxBytes > 0 || replica.core.keyspace.sizeLimit.isSet)
-                && replica.core.isReady
-                && replica.core.keyspace.agreedLevel >= .namespaceLimits
+        let limited: [OpenReplica] = host.loops.all.filter {
+            $0.status.hasSizeLimit || host.catalogue[$0.name]?.maxBytes ?? 0 > 0
+        }
+        let led: [NamespaceReplica] = limited.map { $0.borrow() }.filter {
+            $0.core.isReady && $0.core.keyspace.agreedLevel >= .namespaceLimits
         }
         guard !led.isEmpty else { return }
         proposals = proposals.filter { now < $0.value.retryAt }

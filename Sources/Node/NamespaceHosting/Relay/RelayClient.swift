@@ -55,7 +55,7 @@ final class RelayClient: EnvironmentAccess {
     {
         let free = DescriptorBudget.relayConnections(
             descriptors: descriptorLimit, inbound: root.transport.openConnections,
-            replicas: host.replicas.count)
+            replicas: host.loops.all.count)
         let limit = min(capacity, free)
         return shares.hasRoom(for: owner, isLongLived: isLongLived, limit: limit)
             || !isLongLived && calls.count < limit && isLeaseTraffic()
@@ -137,7 +137,7 @@ final class RelayClient: EnvironmentAccess {
         var ranked: [(rank: (Int, Int, Int), node: NodeID)] = []
         for (index, replica) in replicas.enumerated() where !isPartitioned(from: replica.node) {
             let isLocal = replica.node == memberList.localID
-            guard !isLocal || host.replica(of: namespace.group)?.acceptsClients == true else { continue }
+            guard !isLocal || host.loops[namespace.group]?.status.acceptsClients == true else { continue }
             let hasFailed =
                 !avoided.isEmpty && avoided[Route(group: namespace.group, node: replica.node)] != nil
             // A leaving replica may have left already, and its successor may not be a confirmed voter yet.
@@ -154,7 +154,7 @@ final class RelayClient: EnvironmentAccess {
 
     func gossipState(of node: NodeID) -> MemberState {
         node == memberList.localID
-            ? .alive : root.process.shared.datagrams.membership.state(of: node) ?? .dead
+            ? .alive : root.process.shared.mainLoop.datagrams.membership.state(of: node) ?? .dead
     }
 
     func avoid(_ node: NodeID, for group: GroupID) {
@@ -225,7 +225,7 @@ final class RelayClient: EnvironmentAccess {
     }
 
     private func isPartitioned(from node: NodeID) -> Bool {
-        guard let table = root.process.shared.faultControl?.table else { return false }
+        guard let table = root.process.shared.mainLoop.faultControl?.table else { return false }
         return table.isBlocked(memberList.localID, node, at: now)
             || table.isBlocked(node, memberList.localID, at: now)
     }

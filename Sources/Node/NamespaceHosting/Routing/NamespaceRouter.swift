@@ -16,12 +16,17 @@ import Store
 final class NamespaceRouter: EnvironmentAccess {
     private static let peerPaths = ["/peer/messages", "/peer/snapshots/", VoteEligibilityCheck.path]
 
+    /// The limit on connections bounds the memory of such requests.
+    private static let smallBody: Int = 4 << 10
+
     let environment: NodeEnvironment
     private let root: RootReplica
     private let rootRouter: RootComponents
     private let host: NamespaceHost
     private let relay: RelayService
     private let responder: NamespaceResponder
+    /// The most bytes of request bodies that may wait for one event loop.
+    private let maxBacklog: Int
     private var parked: ParkedRequests
     /// The group that served the last namespace request in each connection slot.
     private var groups: [GroupID?] = []
@@ -29,7 +34,9 @@ final class NamespaceRouter: EnvironmentAccess {
     init(root: RootReplica, rootRouter: RootComponents, host: NamespaceHost, relay: RelayService) {
         (environment, self.root, self.rootRouter, self.host) = (root.environment, root, rootRouter, host)
         (self.relay, responder) = (relay, NamespaceResponder(root: root, relay: relay.client))
-        parked = ParkedRequests(byteLimit: environment.memoryBudget.share(of: 64 << 20))
+        let byteLimit: Int = environment.memoryBudget.share(of: 64 << 20)
+        parked = ParkedRequests(byteLimit: byteLimit)
+        maxBacklog = byteLimit / environment.configuration.threads
     }
 
     func route(_ request: Request, on handle: RequestHandle) {
@@ -42,15 +49,37 @@ final class NamespaceRouter: EnvironmentAccess {
         rootRouter.route(request, on: handle)
     }
 
-    /// The replica that may have state for a connection's request.
-    func replica(serving handle: RequestHandle) -> NamespaceReplica? {
-        handle.slot < groups.count ? groups[Int(handle.slot)].flatMap(host.replica) : nil
+    func requestClosed(_ handle: RequestHandle) {
+        if let replica = replica(serving: handle) { replica.loop.requestClosed(handle, of: replica.id.group) }
     }
 
-    private func pass(_ request: Request, to replica: NamespaceReplica, on handle: RequestHandle) {
+    func requestDrained(_ handle: RequestHandle) {
+        if let replica = replica(serving: handle) {
+            replica.loop.requestDrained(handle, of: replica.id.group)
+        }
+    }
+
+    /// Routes a request that its replica's event loop has returned.
+    func routeAgain(_ routed: RoutedRequest) {
+        guard root.transport.isWaiting(routed.handle) else { return }
+        guard let route = routed.route else {
+            return routePeer(routed.request, group: routed.group, on: routed.handle)
+        }
+        serveOrPark(NamespaceRequest(routed, route))
+    }
+
+    /// The replica that may have state for a connection's request.
+    private func replica(serving handle: RequestHandle) -> OpenReplica? {
+        handle.slot < groups.count ? groups[Int(handle.slot)].flatMap { host.loops[$0] } : nil
+    }
+
+    private func pass(
+        _ request: Request, to replica: OpenReplica, on handle: RequestHandle, _ route: RoutedRequest.Route?
+    ) {
         while groups.count <= handle.slot { groups.append(nil) }
-        groups[Int(handle.slot)] = replica.directory.group
-        replica.route(request, on: handle)
+        groups[Int(handle.slot)] = replica.id.group
+        replica.loop.pass(
+            RoutedRequest(request: request, handle: handle, group: replica.id.group, route: route))
     }
 
     // MARK: Peers
@@ -60,7 +89,9 @@ final class NamespaceRouter: EnvironmentAccess {
         guard Self.peerPaths.contains(where: { request.path.starts(with: $0.utf8) }),
             !gate.hasOnlyRestoreProof(request, from: connection)
         else { return root.responder.rejectUnprovenPeer(on: handle) }
-        if let replica = group.flatMap(host.replica) { return pass(request, to: replica, on: handle) }
+        if let replica = group.flatMap({ host.loops[$0] }) {
+            return pass(request, to: replica, on: handle, nil)
+        }
         guard gate.rejection(of: request, from: connection) == nil else {
             return rootRouter.route(request, on: handle)
         }
@@ -93,7 +124,7 @@ final class NamespaceRouter: EnvironmentAccess {
             http.setOrigin(origin)
             return rootRouter.route(content.request, on: handle)
         }
-        guard let replica = host.replica(of: content.group), replica.servesRequests, nodeProblem == nil,
+        guard let replica = host.loops[content.group], replica.status.servesRequests, nodeProblem == nil,
             RouteScope(content.request.method, content.request.path[...]) == .namespace
         else {
             let failure = host.catalogue.values.first { $0.group == content.group }.flatMap(self.failure(of:))
@@ -108,7 +139,7 @@ final class NamespaceRouter: EnvironmentAccess {
         }
         http.setOrigin(origin)
         let pending = NamespaceRequest(
-            content.request, on: handle, name: replica.namespace.name, scope: .namespace)
+            content.request, on: handle, name: replica.name, scope: .namespace)
         (pending.relayedTo, pending.hasShard) = (content.group, true)
         pending.accessVersion = max(content.accessVersion, root.accessVersion)
         serveOrPark(pending)
@@ -128,7 +159,7 @@ final class NamespaceRouter: EnvironmentAccess {
         serveOrPark(NamespaceRequest(request, on: handle, name: name, scope: scope))
     }
 
-    var deadline: Instant { parked.deadline { host.replica(of: $0)?.isReady(accessVersion: $1) ?? true } }
+    var deadline: Instant { parked.deadline { host.loops[$0]?.status.isReady(accessVersion: $1) ?? true } }
 
     func retrySoon() { parked.retrySoon() }
 
@@ -156,8 +187,8 @@ final class NamespaceRouter: EnvironmentAccess {
         if namespace.sharding.count > 1, !pending.hasShard {
             return chooseShard(for: pending, namespace.sharding)
         }
-        let replica = host.replica(of: namespace.group)
-        if let replica, pending.scope == .replica || replica.servesRequests,
+        let replica = host.loops[namespace.group]
+        if let replica, pending.scope == .replica || replica.status.servesRequests,
             pending.relayedTo ?? namespace.group == namespace.group
         {
             return serve(pending, by: replica)
@@ -170,33 +201,32 @@ final class NamespaceRouter: EnvironmentAccess {
         return serveElsewhere(pending, namespace)
     }
 
-    private func serve(_ pending: NamespaceRequest, by replica: NamespaceReplica) -> Bool {
-        // Scraping the metrics must not keep a group awake.
-        guard !pending.request.path.elementsEqual("/metrics".utf8) else {
-            pass(pending.request, to: replica, on: pending.handle)
-            return true
-        }
-        replica.recordActivity()
+    private func serve(_ pending: NamespaceRequest, by replica: OpenReplica) -> Bool {
         // The replica authorizes requests with its copy of the permissions, so a token that is known to be
         // revoked must not reach it first.
         let version = pending.scope == .replica ? nil : pending.accessVersion ?? root.accessVersion
-        guard replica.isReady(accessVersion: version) else {
-            pending.accessVersion = version
-            parked.wait(for: replica.directory.group, accessVersion: version ?? 0)
+        pending.accessVersion = version
+        if pending.request.isMetricsScrape {
+            host.loops.publishView()
+        } else if !replica.status.isReady(accessVersion: version) {
+            replica.loop.send(.recordActivity(replica.id.group))
+            parked.wait(for: replica.id.group, accessVersion: version ?? 0)
             return expire(
                 pending,
-                replica.isWaking
+                replica.status.isWaking
                     ? "was idle, and has not heard from its leader since"
                     : "has not adopted a change of users or permissions; it may have no quorum")
         }
-        pass(pending.request, to: replica, on: pending.handle)
+        guard pending.request.body.count <= Self.smallBody || !replica.loop.isBacklogged(beyond: maxBacklog)
+        else { return expire(pending, "is overloaded") }
+        pass(pending.request, to: replica, on: pending.handle, pending.route)
         return true
     }
 
     /// Returns why this node's replica of a namespace does not work; nil if it does, or there is none.
     private func failure(of namespace: Namespace) -> String? {
         host.directory(of: namespace).flatMap { host.failures[$0] }
-            ?? host.replica(of: namespace.group)?.core.outOfService?.reason
+            ?? host.loops[namespace.group]?.status.outOfServiceReason
     }
 
     private func serveElsewhere(_ pending: NamespaceRequest, _ namespace: Namespace) -> Bool {

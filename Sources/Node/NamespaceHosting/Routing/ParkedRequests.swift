@@ -23,6 +23,21 @@ final class NamespaceRequest {
     init(_ request: Request, on handle: RequestHandle, name: String, scope: RouteScope) {
         (self.request, self.handle, self.name, self.scope) = (request, handle, name, scope)
     }
+
+    /// Restores a request that was on its way to a replica.
+    convenience init(_ routed: RoutedRequest, _ route: RoutedRequest.Route) {
+        self.init(routed.request, on: routed.handle, name: route.name, scope: route.scope)
+        hasShard = true
+        relayedTo = route.isRelayed ? routed.group : nil
+        accessVersion = route.accessVersion
+        deadline = route.deadline
+    }
+
+    var route: RoutedRequest.Route {
+        RoutedRequest.Route(
+            name: name, scope: scope, isRelayed: relayedTo != nil, accessVersion: accessVersion,
+            deadline: deadline)
+    }
 }
 
 /// The requests that wait for a namespace to become available, at most one per connection.

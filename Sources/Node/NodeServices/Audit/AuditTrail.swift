@@ -4,11 +4,16 @@ package import Primitives
 import Store
 package import WatchProtocol
 
+/// Takes the audit records of an event loop's replicas.
+package protocol AuditSink: AnyObject {
+    func record(_ record: consuming AuditRecord)
+}
+
 /// The in-memory audit log.
 ///
 /// Only the node loop uses it. Rejections have their own buffer, so that a client cannot erase the record of
 /// its changes by provoking many rejections.
-package final class AuditTrail: StreamableLog {
+package final class AuditTrail: StreamableLog, AuditSink {
     /// A ring buffer of records of one kind, oldest first.
     private struct RecordRing {
         /// The maximum number of records, and the approximate maximum size of their paths and names.

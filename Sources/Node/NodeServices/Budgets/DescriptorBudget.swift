@@ -17,6 +17,8 @@ package struct DescriptorBudget: Equatable {
     static let internalUse = 96
     /// The files, pollers and peer connections of a namespace's replica.
     package static let replicaUse = 28
+    /// The poller and the events with which an I/O thread runs replicas.
+    static let eventLoopUse: Int = 4
     /// The most connections that one peer opens to another, without the streams of a small cluster. Those
     /// are at most 18, and fit in the fixed reserves.
     static let connectionsPerPeer = PeerTransport.Limits().inFlightPerPeer
@@ -108,6 +110,7 @@ extension NodeConfiguration {
     /// The descriptors of the DNS port and the I/O threads.
     package var optionalDescriptors: Int {
         (dnsPort == nil ? 0 : DNSPort.maxConnections)
+            + (threads - 1) * DescriptorBudget.eventLoopUse
             + IOThreadPool.descriptors(threads: threads - 1, servers: 1 + etcdPorts.count + consulPorts.count)
     }
 

@@ -1,7 +1,7 @@
 /// The thresholds of free disk space for one replica. Sizes are in bytes.
 package struct DiskBudget {
     /// How hard the node's replicas work to free space.
-    package enum Level: Comparable {
+    package enum Level: Comparable, Sendable {
         case ample
         /// Logs use small segments, and are compacted early.
         case low

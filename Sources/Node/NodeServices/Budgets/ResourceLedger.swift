@@ -1,49 +1,91 @@
 package import Diagnostics
+import Synchronization
 
-/// Adds up what a node's replicas use, so that each can apply the node's budgets. It is not thread-safe.
-package final class ResourceLedger {
+/// Adds up what a node's replicas use, so that each can apply the node's budgets. All event loops share it.
+package final class ResourceLedger: Sendable {
     package static let concurrentCheckpoints: Int = 2
     static let concurrentFetches: Int = 4
 
+    private struct Totals {
+        var all: ResourceUsage = ResourceUsage()
+        var namespaces: [String: ResourceUsage] = [:]
+        var peakState: Int = 0
+        var conditions: [ObjectIdentifier: ResourceCondition] = [:]
+    }
+
     package let checkpoints: SlotQueue = SlotQueue(capacity: ResourceLedger.concurrentCheckpoints)
     package let fetches: SlotQueue = SlotQueue(capacity: ResourceLedger.concurrentFetches)
-    package var reserve: DiskReserve
-    /// The bytes of all writes that the namespaces' replicas have accepted since the start.
-    package var acceptedBytes: Int = 0
-    package fileprivate(set) var pendingBytes: Int = 0
-    package fileprivate(set) var responseBytes: Int = 0
-    package private(set) var total: ResourceUsage = ResourceUsage()
-    /// The usage by namespace, with all of its shards on this node.
-    package private(set) var namespaces: [String: ResourceUsage] = [:]
-    /// The most that ``total`` has ever had of state.
-    package private(set) var peakState: Int = 0
-    /// The conditions of the replicas that are low on memory or disk space.
-    package fileprivate(set) var conditions: [ObjectIdentifier: ResourceCondition] = [:]
+    package let reserve: DiskReserve
+    private let totals: Mutex<Totals> = Mutex(Totals())
+    // These are used for each request.
+    private let accepted: Atomic<Int> = Atomic(0)
+    private let pending: Atomic<Int> = Atomic(0)
+    private let responses: Atomic<Int> = Atomic(0)
+    private let ports: Atomic<Int> = Atomic(0)
 
     init(directory: String) { reserve = DiskReserve(in: directory) }
 
+    /// The bytes of all writes that the namespaces' replicas have accepted since the start.
+    package var acceptedBytes: Int { accepted.load(ordering: .relaxed) }
+    package var pendingBytes: Int { pending.load(ordering: .relaxed) }
+    /// The bytes of the responses that have not reached their ports yet.
+    package var responseBytes: Int { responses.load(ordering: .relaxed) }
+
+    /// The unsent output of all ports, as of the main event loop's last turn.
+    package var portBytes: Int {
+        get { ports.load(ordering: .relaxed) }
+        set { if newValue != portBytes { ports.store(newValue, ordering: .relaxed) } }
+    }
+
+    package func addAcceptedBytes(_ count: Int) { if count != 0 { accepted.add(count, ordering: .relaxed) } }
+    package func addResponseBytes(_ count: Int) { if count != 0 { responses.add(count, ordering: .relaxed) } }
+    fileprivate func addPendingBytes(_ count: Int) {
+        if count != 0 { pending.add(count, ordering: .relaxed) }
+    }
+
+    package var total: ResourceUsage { totals.withLock { $0.all } }
+    package var namespaceCount: Int { totals.withLock { $0.namespaces.count } }
+    /// The most that ``total`` has ever had of state.
+    package var peakState: Int { totals.withLock { $0.peakState } }
+    /// The conditions of the replicas that are low on memory or disk space.
+    package var conditions: [ResourceCondition] { totals.withLock { Array($0.conditions.values) } }
+    package var hasConditions: Bool { totals.withLock { !$0.conditions.isEmpty } }
+
     /// The worst level that any replica has found.
-    package var diskLevel: DiskBudget.Level { conditions.values.lazy.map(\.diskLevel).max() ?? .ample }
+    package var diskLevel: DiskBudget.Level {
+        totals.withLock { $0.conditions.values.lazy.map(\.diskLevel).max() ?? .ample }
+    }
+
+    /// Returns the usage of a namespace, with all of its shards on this node.
+    package func usage(of namespace: String) -> ResourceUsage? {
+        totals.withLock { $0.namespaces[namespace] }
+    }
 
     package func largest(_ bytes: (ResourceUsage) -> Int) -> Int {
-        namespaces.values.reduce(0) { max($0, bytes($1)) }
+        totals.withLock { $0.namespaces.values.reduce(0) { max($0, bytes($1)) } }
     }
 
     package func sizes(_ bytes: (ResourceUsage) -> Int) -> NamespaceSizes {
-        NamespaceSizes(namespaces.mapValues(bytes))
+        NamespaceSizes(totals.withLock { $0.namespaces }.mapValues(bytes))
     }
 
     fileprivate func replace(_ old: ResourceUsage, by new: ResourceUsage, in namespace: String) {
-        total.replace(old, by: new)
-        namespaces[namespace, default: ResourceUsage()].replace(old, by: new)
-        if namespaces[namespace]?.replicas == 0 { namespaces[namespace] = nil }
-        assert(total.replicas >= 0 && total.state >= 0, "an account returned more than it had")
-        peakState = max(peakState, total.state)
+        totals.withLock { totals in
+            totals.all.replace(old, by: new)
+            totals.namespaces[namespace, default: ResourceUsage()].replace(old, by: new)
+            if totals.namespaces[namespace]?.replicas == 0 { totals.namespaces[namespace] = nil }
+            assert(totals.all.replicas >= 0 && totals.all.state >= 0, "an account returned more than it had")
+            totals.peakState = max(totals.peakState, totals.all.state)
+        }
+    }
+
+    fileprivate func setCondition(_ condition: ResourceCondition, of account: ObjectIdentifier) {
+        totals.withLock { $0.conditions[account] = condition == ResourceCondition() ? nil : condition }
     }
 }
 
 /// The bytes that one or more replicas use.
-package struct ResourceUsage: Equatable {
+package struct ResourceUsage: Equatable, Sendable {
     package var replicas: Int
     /// The replicated state with its history, without its overhead in memory.
     package var state: Int
@@ -71,7 +113,7 @@ package struct ResourceUsage: Equatable {
 }
 
 /// What a replica lacks on this node.
-package struct ResourceCondition: Equatable {
+package struct ResourceCondition: Equatable, Sendable {
     package var isMemoryFull: Bool = false
     package var diskLevel: DiskBudget.Level = .ample
     package var diskShortage: ResourcePressure?
@@ -89,13 +131,10 @@ package final class ResourceAccount {
         didSet { if usage != oldValue { ledger.replace(oldValue, by: usage, in: namespace) } }
     }
     package var condition: ResourceCondition = ResourceCondition() {
-        didSet {
-            guard condition != oldValue else { return }
-            ledger.conditions[ObjectIdentifier(self)] = condition == ResourceCondition() ? nil : condition
-        }
+        didSet { if condition != oldValue { ledger.setCondition(condition, of: ObjectIdentifier(self)) } }
     }
-    package var pendingBytes: Int = 0 { didSet { ledger.pendingBytes += pendingBytes - oldValue } }
-    package var responseBytes: Int = 0 { didSet { ledger.responseBytes += responseBytes - oldValue } }
+    package var pendingBytes: Int = 0 { didSet { ledger.addPendingBytes(pendingBytes - oldValue) } }
+    package var responseBytes: Int = 0 { didSet { ledger.addResponseBytes(responseBytes - oldValue) } }
 
     /// `namespace` is the name without a shard's number.
     package init(namespace: String, in ledger: ResourceLedger) {
@@ -103,7 +142,7 @@ package final class ResourceAccount {
         self.ledger = ledger
     }
 
-    package var namespaceUsage: ResourceUsage { ledger.namespaces[namespace] ?? usage }
+    package var namespaceUsage: ResourceUsage { ledger.usage(of: namespace) ?? usage }
 
     /// Returns the size of this namespace relative to the node's largest, from 0 to 1.
     package func relativeSize(_ bytes: (ResourceUsage) -> Int) -> Double {

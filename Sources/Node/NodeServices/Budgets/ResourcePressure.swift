@@ -2,7 +2,7 @@ package import API
 
 /// A lack of memory or disk space that makes a node reject writes that add data.
 package struct ResourcePressure: Equatable, Sendable {
-    package enum Kind: String { case memory, disk }
+    package enum Kind: String, Sendable { case memory, disk }
 
     package var kind: Kind
     /// The name of the affected node.

@@ -1,4 +1,4 @@
-import Admission
+package import Admission
 package import HTTP
 package import HTTPServer
 package import NodeSettings
@@ -47,6 +47,8 @@ package final class APISocket {
         settings.url(onNodeAt: member.clientURL, usesTLS: usesTLS, port: server.boundAddress.port)
     }
 
+    package var meter: any ConnectionMeter { PortMeter(accounts: server.accounts, countsBytes: false) }
+
     package var unsentBytes: Int { server.bufferedOutput + largeBodyBytes }
 
     package func unsentBytes(on id: ConnectionID) -> Int {
@@ -84,10 +86,4 @@ package final class APISocket {
         self.settings = settings
         self.server = server
     }
-}
-
-extension APISocket: ConnectionMeter {
-    func connections(of account: Int) -> Int { server.account(account).connections }
-    /// Calls charge their own bytes, because a gRPC connection can carry those of several users.
-    func bytes(of _: Int) -> UInt64 { 0 }
 }

@@ -21,8 +21,8 @@ package final class HTTPTransport {
     @exclusivity(unchecked) private var origins = RelayOrigins()
     /// The connections whose relayed request has ended in this turn.
     @exclusivity(unchecked) private var finishedRelays: [ConnectionID] = []
-    /// The tickets that hold a watch or a waiter, by connection slot.
-    @exclusivity(unchecked) private var holders: [Ticket?] = []
+    @exclusivity(unchecked) private var holders: TicketHolders = TicketHolders()
+    let heartbeats: RelayHeartbeats = RelayHeartbeats()
 
     /// `inbound` holds the requests that arrived before the event loop started.
     package init(clock: LoopClock, server: consuming HTTPServer, inbound: [Inbound]) {
@@ -76,12 +76,12 @@ package final class HTTPTransport {
             index += 1
             switch event {
             case .request(let connection, let request):
-                releaseHolder(on: connection)
+                holders.release(connection.slot)
                 body(.request(handles.open(on: connection), request))
             case .closed(let connection):
                 peerConnections.remove(connection)
                 if let handle = handles.latestHandle(on: connection) {
-                    releaseHolder(on: connection)
+                    holders.release(connection.slot)
                     body(.closed(handle))
                 }
             case .drained(let connection):
@@ -111,9 +111,9 @@ package final class HTTPTransport {
     package func recordRelayMessage(_ id: RelayMessage.ID, level: FormatLevel) {
         guard
             level >= .outageGrace || id.number == RelayMessage.heartbeatNumber
-                || origins.expectsHeartbeats(of: id.process)
+                || heartbeats.expects(id.process)
         else { return }
-        origins.recordHeartbeat(of: id.process, at: now)
+        heartbeats.record(id.process, at: now) { origins.processes }
     }
 
     /// Treats a relayed request as if its client had been connected to this node and had disconnected.
@@ -121,7 +121,7 @@ package final class HTTPTransport {
         guard let origin = origins[id], isWaiting(origin.handle),
             let connection = handles.openConnection(of: origin.handle)
         else { return }
-        origin.hasClientClosed = true
+        origin.recordClientClosed()
         server.close(connection)
         inbound.append(.closed(connection))
     }
@@ -131,7 +131,33 @@ package final class HTTPTransport {
         return response
     }
 
+    // MARK: Requests that other event loops serve
+
+    var limits: Limits { server.limits }
+    var accounts: AccountTable { server.accounts }
+
+    func client(of handle: RequestHandle) -> ForwardedClient? {
+        guard let connection = handles.connection(of: handle) else { return nil }
+        let state: ForwardedClient.State = ForwardedClient.State(
+            handle: handle, connection: connection, socket: server.socketNumber(of: connection),
+            account: server.account(of: connection), outputCount: server.outputCount(of: connection),
+            isWaiting: isWaiting(handle))
+        return ForwardedClient(state: state, info: connectionInfo(of: handle), origin: origins[handle])
+    }
+
+    /// Writes bytes that the other loop has found room for.
+    func writeForwarded(_ handle: RequestHandle, _ bytes: [UInt8], mayBatch: Bool) {
+        guard let connection = handles.openConnection(of: handle) else { return }
+        _ = server.write(connection, bytes, mayBatch: mayBatch, ignoresLimit: true, at: now)
+    }
+
+    func assignConnection(of handle: RequestHandle, to account: Int, countedFrom assumed: Int) {
+        server.assign(handles.connection(of: handle), to: account, countedFrom: assumed)
+    }
+
     // MARK: Statistics and shutdown
+
+    package var meter: any ConnectionMeter { PortMeter(accounts: server.accounts, countsBytes: true) }
 
     package var boundAddress: SocketAddress { server.boundAddress }
     package var counters: HTTPServer.Counters { server.counters }
@@ -161,7 +187,7 @@ package final class HTTPTransport {
 extension HTTPTransport: ClientTransport {
     package func respond(to handle: RequestHandle, _ response: Response) {
         guard let connection = handles.finish(handle) else { return }
-        releaseHolder(on: connection)
+        holders.release(connection.slot)
         guard origins[handle] != nil else {
             return server.respond(to: connection, response, at: now, into: &inbound)
         }
@@ -171,7 +197,7 @@ extension HTTPTransport: ClientTransport {
 
     package func endStream(_ handle: RequestHandle, _ last: [UInt8]) {
         guard let connection = handles.finish(handle) else { return }
-        releaseHolder(on: connection)
+        holders.release(connection.slot)
         server.endStream(connection, last, at: now, into: &inbound)
         if origins[handle] != nil { finishedRelays.append(connection) }
     }
@@ -181,7 +207,7 @@ extension HTTPTransport: ClientTransport {
         guard let connection = handles.openConnection(of: handle) else { return false }
         let head = origins[handle] == nil ? head : markedAsRelayed(head)
         if server.beginStream(connection, head, length: length, isFinite: isFinite, at: now) { return true }
-        releaseHolder(on: connection)
+        holders.release(connection.slot)
         return false
     }
 
@@ -197,7 +223,7 @@ extension HTTPTransport: ClientTransport {
 
     package func close(_ handle: RequestHandle) {
         guard let connection = handles.openConnection(of: handle) else { return }
-        releaseHolder(on: connection)
+        holders.release(connection.slot)
         server.close(connection)
     }
 
@@ -245,7 +271,9 @@ extension HTTPTransport: ClientTransport {
         server.watch(connection, isWatched)
     }
 
-    package func prioritize(_ connection: ConnectionID) { peerConnections.insert(connection) }
+    package func prioritize(_ connection: ConnectionID) {
+        if server.isOpen(connection) { peerConnections.insert(connection) }
+    }
 
     package func beginLongPoll(on handle: RequestHandle) {
         guard let connection = handles.openConnection(of: handle) else { return }
@@ -259,14 +287,12 @@ extension HTTPTransport: ClientTransport {
 
     package func silence(of handle: RequestHandle) -> Instant.TimeAmount {
         guard let connection = handles.connection(of: handle) else { return .zero }
-        return max(server.silence(of: connection), origins.silence(of: handle, at: now))
+        return max(server.silence(of: connection), heartbeats.silence(of: origins[handle], at: now))
     }
 }
 
 extension HTTPTransport: ConnectionAccounting {
     package func connection(of handle: RequestHandle) -> ConnectionID? { handles.connection(of: handle) }
-    package func connections(of account: Int) -> Int { server.account(account).connections }
-    package func bytes(of account: Int) -> UInt64 { server.account(account).bytes }
 
     package func assignConnection(of handle: RequestHandle, to account: Int) -> Bool {
         guard let connection = handles.connection(of: handle) else { return false }
@@ -276,13 +302,6 @@ extension HTTPTransport: ConnectionAccounting {
 
     package func closeAccount(of ticket: Ticket, after handle: RequestHandle) {
         guard isWaiting(handle) else { return ticket.closeAccount() }
-        let slot: Int = Int(handle.slot)
-        while holders.count <= slot { holders.append(nil) }
-        if holders[slot] !== ticket { holders[slot]?.closeAccount() }
-        holders[slot] = ticket
-    }
-
-    private func releaseHolder(on connection: ConnectionID) {
-        if connection.slot < holders.count { holders[Int(connection.slot)].take()?.closeAccount() }
+        holders.insert(ticket, in: handle.slot)
     }
 }

@@ -1,7 +1,7 @@
 package import Primitives
 
 /// What another replica needs to continue a hold: a lease that is renewed while its client stays connected.
-package struct HoldDescriptor {
+package struct HoldDescriptor: Sendable {
     /// The response header in which a replica tells the relaying node about a hold.
     package static let header: StaticString = "Parley-Hold"
 
@@ -58,7 +58,7 @@ extension HoldDescriptor {
 }
 
 /// A member of a worker group, whose partition assignments are sent on its lease's keep-alive stream.
-package struct HeldMember {
+package struct HeldMember: Sendable {
     package var group: String
     package var worker: String
     /// The generation number of the last assignment sent on the stream.

@@ -15,7 +15,7 @@ package struct RelayMessage {
     package static let heartbeatNumber: UInt64 = 0
 
     /// Identifies one attempt to relay a request.
-    package struct ID: Hashable {
+    package struct ID: Hashable, Sendable {
         let process: UInt64, number: UInt64
 
         package init(process: UInt64, number: UInt64) {

@@ -1,27 +1,50 @@
 package import HTTPServer
 import Primitives
+import Synchronization
 
 /// What a replica knows about the client of a request that another node has relayed.
-package final class RelayOrigin {
+package final class RelayOrigin: Sendable {
     let id: RelayMessage.ID
     let handle: RequestHandle
     let client: ConnectionInfo
     /// The hold that the request continues.
     package let hold: HoldDescriptor?
-    /// Whether the relaying node has reported that the client disconnected. A closed connection alone proves
-    /// nothing, because the client may outlive the relaying node.
-    package var hasClientClosed = false
+    private let isClosed: Atomic<Bool> = Atomic(false)
 
     package init(id: RelayMessage.ID, handle: RequestHandle, client: ConnectionInfo, hold: HoldDescriptor?) {
         (self.id, self.handle, self.client, self.hold) = (id, handle, client, hold)
+    }
+
+    /// Whether the relaying node has reported that the client disconnected. A closed connection alone proves
+    /// nothing, because the client may outlive the relaying node.
+    package var hasClientClosed: Bool { isClosed.load(ordering: .relaxed) }
+
+    func recordClientClosed() { isClosed.store(true, ordering: .relaxed) }
+}
+
+/// When each relaying process that sends heartbeats was last heard from. All event loops read it.
+package final class RelayHeartbeats: Sendable {
+    private let lastHeard: Mutex<[UInt64: Instant]> = Mutex([:])
+
+    func expects(_ process: UInt64) -> Bool { lastHeard.withLock { $0[process] != nil } }
+
+    /// A new process makes it forget those that are not `known`.
+    func record(_ process: UInt64, at now: Instant, known: () -> Set<UInt64>) {
+        guard lastHeard.withLock({ $0.updateValue(now, forKey: process) }) == nil else { return }
+        let kept: Set<UInt64> = known().union([process])
+        lastHeard.withLock { $0 = $0.filter { kept.contains($0.key) } }
+    }
+
+    /// Returns for how long the process that relays a request has been silent. TCP can't tell, because the
+    /// kernel of a hung process still acknowledges data.
+    func silence(of origin: RelayOrigin?, at now: Instant) -> Instant.TimeAmount {
+        origin.flatMap { origin in lastHeard.withLock { $0[origin.id.process] } }.map { now - $0 } ?? .zero
     }
 }
 
 /// The origins of the relayed requests, at most one for each connection slot.
 struct RelayOrigins {
     private var bySlot: [RelayOrigin?] = []
-    /// When each relaying process that sends heartbeats was last heard from.
-    private var lastHeard: [UInt64: Instant] = [:]
 
     subscript(handle: RequestHandle) -> RelayOrigin? {
         guard handle.slot < bySlot.count, let origin = bySlot[Int(handle.slot)] else { return nil }
@@ -30,19 +53,7 @@ struct RelayOrigins {
 
     subscript(id: RelayMessage.ID) -> RelayOrigin? { bySlot.first { $0?.id == id } ?? nil }
 
-    func expectsHeartbeats(of process: UInt64) -> Bool { lastHeard[process] != nil }
-
-    mutating func recordHeartbeat(of process: UInt64, at now: Instant) {
-        guard lastHeard.updateValue(now, forKey: process) == nil else { return }
-        let known: Set<UInt64> = Set(bySlot.compactMap { $0?.id.process })
-        lastHeard = lastHeard.filter { $0.key == process || known.contains($0.key) }
-    }
-
-    /// Returns for how long the process that relays a request has been silent. TCP can't tell, because the
-    /// kernel of a hung process still acknowledges data.
-    func silence(of handle: RequestHandle, at now: Instant) -> Instant.TimeAmount {
-        self[handle].flatMap { lastHeard[$0.id.process] }.map { now - $0 } ?? .zero
-    }
+    var processes: Set<UInt64> { Set(bySlot.compactMap { $0?.id.process }) }
 
     mutating func insert(_ origin: RelayOrigin) {
         while bySlot.count <= origin.handle.slot { bySlot.append(nil) }

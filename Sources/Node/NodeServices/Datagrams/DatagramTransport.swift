@@ -13,7 +13,7 @@ package import Primitives
 /// Only the node loop uses it. It is a class because storing its many fields inline would make the loop take
 /// minutes to compile.
 package final class DatagramTransport {
-    struct Counters {
+    struct Counters: Sendable {
         /// The number of datagrams that the kernel accepted, and the number not sent because the kernel
         /// rejected them or the receiver's address or key is unknown.
         var sent: UInt64 = 0, unsent: UInt64 = 0

@@ -20,8 +20,7 @@ package final class PasswordCache {
 
     /// The maximum number of failed attempts per minute, for one user and address.
     package static let maxFailures = 10
-    static let ttl = Instant.TimeAmount.seconds(60)
-    /// The maximum number of entries in each table.
+    /// The maximum number of entries in the table of failures.
     private static let maxEntries = 10_000
 
     private struct Origin: Hashable { let user: String, address: String }
@@ -31,8 +30,7 @@ package final class PasswordCache {
         var tickets: [UInt64]
     }
 
-    private let key = Crypto.random(32)
-    private var verifiedUntil: [[UInt8]: Instant] = [:]
+    package let verified: VerifiedPasswords = VerifiedPasswords()
     private var failures: [Origin: Failures] = [:]
     /// The password checks in progress, keyed by the ticket (request identifier) of the first request that
     /// sent the password.
@@ -40,29 +38,6 @@ package final class PasswordCache {
     private var firstTickets: [[UInt8]: UInt64] = [:]
     /// The hash that is checked for an unknown user, so that the check takes as long as for a known one.
     package let decoy = PasswordHash(salt: Crypto.random(16), hash: Crypto.random(32))
-
-    private func fingerprint(_ user: String, _ password: Redacted, _ storedHash: Redacted?) -> [UInt8] {
-        var text: [UInt8] = key
-        for part in [Array(user.utf8), storedHash?.bytes ?? [], password.bytes] {
-            text += part
-            text.append(0)
-        }
-        return Crypto.digest(text)
-    }
-
-    /// Whether the password was recently verified.
-    package func isVerified(_ user: String, _ password: Redacted, _ storedHash: Redacted?, at now: Instant)
-        -> Bool
-    {
-        !verifiedUntil.isEmpty && renew(fingerprint(user, password, storedHash), at: now)
-    }
-
-    /// Use extends an entry, because hashing a fleet's passwords can take longer than the TTL.
-    private func renew(_ fingerprint: [UInt8], at now: Instant) -> Bool {
-        guard let expiry = verifiedUntil[fingerprint], now < expiry else { return false }
-        verifiedUntil[fingerprint] = now + Self.ttl
-        return true
-    }
 
     /// Returns the tickets of the requests that have joined a check.
     package func tickets(of check: UInt64) -> [UInt64] { checks[check]?.tickets ?? [] }
@@ -72,8 +47,8 @@ package final class PasswordCache {
         _ user: String, _ password: Redacted, _ storedHash: Redacted?, from address: String, ticket: UInt64,
         at now: Instant
     ) -> AttemptStatus {
-        let fingerprint = fingerprint(user, password, storedHash)
-        if renew(fingerprint, at: now) { return .verified }
+        let fingerprint = verified.fingerprint(user, password, storedHash)
+        if verified.renew(fingerprint, at: now) { return .verified }
         let origin = Origin(user: user, address: address)
         var failed = failures[origin] ?? Failures(since: now)
         if now - failed.since >= .seconds(60) { failed = Failures(since: now) }
@@ -98,13 +73,7 @@ package final class PasswordCache {
         guard let check = checks.removeValue(forKey: ticket) else { return [] }
         firstTickets[check.fingerprint] = nil
         if isCorrect != false { failures[check.origin]?.count -= 1 }
-        if isCorrect == true {
-            if verifiedUntil.count >= Self.maxEntries {
-                verifiedUntil = verifiedUntil.filter { now < $0.value }
-            }
-            if verifiedUntil.count >= Self.maxEntries { verifiedUntil = [:] }
-            verifiedUntil[check.fingerprint] = now + Self.ttl
-        }
+        if isCorrect == true { verified.insert(check.fingerprint, at: now) }
         return check.tickets
     }
 

@@ -2,16 +2,16 @@ import NodeSettings
 package import Platform
 package import Store
 
-/// Runs the probes of all replicas on one thread, which exists only while there are sessions.
+/// Runs the probes of an event loop's replicas on one thread, which exists only while there are sessions.
 package final class ProbeService {
     private let networks: CheckNetworks
     private let authorities: String?
     private weak var thread: ProbeThread?
     private var lastSession: UInt64 = 0
 
-    init(networks: CheckNetworks, authorities: String?) {
-        self.networks = networks
-        self.authorities = authorities
+    init(_ configuration: NodeConfiguration) {
+        networks = configuration.checkNetworks
+        authorities = configuration.checkAuthorities
     }
 
     package func openSession(report: @escaping ProbeThread.ReportHandler) throws(SystemError) -> ProbeSession

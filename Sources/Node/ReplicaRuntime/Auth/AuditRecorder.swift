@@ -9,11 +9,11 @@ import Primitives
 package final class AuditRecorder: LoopComponent {
     package let environment: NodeEnvironment
     private let inFlight: InFlightRequests
-    private let auditTrail: AuditTrail
+    private let auditTrail: any AuditSink
     private let gate: ConnectionAdmission
 
     init(
-        environment: NodeEnvironment, inFlight: InFlightRequests, auditTrail: AuditTrail,
+        environment: NodeEnvironment, inFlight: InFlightRequests, auditTrail: any AuditSink,
         gate: ConnectionAdmission
     ) {
         self.environment = environment

@@ -12,7 +12,7 @@ import Wire
 package final class ClockService: LoopComponent {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let datagrams: DatagramTransport
+    private let node: any ProcessView
     /// This node's logical clocks.
     private var logical: ProcessClocks
     /// Monitors and corrects the wall clock.
@@ -20,10 +20,10 @@ package final class ClockService: LoopComponent {
     /// The requests in flight that carried a hybrid logical clock timestamp.
     private var timestamped: Set<RequestHandle> = []
 
-    init(environment: NodeEnvironment, core: ReplicaCore, datagrams: DatagramTransport) {
+    init(environment: NodeEnvironment, core: ReplicaCore, node: any ProcessView) {
         self.environment = environment
         self.core = core
-        self.datagrams = datagrams
+        self.node = node
         logical = ProcessClocks(name: environment.configuration.name)
         // Advance the logical clocks once, because startup counts as the first event.
         tick()
@@ -35,9 +35,9 @@ package final class ClockService: LoopComponent {
 
     /// Sets the environment's wall-clock times at the start of an event loop iteration.
     package func updateWallTime() {
-        environment.wall = wallClock.wallTime(at: now, datagrams.probes)
+        environment.wall = wallClock.wallTime(at: now, node.gossip.probes)
         environment.logTime = wallClock.logTime(
-            wall, after: core.keyspace.lastTime, at: now, datagrams.probes)
+            wall, after: core.keyspace.lastTime, at: now, node.gossip.probes)
         if core.keyspace.history.isPendingRestore { core.node.setRestoreClock(wall) }
     }
 
@@ -82,7 +82,7 @@ package final class ClockService: LoopComponent {
             wall: Clock.wallTime(), monotonic: now, errorBound: Clock.errorBound(), stamp: stamp)
         status.correction = wallClock.correction
         status.rejection = rejection
-        datagrams.addOffsets(to: &status, memberList)
+        node.gossip.addOffsets(to: &status, memberList)
         return status
     }
 

@@ -42,10 +42,11 @@ package struct RequestServices {
 
     package var transport: any ClientTransport { shared.transport }
     package var gate: ConnectionAdmission { shared.gate }
-    package var datagrams: DatagramTransport { shared.datagrams }
-    package var inboxes: Inboxes { shared.inboxes }
-    package var outbox: Outbox { shared.outbox }
-    package var auditTrail: AuditTrail { shared.auditTrail }
+    // Only for the root replica.
+    package var datagrams: DatagramTransport { shared.mainLoop.datagrams }
+    package var inboxes: Inboxes { shared.mainLoop.inboxes }
+    package var outbox: Outbox { shared.mainLoop.outbox }
+    package var auditTrail: AuditTrail { shared.mainLoop.auditTrail }
 
     /// The threads for scheduled backups, of which one namespace never gets all.
     var uploads: WorkerPool {
@@ -61,14 +62,14 @@ package struct RequestServices {
         trail = TransitionLog(process: shared.processID)
         lagTracker = ReplicaLagTracker(environment: environment, core: core)
         quorum = QuorumMonitor(
-            environment: environment, core: core, datagrams: shared.datagrams, lagTracker: lagTracker)
+            environment: environment, core: core, node: shared.node, lagTracker: lagTracker)
         tracer = RequestTracer(environment: environment)
-        clocks = ClockService(environment: environment, core: core, datagrams: shared.datagrams)
+        clocks = ClockService(environment: environment, core: core, node: shared.node)
         let scheduler: CallScheduler = CallScheduler(
             namespace: environment.account.namespace, node: shared.scheduler)
         buffers = ResponseBuffers(environment: environment, transport: shared.transport, scheduler: scheduler)
         auditor = AuditRecorder(
-            environment: environment, inFlight: inFlight, auditTrail: shared.auditTrail, gate: shared.gate)
+            environment: environment, inFlight: inFlight, auditTrail: shared.audit, gate: shared.gate)
         responder = Responder(
             core: core, transport: shared.transport, inFlight: inFlight, quorum: quorum, clocks: clocks,
             buffers: buffers,

@@ -12,8 +12,9 @@ package final class LongPollManager: LoopComponent {
     private let core: ReplicaCore
     private let transport: any ClientTransport
     private let waiters: Waiters
-    private let outbox: Outbox
-    private let datagrams: DatagramTransport
+    /// Nil on other event loops than the root replica's, which alone sends messages.
+    private let outbox: Outbox?
+    private let datagrams: DatagramTransport?
     private let tracer: RequestTracer
     private let responder: Responder
     private let submitter: CommandSubmitter
@@ -30,8 +31,8 @@ package final class LongPollManager: LoopComponent {
         core = services.core
         transport = services.transport
         waiters = services.waiters
-        outbox = services.outbox
-        datagrams = services.datagrams
+        outbox = services.shared.main?.outbox
+        datagrams = services.shared.main?.datagrams
         tracer = services.tracer
         responder = services.responder
         submitter = services.submitter
@@ -81,8 +82,8 @@ package final class LongPollManager: LoopComponent {
     /// Cleans up after a request that stopped waiting before it completed.
     func cancel(_ waiter: Waiter) {
         switch waiter.cause {
-        case .snapshot(_, let id?): datagrams.links.endSnapshot(id, at: now)
-        case .delivery(_, let id) where !waiters.has(.delivery(id)): outbox.endAwaiting(id)
+        case .snapshot(_, let id?): datagrams?.links.endSnapshot(id, at: now)
+        case .delivery(_, let id) where !waiters.has(.delivery(id)): outbox?.endAwaiting(id)
         // Give up the request's queue position, unless it has an idempotency key with which the client can
         // retry and keep that position.
         case .completion(let request, let plan, _) where plan.idempotencyKey == nil:
@@ -126,7 +127,7 @@ package final class LongPollManager: LoopComponent {
 
     /// Responds once the message's outcome is known or the client's wait has timed out.
     package func awaitDelivery(of id: RequestID, _ plan: MessagePlan, on handle: RequestHandle) {
-        outbox.await(id)
+        outbox?.await(id)
         park(handle, .delivery(plan, id), until: now + (plan.wait ?? .zero), plan.traits)
         waiters.wake(.delivery(id))
     }

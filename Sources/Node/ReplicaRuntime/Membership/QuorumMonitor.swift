@@ -11,16 +11,16 @@ package import Store
 package final class QuorumMonitor: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let datagrams: DatagramTransport
+    private let node: any ProcessView
     private let lagTracker: ReplicaLagTracker
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, datagrams: DatagramTransport,
+        environment: NodeEnvironment, core: ReplicaCore, node: any ProcessView,
         lagTracker: ReplicaLagTracker
     ) {
         self.environment = environment
         self.core = core
-        self.datagrams = datagrams
+        self.node = node
         self.lagTracker = lagTracker
     }
 
@@ -58,7 +58,7 @@ package final class QuorumMonitor: EnvironmentAccess {
 
     /// The members that do not respond to this node, over TCP or by gossip.
     package var unreachableMembers: Set<NodeID> {
-        let gossip = datagrams.membership.view(at: now).members
+        let gossip = node.gossip.membership.view(at: now).members
         let alive = Set(gossip.filter { $0.state == .alive && $0.incarnation.process != 0 }.map(\.id))
         // A follower sends only to its leader, so the state of its other links is out of date.
         let contactsAll = core.raft.role != .follower
@@ -71,8 +71,8 @@ package final class QuorumMonitor: EnvironmentAccess {
             // A follower trusts only the state of its link to the leader. Without a leader it trusts all
             // links, because each election attempt tests them.
             let isDown = contactsAll ? isSilent : (leader == nil || link.id == leader) && link.isFailing
-            let node = memberList.member(link.id)?.node ?? link.id
-            if !wasHeardRecently(link.id), isDown || !alive.contains(node) { unreachable.insert(link.id) }
+            let host = memberList.member(link.id)?.node ?? link.id
+            if !wasHeardRecently(link.id), isDown || !alive.contains(host) { unreachable.insert(link.id) }
         }
         return unreachable
     }
@@ -104,7 +104,7 @@ package final class QuorumMonitor: EnvironmentAccess {
 
     /// The members that gossip suspects, or to which the last request failed.
     package var doubtfulMembers: [NodeID] {
-        let live = Set(datagrams.membership.view(at: now).members.filter { $0.state == .alive }.map(\.id))
+        let live = Set(node.gossip.membership.view(at: now).members.filter { $0.state == .alive }.map(\.id))
         let failing = Set(core.node.links.filter(\.isFailing).map(\.id))
         return memberList.peers.map(\.id).filter { !live.contains($0) || failing.contains($0) }
     }
@@ -122,7 +122,7 @@ package final class QuorumMonitor: EnvironmentAccess {
         // Count only current voters as missing. A new member becomes a voter only after it has caught up, so
         // it cannot cost the quorum.
         let failing = core.node.links.filter(\.isFailing).map(\.id)
-        let living = Set(datagrams.membership.liveMembers + [memberList.localID]).subtracting(failing)
+        let living = Set(node.gossip.membership.liveMembers + [memberList.localID]).subtracting(failing)
         let missing = voters.filter { present.contains($0.id) && !living.contains($0.id) }
         guard Set(voters.map(\.id)) != Set(present), missing.count > (voters.count - 1) / 2 else {
             return nil

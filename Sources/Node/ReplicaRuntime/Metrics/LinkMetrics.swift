@@ -39,8 +39,17 @@ struct LinkMetrics {
             labels: ["event"])
     }
 
-    func set(_ layer: EventLayer, in metrics: inout Metrics) {
-        let counters = layer.events.counters
+    func set(_ counters: MessageCounters, in metrics: inout Metrics) {
+        set(counters.links, counters.broadcasts, in: &metrics)
+        for (delivery, states) in counters.sent {
+            for (state, count) in states {
+                metrics.set(metrics.counter(in: sent, [delivery.rawValue, state.rawValue]), to: count)
+            }
+        }
+        set(counters.events, in: &metrics)
+    }
+
+    private func set(_ counters: EventCounters, in metrics: inout Metrics) {
         for (name, count) in [
             ("published", counters.published), ("delivered", counters.delivered),
             ("duplicate", counters.duplicates), ("expired", counters.expired), ("evicted", counters.evicted),
@@ -52,25 +61,18 @@ struct LinkMetrics {
         }
     }
 
-    func set(_ outbox: Outbox, in metrics: inout Metrics) {
-        for (delivery, states) in outbox.counters {
-            for (state, count) in states {
-                metrics.set(metrics.counter(in: sent, [delivery.rawValue, state.rawValue]), to: count)
-            }
-        }
-    }
-
-    func set(_ layer: LinkLayer, in metrics: inout Metrics) {
+    private func set(
+        _ links: [LinkCounters], _ broadcastCounters: BroadcastCounters, in metrics: inout Metrics
+    ) {
         for guarantee in DeliveryGuarantee.allCases {
             var sums: [String: UInt64] = [:]
-            for link in layer.links.values {
-                for (name, count) in link.counters[guarantee].named { sums[name, default: 0] += count }
+            for link in links {
+                for (name, count) in link[guarantee].named { sums[name, default: 0] += count }
             }
             for (name, count) in sums.sorted(by: { $0.key < $1.key }) {
                 metrics.set(metrics.counter(in: messages, [guarantee.name, name]), to: count)
             }
         }
-        let links = layer.links.values.map(\.counters)
         for (name, count) in [
             ("sent", links.reduce(0) { $0 + $1.payloadsSent }),
             ("received", links.reduce(0) { $0 + $1.payloadsReceived }),
@@ -80,7 +82,6 @@ struct LinkMetrics {
         ] as [(String, UInt64)] {
             metrics.set(metrics.counter(in: payloads, [name]), to: count)
         }
-        let broadcastCounters = layer.broadcast.counters
         for (name, count) in [
             ("broadcast", broadcastCounters.broadcast), ("relayed", broadcastCounters.relayed),
             ("delivered", broadcastCounters.delivered),

@@ -14,9 +14,7 @@ package final class MetricsExporter: EnvironmentAccess {
     private let admission: AdmissionControl
     private let streams: Streams
     private let waiters: Waiters
-    private let outbox: Outbox
-    private let auditTrail: AuditTrail
-    private let datagrams: DatagramTransport
+    private let node: any ProcessView
     private let transport: any ClientTransport
     private let auditFile: AuditFile?
     private let faultControl: FaultControl?
@@ -39,9 +37,7 @@ package final class MetricsExporter: EnvironmentAccess {
         admission = services.admission
         streams = services.streams
         waiters = services.waiters
-        outbox = services.outbox
-        auditTrail = services.auditTrail
-        datagrams = services.datagrams
+        node = services.shared.node
         transport = services.transport
         auditFile = services.shared.auditFile
         self.faultControl = faultControl
@@ -61,11 +57,11 @@ package final class MetricsExporter: EnvironmentAccess {
         metrics.record(resources.memoryBreakdown)
         let namespaces: NamespaceMetrics.Counts = namespaceCounts()
         metrics.record(namespaces)
-        metrics.record(auditTrail, auditFile)
+        metrics.record(auditRecords: node.auditRecordCount, auditFile)
         metrics.record(core.keyspace.coordination)
         metrics.record(core.keyspace.registry.counts)
-        metrics.record(datagrams.links, datagrams.events, outbox)
-        metrics.record(datagrams.status(memberList, at: now))
+        metrics.record(node.messageCounters)
+        metrics.record(node.gossip.status(memberList, at: now))
         if let faultControl { metrics.record(faultControl.table) }
         if let serverSecrets { metrics.record(serverSecrets) }
         if let schedule = backups.schedule {
@@ -76,7 +72,7 @@ package final class MetricsExporter: EnvironmentAccess {
             status: status, server: transport.counters, connections: transport.openConnections,
             connectionLimit: transport.maxConnections, requests: core.pending.count, waiters: waiters.count)
         let load: LoadMetrics = LoadMetrics(
-            scheduler: admission.scheduler.node,
+            load: admission.scheduler.node.load, now: now,
             namesSource: admission.knowsAuthState && !admission.access.isEnabled)
         return metrics.exposition(openMetrics: openMetrics, sample, load: load)
     }

@@ -165,11 +165,7 @@ package final class NodeMetrics {
     func record(_ monitor: ClockMonitor) { clock.set(monitor, in: &metrics) }
 
     /// Records the link, event and message metrics.
-    func record(_ layer: LinkLayer, _ events: EventLayer, _ outbox: Outbox) {
-        links.set(layer, in: &metrics)
-        links.set(outbox, in: &metrics)
-        links.set(events, in: &metrics)
-    }
+    func record(_ counters: MessageCounters) { links.set(counters, in: &metrics) }
 
     /// Records the size of the coordination state and the process's resource usage.
     func record(_ coordination: Coordination) { state.set(coordination, in: &metrics) }
@@ -200,8 +196,8 @@ package final class NodeMetrics {
     }
 
     /// Records the numbers of audit records written and lost.
-    func record(_ trail: AuditTrail, _ file: AuditFile?) {
-        metrics.set(audited, to: trail.lastPosition)
+    func record(auditRecords: UInt64, _ file: AuditFile?) {
+        metrics.set(audited, to: auditRecords)
         metrics.set(auditLost, to: file?.lost ?? 0)
     }
 

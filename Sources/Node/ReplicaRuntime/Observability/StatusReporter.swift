@@ -12,7 +12,7 @@ package final class StatusReporter: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let metrics: NodeMetrics
-    private let inboxes: Inboxes
+    private let node: any ProcessView
     private let gate: ConnectionAdmission
     private let faultControl: FaultControl?
     private let lagTracker: ReplicaLagTracker
@@ -34,7 +34,7 @@ package final class StatusReporter: EnvironmentAccess {
         environment = services.environment
         core = services.core
         metrics = services.metrics
-        inboxes = services.inboxes
+        node = services.shared.node
         gate = services.gate
         self.faultControl = faultControl
         lagTracker = services.lagTracker
@@ -60,7 +60,7 @@ package final class StatusReporter: EnvironmentAccess {
             late: laggingNodes, gone: departedMembers()
         ).status(
             leaderSince: core.leaderSince, startedAt: environment.startedAt, logBytes: metrics.logBytes,
-            inboxDepth: inboxes[configuration.name].messages.count,
+            inboxDepth: node.inboxUsage.depth,
             faults: faultControl?.status(memberList, at: now, wall: wall))
         status.quorumFailure = quorum.failureReason
         for (index, check) in status.checks.enumerated() where !check.isPassing {

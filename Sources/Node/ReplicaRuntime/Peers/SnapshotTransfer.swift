@@ -18,6 +18,7 @@ final class SnapshotTransfer: EnvironmentAccess {
     private let transport: any ClientTransport
     private let peerChannel: any PeerChannel
     private let checkpointQueue: WorkQueue<CheckpointCommand>
+    private let mailbox: Mailbox<ReplicaInput>
     private let responder: Responder
     private let injector: FaultInjector?
     /// The number of received snapshot chunks that the checkpoint thread has not written yet.
@@ -29,6 +30,7 @@ final class SnapshotTransfer: EnvironmentAccess {
         transport = services.transport
         peerChannel = services.peerChannel
         checkpointQueue = services.queues.checkpoints
+        mailbox = services.queues.mailbox
         responder = services.responder
         self.injector = injector
     }
@@ -48,8 +50,15 @@ final class SnapshotTransfer: EnvironmentAccess {
             if !peerChannel.post(command) { core.step(.fetchFailed(id: id)) }
         } else {
             // Each fetch buffers several chunks. One that waits for too long times out, and is repeated.
-            account.ledger.fetches.enqueue(for: account) { [peerChannel] in _ = peerChannel.post(command) }
+            account.ledger.fetches.enqueue(for: account) { [mailbox] in
+                _ = mailbox.post(.fetchAllowed(command))
+            }
         }
+    }
+
+    /// Begins a fetch that has waited for its slot.
+    func beginFetch(_ command: PeerCommand) {
+        if core.node.isFetchingSnapshot { _ = peerChannel.post(command) }
     }
 
     /// Serves a byte range of a checkpoint to a peer.

@@ -78,7 +78,7 @@ package final class HostedReplica: LoopComponent {
         heartbeats = HeartbeatHandler(core: services.core, permissions: services.permissions)
         health = HealthMonitor(
             core: services.core, submitter: services.submitter, metrics: services.metrics,
-            doctor: services.doctor, mailbox: services.queues.mailbox, probes: services.shared.workers.probes)
+            doctor: services.doctor, mailbox: services.queues.mailbox, probes: services.shared.probes)
         writes = WriteHandler(
             services: services, longPolls: longPolls, membershipWaits: membershipWaits,
             coordination: coordination, heartbeats: heartbeats)

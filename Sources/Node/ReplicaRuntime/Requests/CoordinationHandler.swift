@@ -13,7 +13,8 @@ final class CoordinationHandler: EnvironmentAccess {
     private let transport: any ClientTransport
     private let inFlight: InFlightRequests
     private let waiters: Waiters
-    private let outbox: Outbox
+    /// Nil on other event loops than the root replica's, which alone sends messages.
+    private let outbox: Outbox?
     private let tracer: RequestTracer
     private let responder: Responder
     private let permissions: PermissionChecker
@@ -32,7 +33,7 @@ final class CoordinationHandler: EnvironmentAccess {
         transport = services.transport
         inFlight = services.inFlight
         waiters = services.waiters
-        outbox = services.outbox
+        outbox = services.shared.main?.outbox
         tracer = services.tracer
         responder = services.responder
         permissions = services.permissions
@@ -77,7 +78,7 @@ final class CoordinationHandler: EnvironmentAccess {
             let (record, deliveries) = responder.api.record(
                 of: plan, id: id, outcome: outcome, at: wall)
         {
-            outbox.add(record, deliveries, by: permissions.user(on: handle))
+            outbox?.add(record, deliveries, by: permissions.user(on: handle))
             if message.wait != nil { return longPolls.awaitDelivery(of: id, message, on: handle) }
         }
         let context = explainer.writeContext(plan, id)

@@ -12,7 +12,8 @@ package final class WriteHandler: LoopComponent {
     private let core: ReplicaCore
     private let transport: any ClientTransport
     private let inFlight: InFlightRequests
-    private let outbox: Outbox
+    /// Nil on other event loops than the root replica's, which alone sends messages.
+    private let outbox: Outbox?
     private let quorum: QuorumMonitor
     private let buffers: ResponseBuffers
     private let responder: Responder
@@ -36,7 +37,7 @@ package final class WriteHandler: LoopComponent {
         core = services.core
         transport = services.transport
         inFlight = services.inFlight
-        outbox = services.outbox
+        outbox = services.shared.main?.outbox
         quorum = services.quorum
         buffers = services.buffers
         responder = services.responder
@@ -62,7 +63,7 @@ package final class WriteHandler: LoopComponent {
         if case .replayed(let first, let original) = outcome {
             if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
             if first.isWaiting { return coordination.wait(for: original, plan, on: handle, isRepeat: true) }
-            if var message = plan.message, message.wait != nil, outbox.record(original) != nil {
+            if var message = plan.message, message.wait != nil, outbox?.record(original) != nil {
                 message.isReplay = true
                 return longPolls.awaitDelivery(of: original, message, on: handle)
             }

@@ -70,7 +70,7 @@ package final class DiskSpaceMonitor: EnvironmentAccess {
             relativeSize: account.relativeSize(\.state), node: ledger.total)
         assess(budget, free: disk.free)
         let level: DiskBudget.Level = ledger.diskLevel
-        ledger.checkpoints.capacity = level == .ample ? ResourceLedger.concurrentCheckpoints : 1
+        ledger.checkpoints.setCapacity(level == .ample ? ResourceLedger.concurrentCheckpoints : 1)
         if level > .ample {
             // Only a replica's own shortage justifies a gap in its backups.
             let mayDropLog: Bool = shortage != nil || isBackedUp(core.keyspace.appliedIndex)

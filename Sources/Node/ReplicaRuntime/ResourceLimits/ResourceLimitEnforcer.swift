@@ -19,7 +19,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
     private let core: ReplicaCore
     private let transport: any ClientTransport
     private let doctor: Doctor
-    private let inboxes: Inboxes
+    private let node: any ProcessView
     private let checkpointQueue: WorkQueue<CheckpointCommand>
     private let buffers: ResponseBuffers
     private let submitter: CommandSubmitter
@@ -47,7 +47,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
         core = services.core
         transport = services.transport
         doctor = services.doctor
-        inboxes = services.inboxes
+        node = services.shared.node
         self.checkpointQueue = checkpointQueue
         buffers = services.buffers
         submitter = services.submitter
@@ -98,7 +98,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
 
     /// The node's memory and disk measurements for the diagnostics.
     package func stats() -> [any DiagnosticCheck] {
-        let conditions: [ResourceCondition] = Array(ledger.conditions.values)
+        let conditions: [ResourceCondition] = ledger.conditions
         let shortage: ResourcePressure? = conditions.compactMap(\.diskShortage).max {
             $0.threshold < $1.threshold
         }
@@ -122,7 +122,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
         (now < usage.nextIdleCheck || core.raft.isQuiescent)
             && usage.checkedIndex == core.keyspace.appliedIndex
             && !usage.hasPressure && hasSettledWrites && buffers.byteCount == 0
-            && usage.checkedDivisor == account.divisor && ledger.conditions.isEmpty
+            && usage.checkedDivisor == account.divisor && !ledger.hasConditions
             && core.sharedAllowance?.isDepleted != true
     }
 
@@ -296,8 +296,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
         if pressure?.kind == .memory || usage.used >= usage.budget.warning {
             // The member that is low on memory may have a far smaller limit than this node.
             let limit: Int = pressure.flatMap { $0.kind == .memory ? $0.threshold : nil } ?? .max
-            if history.fillsMemory(limit: min(limit, usage.budget.limit), namespaces: ledger.namespaces.count)
-            {
+            if history.fillsMemory(limit: min(limit, usage.budget.limit), namespaces: ledger.namespaceCount) {
                 return true
             }
         }
@@ -334,7 +333,9 @@ package final class ResourceLimitEnforcer: LoopComponent {
     /// The memory usage at the last check, by category.
     package var memoryBreakdown: MemoryBreakdown {
         var counted = core.node.replica.memoryUsage
-        (counted[.inboxes], counted[.responses]) = (inboxes.byteCount, buffers.memory.unsentBytes)
+        let inboxes: InboxUsage = node.inboxUsage
+        counted[.inboxes] = inboxes.bytes
+        counted[.responses] = buffers.memory.unsentBytes
         counted[.namespaces] = namespaceBytes()
         return MemoryBreakdown(
             counted: counted, used: usage.used, caches: core.keyspace.coordination.budget,

@@ -104,7 +104,7 @@ package struct ResourceMonitor {
         relativeSize = account.relativeSize(\.memory)
         isGuaranteed =
             relativeSize < 0.5
-            && account.namespaceUsage.state < budget.limit / 16 / account.ledger.namespaces.count
+            && account.namespaceUsage.state < budget.limit / 16 / account.ledger.namespaceCount
     }
 
     /// Whether this node has too little memory to accept writes that add data.

@@ -34,20 +34,23 @@ package final class SharedAllowance {
     func meter(_ node: inout Node, _ step: (inout Node) -> Void) {
         let ledger: ResourceLedger = account.ledger
         let unused: Int = pendingLimit - (ledger.pendingBytes - account.pendingBytes)
+        // Other event loops may accept writes during the step. Those are charged at the next one.
+        let spent: Int = uncharged
         // A replica always has its own share, so that a busy neighbour can't lock it out.
-        node.shareAllowance(spent: uncharged, pendingBytes: max(unused, pendingLimit / account.divisor))
-        charged += uncharged
+        node.shareAllowance(spent: spent, pendingBytes: max(unused, pendingLimit / account.divisor))
+        charged += spent
         let before: Int = node.replica.remainingAllowance
         step(&node)
-        ledger.acceptedBytes += before - node.replica.remainingAllowance
-        chargedUpTo = ledger.acceptedBytes
+        let accepted: Int = before - node.replica.remainingAllowance
+        ledger.addAcceptedBytes(accepted)
+        chargedUpTo += spent + accepted
         account.pendingBytes = node.replica.pendingWriteBytes
     }
 
     /// Gives back what the turn's completed writes and snapshot fetch had used.
     package func finishTurn(_ node: inout Node) {
         if account.pendingBytes > 0 { account.pendingBytes = node.replica.pendingWriteBytes }
-        if !account.ledger.fetches.isIdle, !node.isFetchingSnapshot {
+        if !node.isFetchingSnapshot, !account.ledger.fetches.isIdle {
             account.ledger.fetches.finish(for: account)
         }
     }

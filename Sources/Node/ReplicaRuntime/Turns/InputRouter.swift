@@ -58,6 +58,7 @@ package final class InputRouter: EnvironmentAccess {
         case .chunksProcessed(let count): snapshots.adjustQueuedParts(-count)
         case .fatal(let reason): environment.failure = reason
         case .peer(let report): peerRouter.route(report)
+        case .fetchAllowed(let command): snapshots.beginFetch(command)
         case .backup(let report): downloads.handleReport(report, onDamage: handleCheckpoint)
         case .scheduledBackup(let position, let failure): backups.recordFullBackup(position, failure)
         case .incrementalBackup(let last, let failure): backups.recordIncremental(upTo: last, failure)

@@ -18,6 +18,8 @@ package enum ReplicaInput: Sendable {
     case fatal(String)
     /// A report from the peer transport.
     case peer(PeerReport)
+    /// The node has a slot for this fetch of a snapshot.
+    case fetchAllowed(PeerCommand)
     /// Probes of health checks have ended.
     case probes([ProbeReport])
     /// A backup was read for a client.

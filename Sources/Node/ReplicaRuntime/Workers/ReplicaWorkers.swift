@@ -32,7 +32,7 @@ package final class ReplicaWorkers {
         services: RequestServices, awaitsRestoredData: Bool = false
     ) {
         let environment: NodeEnvironment = services.environment
-        let diskDelay: InjectedDiskDelay? = services.shared.faultControl?.diskDelay
+        let diskDelay: InjectedDiskDelay? = services.shared.diskDelay
         let queues: ReplicaQueues = services.queues
         let pools: NodeWorkers = services.shared.workers
         let reports: Mailbox<ReplicaInput> = queues.mailbox

@@ -28,7 +28,7 @@ package final class PasswordVerifier: EnvironmentAccess, AccessAuthority {
     init(services: RequestServices) {
         environment = services.environment
         core = services.core
-        cache = services.shared.passwords
+        cache = services.shared.mainLoop.passwords
         scheduler = services.admission.scheduler
         maxMemory = services.responder.api.settings.limits.passwordHashBytes
     }
@@ -42,7 +42,7 @@ package final class PasswordVerifier: EnvironmentAccess, AccessAuthority {
 
     /// Whether a user's password was recently verified.
     func isVerified(_ password: Redacted, of user: String) -> Bool {
-        cache.isVerified(user, password, storedHash(of: user), at: now)
+        cache.verified.contains(user, password, storedHash(of: user), at: now)
     }
 
     /// A namespace does not report when its client leaves.

@@ -21,7 +21,7 @@ package final class DiagnosticsCollector: LoopComponent {
     private let faultControl: FaultControl?
     private let lagTracker: ReplicaLagTracker
     private let sources: Sources
-    private let load: LoadMonitor
+    private let calls: NodeScheduler
     package var namespaceChecks: () -> [any DiagnosticCheck] = { [] }
     /// Measurements that other components own.
     struct Sources {
@@ -41,9 +41,9 @@ package final class DiagnosticsCollector: LoopComponent {
         doctor = services.doctor
         trail = services.trail
         datagrams = services.datagrams
-        faultControl = services.shared.faultControl
+        faultControl = services.shared.mainLoop.faultControl
         lagTracker = services.lagTracker
-        load = services.shared.scheduler.monitor
+        calls = services.shared.scheduler
         self.sources = sources
     }
 
@@ -100,7 +100,7 @@ package final class DiagnosticsCollector: LoopComponent {
                 changes: doctor.leaderChanges.map { now - $0 },
                 causes: Dictionary(grouping: causes) { $0 }.mapValues(\.count)),
         ]
-        if let episode = load.overload { stats.append(overloadStats(episode)) }
+        if let episode = calls.load.overload { stats.append(overloadStats(episode)) }
         if let healthChecks = doctor.healthChecks { stats.append(healthChecks) }
         if let missingVote = core.missingVote { stats.append(ReplicaStats.withoutVote(missingVote)) }
         if let active = faultControl?.table.faults, !active.isEmpty {
@@ -156,7 +156,7 @@ package final class DiagnosticsCollector: LoopComponent {
         var stats: [any DiagnosticCheck] = doctor.lookups.filter { memberList.member($0.key) != nil }.map(
             \.value)
         // An overloaded node is late because it is busy, not because it was paused.
-        if let pause = doctor.pause, load.overload == nil {
+        if let pause = doctor.pause, calls.load.overload == nil {
             stats.append(PauseStats(length: pause.length, ended: now - pause.ended))
         }
         for member in view.members {

@@ -45,7 +45,7 @@ final class DiagnosticsEndpoint: LoopComponent {
         transport = services.transport
         gate = services.gate
         peerChannel = services.peerChannel
-        faultControl = services.shared.faultControl
+        faultControl = services.shared.mainLoop.faultControl
         responder = services.responder
         permissions = services.permissions
         self.validator = validator

@@ -28,6 +28,7 @@ package struct CostMeter {
 
     func cost(since start: Instant) -> Instant.TimeAmount {
         let elapsed: Instant.TimeAmount = now() - start
-        return elapsed < Self.longStep ? elapsed : min(elapsed, cpuTime() - reading)
+        // The reading may be that of another thread, which has borrowed the event loop.
+        return elapsed < Self.longStep ? elapsed : min(elapsed, max(.zero, cpuTime() - reading))
     }
 }

@@ -1,8 +1,8 @@
 package import Primitives
 
-/// The node's flows, with their usage in the last 5 to 10 seconds.
+/// An event loop's flows, with their usage in the last 5 to 10 seconds.
 package final class FlowTable {
-    private struct Key: Hashable {
+    struct Key: Hashable {
         let namespace: String
         let source: RateLimitKey
     }
@@ -38,11 +38,14 @@ package final class FlowTable {
     /// Moves the window, and forgets the idle flows that no call refers to.
     func advance(to now: Instant) {
         guard now - rotatedAt >= Self.halfWindow else { return }
-        windowStart = rotatedAt
-        rotatedAt = now
+        // Tables with the same start keep the same window, however rarely their loops run.
+        let steps: Int = Int((now - rotatedAt).nanoseconds / Self.halfWindow.nanoseconds)
+        windowStart = rotatedAt + Self.halfWindow * (steps - 1)
+        rotatedAt = windowStart + Self.halfWindow
         var kept: [Flow] = []
         for index in all.indices {
             all[index].rotate()
+            if steps > 1 { all[index].rotate() }
             if !all[index].isIdle || !isKnownUniquelyReferenced(&all[index]) { kept.append(all[index]) }
         }
         guard kept.count < all.count else { return }

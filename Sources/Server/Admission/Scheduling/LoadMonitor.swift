@@ -1,6 +1,6 @@
 package import Primitives
 
-/// Finds the sources of a node's load, for `parley top`, the doctor, the metrics and the log.
+/// Finds the sources of an event loop's load, for `parley top`, the doctor, the metrics and the log.
 package final class LoadMonitor {
     /// A period in which requests were shed, or waited for long.
     package struct Episode {
@@ -43,12 +43,7 @@ package final class LoadMonitor {
 
     init(at now: Instant) { flows = FlowTable(at: now) }
 
-    /// Returns the source of the overload, or else the heaviest flow if it uses 5 % of a core.
-    package func heaviestFlow(at now: Instant) -> Flow? {
-        overload?.source ?? busiestFlow(at: now)
-    }
-
-    private func busiestFlow(at now: Instant) -> Flow? {
+    func busiestFlow(at now: Instant) -> Flow? {
         let busiest: Flow? = flows.all.max { $0.recentCost < $1.recentCost }
         return busiest.flatMap { $0.recentCost * Self.heavyDivisor >= flows.window(at: now) ? $0 : nil }
     }

@@ -1,6 +1,6 @@
 package import Primitives
 
-/// Limits the clients' work in each turn of the event loop, and queues the rest. A node has one.
+/// Limits the clients' work in each turn of the event loop, and queues the rest. Each loop has one.
 package final class NodeScheduler {
     /// The time per turn for new calls, and again for calls that continue.
     static let turnBudget: Instant.TimeAmount = .milliseconds(2)
@@ -12,10 +12,12 @@ package final class NodeScheduler {
     private static let minRejectionsPerTurn: Int = 128
 
     package let monitor: LoadMonitor
-    package let responses: ResponseMemory = ResponseMemory()
+    package let responses: ResponseMemory
     package let reads: JobPool
     package let passwords: JobPool
     package private(set) var now: Instant
+    /// Returns the schedulers of the node's other event loops, which must not be running.
+    package var others: () -> [NodeScheduler] = { [] }
     let queue: FairQueue
     /// The priority of the step that is running.
     private(set) var running: Priority?
@@ -24,22 +26,31 @@ package final class NodeScheduler {
     var continuationBudget: Instant.TimeAmount = NodeScheduler.turnBudget
     /// The jobs that are queued, or wait for their rejection.
     package private(set) var jobCount: Int = 0
+    private let startedAt: Instant
     private var meter: CostMeter
     /// What the running step causes later, such as applying a write.
     private var deferredCost: Instant.TimeAmount = .zero
     private var nextReview: Instant = .zero
 
-    package init(meter: CostMeter, memoryLimit: Int, reads: any JobExecutor, passwords: any JobExecutor) {
+    /// `first` is the scheduler of the node's first event loop, unless this is that one.
+    package init(
+        meter: CostMeter, memoryLimit: Int, reads: any JobExecutor, passwords: any JobExecutor,
+        first: NodeScheduler? = nil
+    ) {
         let maxBytes: Int = min(Self.maxQueueBytes, memoryLimit / Self.queueMemoryDivisor)
         self.meter = meter
         now = meter.now()
-        monitor = LoadMonitor(at: now)
+        startedAt = first?.startedAt ?? now
+        monitor = LoadMonitor(at: startedAt)
+        responses = ResponseMemory(sharingLimitWith: first?.responses)
         queue = FairQueue(maxBytes: maxBytes)
         self.reads = JobPool(reads, queue: FairQueue(maxBytes: maxBytes))
         // Few clients repeat a rejected login.
         self.passwords = JobPool(
             passwords, queue: FairQueue(maxBytes: maxBytes, maxWait: Self.maxPasswordWait, sheds: false))
     }
+
+    package var load: NodeLoad { NodeLoad([self] + others()) }
 
     private var queues: [FairQueue] { [queue, reads.queue, passwords.queue] }
 

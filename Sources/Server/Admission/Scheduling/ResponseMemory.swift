@@ -1,4 +1,5 @@
 package import Primitives
+import Synchronization
 
 /// Shares the memory for unsent responses between all ports and flows. A flow may use as much as it leaves
 /// free (Choudhury and Hahne, "Dynamic Queue Length Thresholds", 1998).
@@ -11,7 +12,11 @@ package final class ResponseMemory {
     /// While memory is short, the etcd and Consul ports drop clients that read nothing for this long.
     package static let stallTimeout: Instant.TimeAmount = .seconds(5)
 
-    package var limit: Int = .max
+    private final class Limit: Sendable { let bytes: Atomic<Int> = Atomic(.max) }
+
+    /// Returns the bytes of the responses that have not reached their ports yet.
+    package var heldBytes: () -> Int = { 0 }
+    private let sharedLimit: Limit
     /// The responses that other threads are rendering.
     var reservedBytes: Int = 0
     private var hasDenied: Bool = false
@@ -19,12 +24,27 @@ package final class ResponseMemory {
     private var shortageHandlers: [() -> Void] = []
     private var tracked: [(ticket: Ticket, unsentBytes: () -> Int)] = []
 
+    /// Each event loop has an instance.
+    init(sharingLimitWith other: ResponseMemory?) { sharedLimit = other?.sharedLimit ?? Limit() }
+
+    package var limit: Int {
+        get { sharedLimit.bytes.load(ordering: .relaxed) }
+        set { sharedLimit.bytes.store(newValue, ordering: .relaxed) }
+    }
+
     /// Adds a function that returns the unsent bytes of a port.
     package func addMeter(_ meter: @escaping () -> Int) { meters.append(meter) }
 
     package func onShortage(_ handler: @escaping () -> Void) { shortageHandlers.append(handler) }
 
-    package var unsentBytes: Int { meters.reduce(0) { $0 + $1() } }
+    package var portBytes: Int { meters.reduce(0) { $0 + $1() } }
+    package var unsentBytes: Int { portBytes + heldBytes() }
+
+    /// Whether a response may have to wait.
+    package var isScarce: Bool { unsentBytes > limit / Self.plentyDivisor }
+
+    /// Records that a response has had to wait on another event loop.
+    package func recordShortage() { hasDenied = true }
 
     /// Returns whether a response has had to wait since the last call, and if so, notifies the ports.
     package func takeShortage() -> Bool {
@@ -41,7 +61,7 @@ package final class ResponseMemory {
     }
 
     func track(_ ticket: Ticket, _ measure: @escaping () -> Int) {
-        guard !ticket.isTracked, unsentBytes > limit / Self.plentyDivisor else { return }
+        guard !ticket.isTracked, isScarce else { return }
         ticket.isTracked = true
         ticket.flow?.unsentBytes += measure()
         tracked.append((ticket, measure))

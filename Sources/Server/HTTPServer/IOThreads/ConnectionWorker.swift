@@ -155,7 +155,7 @@ final class ConnectionWorker {
 
     private func state(of id: ConnectionID) -> ConnectionProgress {
         ConnectionProgress(
-            transferredBytes: server.transferredBytes(inSlotOf: id), unsentBytes: server.outputCount(of: id),
+            transferredBytes: server.slotBytes[Int(id.slot)], unsentBytes: server.outputCount(of: id),
             bufferedBytes: server.bufferedOutput(of: id))
     }
 

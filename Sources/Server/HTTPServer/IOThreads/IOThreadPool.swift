@@ -1,6 +1,14 @@
 public import Platform
-import Primitives
+public import Primitives
 import Synchronization
+
+/// An event loop of the application that takes its turns on an I/O thread, between those of the connections.
+public protocol NestedLoop: AnyObject, Sendable {
+    /// Adds a descriptor that is readable when the loop has input.
+    func register(with poller: borrowing Poller, token: UInt64)
+    /// Runs one turn without waiting for input, and returns when the next is due.
+    func turn() -> Instant
+}
 
 /// The threads that serve the client connections of any number of servers.
 public final class IOThreadPool: Sendable {
@@ -28,6 +36,9 @@ public final class IOThreadPool: Sendable {
         threads == 0 ? 0 : 2 * threads + servers
     }
 
+    /// Runs a loop on a thread until that stops. A thread has at most one.
+    public func run(_ loop: any NestedLoop, onThread index: Int) { threads[index].add(loop) }
+
     /// Writes the output that the servers have flushed, closes the connections, and waits for the threads.
     public func stop() { for thread in threads { thread.stop() } }
 }
@@ -37,6 +48,7 @@ final class IOThread: Sendable {
     let wakeup: Wakeup
     private let isStopping: Atomic<Bool> = Atomic(false)
     private let newWorkers: Mutex<[@Sendable () -> ConnectionWorker]> = Mutex([])
+    private let newLoop: Mutex<(any NestedLoop)?> = Mutex(nil)
     private let thread: Mutex<OwnedThread?> = Mutex(nil)
 
     init(name: String) throws(SystemError) {
@@ -56,6 +68,11 @@ final class IOThread: Sendable {
         wakeup.signal()
     }
 
+    func add(_ loop: any NestedLoop) {
+        newLoop.withLock { $0 = loop }
+        wakeup.signal()
+    }
+
     func stop() {
         isStopping.store(true, ordering: .releasing)
         wakeup.signal()
@@ -63,6 +80,8 @@ final class IOThread: Sendable {
     }
 
     fileprivate var shouldStop: Bool { isStopping.load(ordering: .acquiring) }
+
+    fileprivate func takeLoop() -> (any NestedLoop)? { newLoop.withLock { $0.take() } }
 
     fileprivate func takeWorkers() -> [ConnectionWorker] {
         newWorkers.withLock { exchange(&$0, with: []) }.map { $0() }
@@ -75,10 +94,13 @@ private struct IOLoop: ~Copyable {
     static let eventsPerTurn: Int = 64
     /// No server has the tag 0.
     static let wakeupToken: UInt64 = 0
+    static let nestedToken: UInt64 = 1
 
     private let thread: IOThread
     private var poller: Poller
     private var workers: [ConnectionWorker] = []
+    private var nested: (any NestedLoop)?
+    private var nestedDeadline: Instant = .never
     private var ready: [Poller.Ready] = []
 
     init(thread: IOThread, poller: consuming Poller) {
@@ -95,10 +117,10 @@ private struct IOLoop: ~Copyable {
     private mutating func turn() -> Bool {
         let isPaused: Bool = workers.contains { $0.isPaused }
         if isPaused {
-            thread.wakeup.event.wait(until: .never)
+            thread.wakeup.event.wait(until: nestedDeadline)
             ready = [Poller.Ready(token: Self.wakeupToken)]
         } else {
-            poller.wait(until: workers.reduce(.never) { min($0, $1.deadline) }, into: &ready)
+            poller.wait(until: workers.reduce(nestedDeadline) { min($0, $1.deadline) }, into: &ready)
         }
         let now: Instant = Clock.now()
         var shouldStop: Bool = false
@@ -106,12 +128,24 @@ private struct IOLoop: ~Copyable {
             thread.wakeup.reset()
             shouldStop = thread.shouldStop
             workers += thread.takeWorkers()
+            if let loop = thread.takeLoop() {
+                loop.register(with: poller, token: Self.nestedToken)
+                nested = loop
+                nestedDeadline = .zero
+            }
             for worker in workers { worker.performCommands(at: now, on: poller) }
         }
         if !isPaused {
             for worker in workers { worker.read(ready, at: now, on: poller) }
         }
         for worker in workers { worker.write(at: now, on: poller) }
+        // Its event may be behind thousands of connections in the poller's queue.
+        let isSaturated: Bool = isPaused || ready.count == Self.eventsPerTurn
+        if let nested,
+            isSaturated || nestedDeadline <= now || ready.contains(where: { $0.token == Self.nestedToken })
+        {
+            nestedDeadline = nested.turn()
+        }
         return !shouldStop
     }
 }

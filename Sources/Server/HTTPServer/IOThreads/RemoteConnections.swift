@@ -41,17 +41,15 @@ final class RemoteConnections {
     /// The memory of all connections' output.
     @exclusivity(unchecked) private(set) var bufferedOutput: Int = 0
     private var connectionCounts: [Int]
-    private let limits: Limits
     /// The heads of the requests whose large bodies are arriving.
     @exclusivity(unchecked) private(set) var arriving: [ConnectionID: Request] = [:]
     /// The connections that were added to ``arriving`` since the application last asked.
     @exclusivity(unchecked) var newLargeBodies: Set<ConnectionID> = []
     var tunnelReports: [(thread: Int, value: any Sendable)] = []
 
-    init(threads: [IOThread], limits: Limits) throws(SystemError) {
+    init(threads: [IOThread]) throws(SystemError) {
         let wakeup: Wakeup = try Wakeup()
         self.wakeup = wakeup
-        self.limits = limits
         channels = threads.map { WorkerChannel(worker: $0.wakeup, server: wakeup) }
         commands = threads.map { _ in [] }
         connectionCounts = threads.map { _ in 0 }
@@ -72,14 +70,6 @@ final class RemoteConnections {
     }
 
     func info(of id: ConnectionID) -> ConnectionInfo? { self[id] == nil ? nil : infos[Int(id.slot)] }
-
-    func silence(of id: ConnectionID) -> Instant.TimeAmount {
-        guard let number = self[id]?.socket else { return .zero }
-        let socket: Descriptor = Descriptor(owning: number)
-        let silence: Instant.TimeAmount = socket.silence
-        _ = socket.release()
-        return silence
-    }
 
     /// Whether the workers have closed all connections, except watched ones.
     var isDrained: Bool { states.allSatisfy { $0.socket < 0 || $0.isWatched } }
@@ -120,10 +110,7 @@ final class RemoteConnections {
             guard state.awaitsResponse else { return false }
             state.isStreaming = true
             if length == nil, !isFinite { state.isOpenEnded = true }
-        case .write:
-            guard state.isStreaming, limits.allowsOutput(bytes, after: state.outputCount) else {
-                return false
-            }
+        case .write: guard state.isStreaming else { return false }
         case .watch(let isWatched): state.isWatched = isWatched
         case .rejectArriving: arriving[id] = nil
         case .close: state.isOpen = false

@@ -1,24 +1,6 @@
 import Platform
 import Synchronization
 
-/// Wakes a thread, with one system call however many senders signal before the thread runs.
-final class Wakeup: Sendable {
-    let event: EventFD
-    private let isSignalled: Atomic<Bool> = Atomic(false)
-
-    init() throws(SystemError) { event = try EventFD() }
-
-    func signal() {
-        if !isSignalled.exchange(true, ordering: .acquiringAndReleasing) { event.signal() }
-    }
-
-    /// Call this before taking the input, so that later input signals again.
-    func reset() {
-        event.reset()
-        _ = isSignalled.exchange(false, ordering: .acquiringAndReleasing)
-    }
-}
-
 /// The queues between a server and one worker. Each side adds one batch in a turn.
 ///
 /// Commands are bounded by the connections' output limits. Reports are bounded because a worker stops reading

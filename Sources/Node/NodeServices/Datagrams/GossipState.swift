@@ -1,12 +1,17 @@
 package import API
-import Clocks
-import Gossip
+package import Clocks
+package import Gossip
 import Links
 package import NodeSettings
 import Platform
 package import Primitives
 
-extension DatagramTransport {
+/// A copy of what gossip and the clock probes know about the peers.
+package struct GossipState: Sendable {
+    package let membership: Membership
+    package let probes: ClockProbes
+    let counters: DatagramTransport.Counters
+
     /// Returns this node's gossip view of its peers.
     package func status(_ memberList: MemberList, at now: Instant) -> GossipStatus {
         var rejected: [(reason: String, count: UInt64)] = []
@@ -30,6 +35,10 @@ extension DatagramTransport {
         }
         status.agreement = probes.agreement(at: now, clock: clock)
     }
+}
+
+extension DatagramTransport {
+    package var state: GossipState { GossipState(membership: membership, probes: probes, counters: counters) }
 }
 
 extension MemberList {

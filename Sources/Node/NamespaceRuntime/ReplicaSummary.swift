@@ -1,0 +1,20 @@
+/// What the main event loop knows about a replica without accessing it. It changes rarely.
+package struct ReplicaSummary: Equatable, Sendable {
+    /// Whether clients should use the replica. One that is joining or has left has no current data.
+    package let acceptsClients: Bool
+    /// Whether, in addition, its namespace has been created or restored.
+    package let servesRequests: Bool
+    /// Whether the group is quiescent, or the replica has not heard from its leader since.
+    package let isWaking: Bool
+    package let isQuiescent: Bool
+    package let isDrained: Bool
+    package let hasSizeLimit: Bool
+    package let outOfServiceReason: String?
+    /// The version of the permissions that the replica has; nil if it can't rely on them.
+    let accessVersion: UInt64?
+
+    /// Whether the replica knows how fresh its state is, and has this version of the permissions.
+    package func isReady(accessVersion needed: UInt64?) -> Bool {
+        !isWaking && needed.map { needed in accessVersion.map { $0 >= needed } ?? false } ?? true
+    }
+}

@@ -1,0 +1,49 @@
+package import FaultInjection
+import Gossip
+import Links
+import NodeSettings
+import Platform
+
+/// What exists once in a process, and only the main event loop uses.
+package final class MainLoopServices {
+    package let datagrams: DatagramTransport
+    package let inboxes: Inboxes
+    /// The delivery records of the messages that this node sent.
+    package let outbox: Outbox = Outbox()
+    package let auditTrail: AuditTrail
+    package let passwords: PasswordCache = PasswordCache()
+    /// The injected faults; nil unless fault injection is enabled.
+    package let faultControl: FaultControl?
+    private let nodeName: String
+
+    init(
+        _ configuration: NodeConfiguration, memberList: MemberList, socket: consuming UDPSocket,
+        processID: UInt64, hasAuditFile: Bool
+    ) {
+        datagrams = DatagramTransport(
+            socket: socket, memberList: memberList, keys: configuration.clusterKeys, processID: processID)
+        inboxes = Inboxes(
+            localName: configuration.name, capacity: configuration.memory.share(of: Inboxes.byteLimit))
+        auditTrail = AuditTrail(process: processID, hasFile: hasAuditFile)
+        faultControl = configuration.enablesFaults ? FaultControl() : nil
+        nodeName = configuration.name
+    }
+}
+
+extension MainLoopServices: ProcessView {
+    package var gossip: GossipState { datagrams.state }
+    package var auditRecordCount: UInt64 { auditTrail.lastPosition }
+    package var faults: FaultTable? { faultControl?.table }
+
+    package var inboxUsage: InboxUsage {
+        InboxUsage(
+            depth: inboxes[nodeName].messages.count, bytes: inboxes.byteCount, capacity: inboxes.capacity)
+    }
+
+    package var messageCounters: MessageCounters {
+        MessageCounters(
+            links: datagrams.links.links.values.map(\.counters),
+            broadcasts: datagrams.links.broadcast.counters,
+            events: datagrams.events.events.counters, sent: outbox.counters)
+    }
+}
