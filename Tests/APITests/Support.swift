@@ -135,6 +135,7 @@ struct Fixture {
         }
         switch answer {
         case .response(let response): return response
+        case .value(_, let render): return render()
         case .wait, .offload: return nil
         case .stream(var response, var lines):
             while let part = lines.next(atLeast: 64) { response.body += part }

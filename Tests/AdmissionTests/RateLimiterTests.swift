@@ -11,7 +11,8 @@ private func limits(_ say: (inout RateLimits) -> Void) -> RateLimits {
 }
 
 /// One client's use of a node.
-private final class Client: ConnectionMeter {
+/// The unchecked conformance is safe: only its test uses it.
+private final class Client: ConnectionMeter, @unchecked Sendable {
     let limiter: RateLimiter = RateLimiter()
     var open: Int = 0
     var transferred: UInt64 = 0
@@ -97,7 +98,7 @@ private final class Client: ConnectionMeter {
         old.release(.watch)
         #expect(new.acquire(.watch) == nil && new.acquire(.watch) != nil)
         for ticket in [old, new, old] { ticket.closeAccount() }
-        #expect(usage.slots.isEmpty)
+        #expect(usage.idleSince != nil)
     }
 
     @Test func `idle clients are evicted, and an active client's account number is not reused`() {

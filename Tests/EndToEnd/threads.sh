@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# `--threads`: its default follows the CPUs, clients are spread over the I/O threads, and each API behaves as with one thread.
+# `--threads`: its default follows the CPUs, clients and shards are spread over the I/O threads, and each API behaves as with one thread.
 # `PARLEY_THREADS=4 bash .ci/integration` runs all scripts that way.
 # shellcheck source=lib.sh
 source "$(dirname "$0")/lib.sh"
@@ -24,30 +24,40 @@ wait_ready
 "$PARLEY_BIN" bench get --endpoints "$(url 1)" --connections 30 --keys 100 --duration 1s >/dev/null
 busy_io_threads() { io_tasks | while read -r task; do awk '$1 > 10e6' "$task/schedstat"; done | wc -l; }
 same "each of three I/O threads has served clients" 3 "$(busy_io_threads)"
+"$PARLEY_BIN" ns create orders --shards 3 --replicas 1 --endpoints "$(url 1)" >/dev/null
+"$PARLEY_BIN" bench put --endpoints "$(url 1)/ns/orders" --connections 30 --keys 100 --duration 1s >/dev/null
+check "top shows a client of three event loops once" \
+    json_holds '[.items[] | select(.namespace == "orders" and .requests_per_s > 0)] | length == 1' <<<"$(get "$(url 1)/top")"
+# The first request of a connection is parsed and answered on the event loop, and the later ones on an I/O thread.
+stable() { grep -iv '^date:\|^parley-request-id:'; }
+first=$(get -i -X PUT -d v "$(url 1)/kv/same" >/dev/null && get -i "$(url 1)/kv/same" | stable)
+same "an I/O thread renders the same response" "$first" \
+    "$(get -o /dev/null "$(url 1)/kv/same" --next -si "$(url 1)/kv/same" | stable)"
 PARLEY_AUTH_TOKEN=$(get -X POST "$(url 1)/auth/bootstrap" | jq -r .token) \
     "$PARLEY_BIN" limit set '*' --connections 1 --endpoints "$(url 1)" >/dev/null
 reconnect() {
-    python3 - "$PORT" <<'PYTHON'
+    python3 - "$PORT" "$@" <<'PYTHON'
 import collections, http.client, sys
 statuses = collections.Counter()
-def request():
+def request(prefix):
     connection = http.client.HTTPConnection("127.0.0.1", int(sys.argv[1]), timeout=10)
-    connection.request("GET", "/kv/absent?consistency=stale")
+    connection.request("GET", prefix + "/kv/absent?consistency=stale")
     response = connection.getresponse()
     response.read()
     statuses[response.status] += 1
     return connection
 for _ in range(300):
-    request().close()
-both = [request(), request()]
+    request(sys.argv[2]).close()
+both = [request(prefix) for prefix in sys.argv[2:]]
 print(dict(statuses))
 PYTHON
 }
-same "an open connection counts against the next, and a closed one does not" '{404: 301, 429: 1}' "$(reconnect)"
+same "an open connection counts against the next, and a closed one does not" '{404: 301, 429: 1}' "$(reconnect '' '')"
+same "also if other event loops serve them" '{404: 301, 429: 2}' "$(reconnect /ns/orders.0 /ns/orders.1 '')"
 end TERM 1
 same "the node stops cleanly" 0 "$STATUS"
 
 export PARLEY_BIN PORT PARLEY_THREADS=4
-for script in etcd consul slow-clients limits; do
+for script in etcd consul slow-clients limits admission namespace-limits; do
     check "$script passes with 4 threads" bash "$(dirname "$0")/$script.sh"
 done

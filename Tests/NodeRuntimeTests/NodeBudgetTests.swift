@@ -3,6 +3,7 @@ import Platform
 import Primitives
 import Replication
 import Store
+import Synchronization
 import Testing
 
 @testable import NodeServices
@@ -59,7 +60,7 @@ import Testing
         #expect(stopped(using: monitor.budget.full) == [true, false, false])
         #expect(stopped(using: monitor.budget.critical) == [true, true, false])
         for shard in shards { shard.close() }
-        #expect(ledger.total.state == 101 << 20 && ledger.namespaces["carts"] == nil)
+        #expect(ledger.total.state == 101 << 20 && ledger.usage(of: "carts") == nil)
     }
 
     @Test func `the namespace that fills the disk stops first, and an empty one needs little space`() {
@@ -102,14 +103,14 @@ import Testing
 
     @Test func `checkpoints take turns, and a closed replica gives up its turn`() {
         let accounts: [ResourceAccount] = (0..<5).map { _ in account("carts") }
-        var started: [Int] = []
+        let started = Mutex<[Int]>([])
         for (index, account) in accounts.enumerated() {
-            ledger.checkpoints.enqueue(for: account) { started.append(index) }
+            ledger.checkpoints.enqueue(for: account) { started.withLock { $0.append(index) } }
         }
-        #expect(started == [0, 1])
+        #expect(started.withLock { $0 } == [0, 1])
         accounts[2].close()
         accounts[0].close()
-        #expect(started == [0, 1, 3])
+        #expect(started.withLock { $0 } == [0, 1, 3])
     }
 
     @Test func `a replica is charged for its neighbours' writes, but keeps its share of pending writes`()
@@ -121,10 +122,15 @@ import Testing
         let allowance: SharedAllowance = SharedAllowance(account: own, pendingLimit: 400)
         core.node.allowWrites(bytes: 1_000, at: core.now, wall: core.wall)
         allowance.renew(bytes: 1_000)
-        ledger.acceptedBytes += 700
+        ledger.addAcceptedBytes(700)
         account("carts").pendingBytes = 400
         for _ in 1...2 { allowance.meter(&core.node) { _ in } }
         #expect(core.node.replica.remainingAllowance == 300 && allowance.isDepleted)
         #expect(core.node.replica.limits.pendingBytes == 100)
+
+        // Another event loop accepts writes during a step.
+        allowance.meter(&core.node) { _ in ledger.addAcceptedBytes(200) }
+        allowance.meter(&core.node) { _ in }
+        #expect(core.node.replica.remainingAllowance == 100)
     }
 }

@@ -78,12 +78,12 @@ import Testing
         #expect(show("a", 1) == .new)
         #expect(show("a", 2) == .inProgress)
         #expect(known.finishCheck(1, isCorrect: true, at: now) == [1, 2])
-        #expect(known.isVerified("zoe", Self.bytes("a"), form, at: now + .seconds(59)))
-        #expect(known.isVerified("zoe", Self.bytes("a"), form, at: now + .seconds(118)))
-        #expect(!known.isVerified("zoe", Self.bytes("a"), form, at: now + .seconds(178)))
-        #expect(!known.isVerified("zoe", Self.bytes("b"), form, at: now))
+        #expect(known.verified.contains("zoe", Self.bytes("a"), form, at: now + .seconds(59)))
+        #expect(known.verified.contains("zoe", Self.bytes("a"), form, at: now + .seconds(118)))
+        #expect(!known.verified.contains("zoe", Self.bytes("a"), form, at: now + .seconds(178)))
+        #expect(!known.verified.contains("zoe", Self.bytes("b"), form, at: now))
         // The password has been changed since.
-        #expect(!known.isVerified("zoe", Self.bytes("a"), Self.bytes("other"), at: now))
+        #expect(!known.verified.contains("zoe", Self.bytes("a"), Self.bytes("other"), at: now))
         #expect(show("a", 3) == .verified)
     }
 

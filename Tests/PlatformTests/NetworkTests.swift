@@ -180,10 +180,10 @@ import Testing
             return
         }
         usleep(60_000)
-        #expect(server.silence >= .milliseconds(50))
+        #expect(Descriptor.silence(of: server.number) >= .milliseconds(50))
         #expect(send("x", on: client) == .transferred(1))
         #expect(receive(server) == .transferred(1))
-        #expect(server.silence < .milliseconds(50))
+        #expect(Descriptor.silence(of: server.number) < .milliseconds(50))
     }
 
     @Test func `a listener can shut down without resetting any client`() throws {

@@ -32,7 +32,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "GRPC": (["Primitives", "CNghttp2"], ["Synchronization"]),
     ],
     [
-        "Admission": (["Primitives", "Store", "Cryptography"], []),
+        "Admission": (["Primitives", "Store", "Cryptography"], ["Synchronization"]),
         "Diagnostics": (["Primitives", "JSON"], []),
         "Workers": (["Primitives", "Platform"], ["Synchronization"]),
         "TLS": (["Primitives", "Platform", "COpenSSL"], ["Glibc", "Synchronization"]),
@@ -186,7 +186,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "HTTPServer", "JSON", "NamespaceRuntime", "NodeCore", "NodeServices", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol", "Workers",
-            ], []
+            ], ["Synchronization"]
         )
     ],
     [

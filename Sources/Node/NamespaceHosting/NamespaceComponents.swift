@@ -53,6 +53,7 @@ package final class NamespaceComponents {
             restores.catalogueChanged()
         }
         host.loops.onReport = { [unowned self] in handle($0) }
+        replica.network.injector?.onPause = { [unowned host] in host.loops.borrowAll() }
         components.stateObserver.onCatalogueChanged = { [unowned host] in host.catalogueChanged() }
         components.inputRouter.onAddresses = {
             [unowned host, inline = components.process.inlineTransport] found, peer in

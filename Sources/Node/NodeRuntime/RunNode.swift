@@ -264,7 +264,8 @@ private func run(
         environment: environment, inline: inline, threaded: peers,
         usesSystemAuthorities: files.authorities == nil)
     let ioThreads: IOThreadPool = try IOThreadPool(count: configuration.threads - 1)
-    try http.distributeConnections(over: ioThreads, on: resources.poller)
+    try http.distributeConnections(
+        over: ioThreads, api: HTTPAPI(configuration, memberList), on: resources.poller)
     var process: ProcessResources = ProcessResources(
         shared: shared, http: http, mailbox: mailbox, inlineTransport: inline, resolver: addresses,
         ioThreads: ioThreads)

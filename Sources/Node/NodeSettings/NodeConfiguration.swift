@@ -50,7 +50,7 @@ public struct NodeConfiguration: Sendable {
     public var memoryLimit: Int?
     /// The maximum number of open client connections on each port.
     public var httpMaxConnections = 12_000
-    /// The number of threads that serve clients: the event loop, and the I/O threads.
+    /// The number of threads that serve clients: the main event loop, and the I/O threads.
     public var threads: Int = 1
     /// The ports that serve the Consul API.
     public var consulPorts: [APIPort] = []

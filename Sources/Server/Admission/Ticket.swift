@@ -71,6 +71,9 @@ open class Ticket {
         caller.map { .user($0.principal.user) } ?? .address(client.address)
     }
 
+    /// Whether the client has limits, which need the exact size of its responses.
+    package final var hasLimits: Bool { usage != nil }
+
     /// Counts bytes that no ``ConnectionMeter`` sees.
     package final func charge(bytes: Int) { usage?.charge(bytes: bytes) }
 

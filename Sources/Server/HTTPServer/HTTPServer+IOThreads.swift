@@ -1,16 +1,19 @@
 // Moves connections between two servers: the one that has accepted them, and that of a `ConnectionWorker`.
 
-import HTTP
+public import HTTP
 public import Platform
-import Primitives
+public import Primitives
 
 extension HTTPServer {
+    /// Parses a request on the thread of its connection. Returns nil to leave that to the application.
+    public typealias RequestParser = @Sendable (Request) -> (any ParsedRequest)?
+
     /// Moves each connection to a thread of the pool once its first request has arrived, unless that request
     /// qualifies for the ``Reserve``. The connection keeps its ID, and all methods work on it as before.
     ///
     /// HTTP/2 connections move only with `makeTunnelHandler`, which is called once on each thread.
     public mutating func distributeConnections(
-        over pool: IOThreadPool, on poller: borrowing Poller,
+        over pool: IOThreadPool, on poller: borrowing Poller, parse: RequestParser? = nil,
         makeTunnelHandler: (@Sendable () -> any TunnelHandler)? = nil
     ) throws(SystemError) {
         guard !pool.threads.isEmpty else { return }
@@ -23,9 +26,25 @@ extension HTTPServer {
                 ConnectionWorker(
                     server: HTTPServer(
                         limits: limits, reserve: reserve, name: name, tag: tag, bodyBytes: totalBodyBytes),
-                    channel: channel, tunnels: makeTunnelHandler?())
+                    channel: channel, tunnels: makeTunnelHandler?(), parse: parse)
             }
         }
+    }
+
+    /// Whether an I/O thread has the connection, and would render its response.
+    public func isOnIOThread(_ id: ConnectionID) -> Bool { remote?[id] != nil }
+
+    /// Removes and returns what the ``RequestParser`` has made of the connection's current request.
+    public func takeParsedRequest(on id: ConnectionID) -> (any ParsedRequest)? {
+        remote?.takeParsedRequest(on: id)
+    }
+
+    /// Responds to the connection's current request, and renders the response on the connection's thread.
+    public mutating func respond(
+        to id: ConnectionID, _ response: PendingResponse, at now: Instant, into inbox: inout [Inbound]
+    ) {
+        guard table.index(of: id) != nil else { return forward(.render(response), to: id) }
+        respond(to: id, response.render(), at: now, into: &inbox)
     }
 
     /// Queues a value for the ``TunnelHandler`` of a thread. It is sent with the next flush.
@@ -95,9 +114,9 @@ extension HTTPServer {
         into inbox: inout [Inbound]
     ) {
         switch consume report {
-        case .request(let id, let request, let progress):
+        case .request(let id, let request, let parsed, let progress):
             accounts.add(bytes: progress.transferredBytes, to: remote.record(progress, of: id))
-            guard remote.recordRequest(on: id) else { return }
+            guard remote.recordRequest(parsed, on: id) else { return }
             counters.requests += 1
             inbox.append(.request(id, request))
         case .progress(let id, let progress):

@@ -12,6 +12,8 @@ from pathlib import Path
 from cluster import Cluster
 
 PERCENT = 15
+# With shards, the threads of all three nodes are busy. They must leave CPU time for each other and the client.
+SHARDED_PERCENT = 6
 # A request waits for the quota of several threads in turn, so it takes this many to keep them all busy.
 CONNECTIONS = 500
 WATCHERS = 3000
@@ -45,7 +47,7 @@ def measure(workload, threads):
             endpoints = ",".join(f"{cluster.url(port)}/ns/bench" for port in cluster.native)
         # This starts the threads that a node creates on demand.
         load(cluster, operation, endpoints, 0.5)
-        cluster.cap_threads(PERCENT)
+        cluster.cap_threads(SHARDED_PERCENT if shards else PERCENT)
         return load(cluster, operation, endpoints, SECONDS)
 
 

@@ -82,8 +82,6 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
     func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount) {}
     func silence(of handle: RequestHandle) -> Instant.TimeAmount { .zero }
 
-    func connections(of _: Int) -> Int { 0 }
-    func bytes(of _: Int) -> UInt64 { 0 }
     func assignConnection(of _: RequestHandle, to _: Int) -> Bool { false }
     func closeAccount(of ticket: Ticket, after handle: RequestHandle) { holders[handle] = ticket }
 }
@@ -155,7 +153,7 @@ final class ComponentHarness {
             newDisk: restored.newDisk, at: environment.now)
         core = ReplicaCore(
             environment: environment, replica: restored.takeReplica(), eligibility: eligibility, seed: 1)
-        datagrams = shared.datagrams
+        datagrams = shared.mainLoop.datagrams
         services = RequestServices(
             core: core, shared: shared,
             resources: ReplicaResources(

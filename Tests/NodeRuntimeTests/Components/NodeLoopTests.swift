@@ -61,7 +61,7 @@ private final class RunningNode {
             ioThreads: try IOThreadPool(count: 0))
         var resources = ReplicaResources(
             queues: queues, peerChannel: FakePeerChannel(), directory: restored.directory)
-        resources.faultControl = shared.faultControl
+        resources.faultControl = shared.mainLoop.faultControl
         loop = NodeLoop(
             core: core, resources: resources, process: process, poller: poller, signals: try SignalSource([]))
         logWorker = shared.workers.rootLog.start(

@@ -23,6 +23,9 @@ final class GRPCChannel: CallChannel {
     var unsentBytes: Int { stream.unsentBytes }
 
     func send(_ message: [UInt8]) { stream.send(message) }
+    func send(bytes: Int, encode: @escaping @Sendable () -> [UInt8]) {
+        stream.send(bytes: bytes, encode: encode)
+    }
     func setReceiving(_ isReceiving: Bool) { stream.setReceiving(isReceiving) }
 
     func finish(_ error: EtcdError?) {

@@ -48,9 +48,11 @@ final class EtcdTransport: EnvironmentAccess {
 
     func distributeConnections(over pool: IOThreadPool, on poller: borrowing Poller) throws(SystemError) {
         remoteStreams = (0..<pool.count).map { _ in RemoteStreams() }
-        try socket.server.distributeConnections(over: pool, on: poller) { [budget] in
-            StreamWorker(budget: budget)
-        }
+        try socket.server.distributeConnections(
+            over: pool, on: poller,
+            makeTunnelHandler: { [budget] in
+                StreamWorker(budget: budget)
+            })
     }
 
     var unsentBytes: Int {

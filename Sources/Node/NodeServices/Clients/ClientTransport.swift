@@ -1,3 +1,4 @@
+package import API
 package import Admission
 package import HTTP
 package import HTTPServer
@@ -9,6 +10,11 @@ package import Primitives
 /// For details, see the `HTTPServer` methods of the same names.
 package protocol ClientTransport: AnyObject {
     func respond(to handle: RequestHandle, _ response: Response)
+    /// The plan of a request, if the thread of its connection has already made it.
+    func takeParsedRequest(of handle: RequestHandle) -> PlannedRequest?
+    /// Whether another thread would render a `PendingResponse`.
+    func rendersElsewhere(_ handle: RequestHandle) -> Bool
+    func respond(to handle: RequestHandle, _ response: PendingResponse)
     /// Returns false if the client is gone.
     func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool
     /// Returns false if the client is gone or too much output is buffered for it.
@@ -47,7 +53,21 @@ package protocol ClientTransport: AnyObject {
     func silence(of handle: RequestHandle) -> Instant.TimeAmount
 }
 
+/// A request that an I/O thread has parsed.
+package final class PlannedRequest: ParsedRequest {
+    package let plan: Plan
+    package let route: RouteIndex?
+
+    init(_ request: Request, by api: HTTPAPI) { (plan, route) = api.planAndRoute(for: request) }
+}
+
 extension ClientTransport {
+    package func takeParsedRequest(of _: RequestHandle) -> PlannedRequest? { nil }
+    package func rendersElsewhere(_: RequestHandle) -> Bool { false }
+    package func respond(to handle: RequestHandle, _ response: PendingResponse) {
+        respond(to: handle, response.render())
+    }
+
     package func beginStream(_ handle: RequestHandle, _ head: Response, length: Int? = nil) -> Bool {
         beginStream(handle, head, length: length, isFinite: false)
     }

@@ -1,3 +1,4 @@
+package import API
 package import Admission
 package import HTTP
 package import HTTPServer
@@ -35,10 +36,11 @@ package final class HTTPTransport {
 
     // MARK: Event loop
 
-    package func distributeConnections(over pool: IOThreadPool, on poller: borrowing Poller)
+    package func distributeConnections(over pool: IOThreadPool, api: HTTPAPI, on poller: borrowing Poller)
         throws(SystemError)
     {
-        try server.distributeConnections(over: pool, on: poller)
+        try server.distributeConnections(
+            over: pool, on: poller, parse: { api.isKeyRequest($0) ? PlannedRequest($0, by: api) : nil })
     }
 
     package var deadline: Instant {
@@ -193,6 +195,22 @@ extension HTTPTransport: ClientTransport {
         }
         server.respond(to: connection, markedAsRelayed(response), at: now, into: &inbound)
         finishedRelays.append(connection)
+    }
+
+    package func takeParsedRequest(of handle: RequestHandle) -> PlannedRequest? {
+        handles.connection(of: handle).flatMap { server.takeParsedRequest(on: $0) } as? PlannedRequest
+    }
+
+    package func rendersElsewhere(_ handle: RequestHandle) -> Bool {
+        guard let connection = handles.openConnection(of: handle) else { return false }
+        return server.isOnIOThread(connection) && origins[handle] == nil
+    }
+
+    package func respond(to handle: RequestHandle, _ response: PendingResponse) {
+        assert(origins[handle] == nil, "a relayed response must be marked")
+        guard let connection = handles.finish(handle) else { return }
+        holders.release(connection.slot)
+        server.respond(to: connection, response, at: now, into: &inbound)
     }
 
     package func endStream(_ handle: RequestHandle, _ last: [UInt8]) {

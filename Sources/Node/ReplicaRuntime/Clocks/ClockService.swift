@@ -63,6 +63,10 @@ package final class ClockService: LoopComponent {
         timestamped.insert(handle)
     }
 
+    func isTimestamped(_ handle: RequestHandle) -> Bool {
+        !timestamped.isEmpty && timestamped.contains(handle)
+    }
+
     /// Returns the hybrid timestamp for a response; nil if the request carried no timestamp.
     func takeResponseTime(for handle: RequestHandle) -> HybridTime? {
         guard !timestamped.isEmpty, timestamped.remove(handle) != nil else { return nil }

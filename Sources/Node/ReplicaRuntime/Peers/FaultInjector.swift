@@ -16,6 +16,8 @@ package final class FaultInjector: LoopComponent {
     private let control: FaultControl
     /// Called to send or receive a delayed transfer once its injected delay is over.
     var onRelease: (FaultControl.DelayedTransfer) -> Void = { _ in }
+    /// Stops the other event loops until the end of the turn.
+    package var onPause: () -> Void = {}
 
     init(services: RequestServices, control: FaultControl) {
         environment = services.environment
@@ -134,6 +136,7 @@ package final class FaultInjector: LoopComponent {
     private func pauseIfRequested() {
         guard let duration = control.pause else { return }
         control.pause = nil
+        onPause()
         CurrentThread.sleep(for: duration)
     }
 

@@ -51,7 +51,9 @@ package final class RequestRouter: EnvironmentAccess {
         }
         if request.hasPathPrefix("/peer/") { return peers(request, handle) }
         let isAdmitted: Bool = request.body.count <= Self.maxEagerBodyBytes && admission.admitsEveryCall
-        let (plan, route) = responder.api.planAndRoute(for: request, defersBody: !isAdmitted)
+        let (plan, route) =
+            transport.takeParsedRequest(of: handle).map { ($0.plan, $0.route) }
+            ?? responder.api.planAndRoute(for: request, defersBody: !isAdmitted)
         let record: InFlightRequest = InFlightRequest(
             audited: .of(request, plan, on: route), connectionInfo: connection, startedAt: now)
         inFlight.begin(record, on: handle)

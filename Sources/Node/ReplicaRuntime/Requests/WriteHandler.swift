@@ -1,6 +1,7 @@
 package import API
 import Admission
 import HTTP
+import HTTPServer
 package import NodeServices
 import NodeSettings
 import Primitives
@@ -135,6 +136,13 @@ package final class WriteHandler: LoopComponent {
             result.listedCount > responder.api.settings.limits.maxInlineKeys
         {
             return renderInBackground(plan, outcome, context, on: handle)
+        }
+        if responder.defersRendering(on: handle), let summary = plan.summary(of: outcome) {
+            let response: PendingResponse = PendingResponse(bodyBytes: summary.bodyBytes) {
+                [api = responder.api] in
+                api.render(write: plan, outcome: outcome, context: context)
+            }
+            return responder.send(handle, status: summary.status, response)
         }
         let response = responder.api.render(write: plan, outcome: outcome, context: context)
         guard response.body.count <= ResponseBuffers.smallOutput || buffers.hasSpareMemory else {

@@ -4,9 +4,10 @@ import Clocks
 import Consensus
 import Gossip
 package import HTTP
+import HTTPServer
 import Links
 package import NodeServices
-import NodeSettings
+package import NodeSettings
 import Platform
 package import Primitives
 import Store
@@ -104,6 +105,19 @@ package final class Responder: LoopComponent {
         transport.respond(to: handle, response)
     }
 
+    /// Whether it pays to leave the rendering of a response to the thread of its connection. That thread can't
+    /// add the headers of a namespace, a trace or a clock.
+    func defersRendering(on handle: RequestHandle) -> Bool {
+        transport.rendersElsewhere(handle) && pathPrefix == nil && tracer.trace(of: handle) == nil
+            && !clocks.isTimestamped(handle)
+    }
+
+    /// Sends a small response to a request that has succeeded, if ``defersRendering(on:)``.
+    func send(_ handle: RequestHandle, status: Int, _ response: PendingResponse) {
+        recordResponse(on: handle, Response(status: status))
+        transport.respond(to: handle, response)
+    }
+
     package func reject(
         _ handle: RequestHandle, _ code: ProblemCode, _ traits: RequestTraits, detail: String? = nil,
         requestID: RequestID? = nil, lag: Int64? = nil, explanation: ResponseContext.Explanation? = nil,
@@ -177,7 +191,7 @@ package final class Responder: LoopComponent {
 }
 
 extension HTTPAPI {
-    init(_ configuration: NodeConfiguration, _ memberList: MemberList) {
+    package init(_ configuration: NodeConfiguration, _ memberList: MemberList) {
         var settings = HTTPAPI.Settings(
             nodeName: configuration.name, advertisedURL: memberList.localMember.clientURL,
             clusterName: configuration.clusterName, version: parleyVersion)

@@ -120,7 +120,7 @@ extension HTTPAPI {
     private func render(
         _ put: PutOutcome, key: [UInt8], plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response {
-        let status = put.created ? 201 : 200
+        let status = put.status
         var response: HTTP.Response
         if plan.traits.flags.isEmpty, let body = put.plainBody(key: key) {
             response = HTTP.Response(status: status, contentType: "application/json", body: body)
@@ -263,5 +263,20 @@ extension WritePlan {
             return key
         case .deleteRange, .batch, .compact, .transaction, .coordinate, .fenced, .typed: return nil
         }
+    }
+}
+
+extension PutOutcome {
+    fileprivate var status: Int { created ? 201 : 200 }
+}
+
+extension WritePlan {
+    /// Returns the status and the approximate size of a put's response without rendering it; nil for other
+    /// outcomes, and if the response includes the previous value.
+    package func summary(of outcome: Store.Outcome) -> (status: Int, bodyBytes: Int)? {
+        guard case .put(let put) = outcome, put.previous == nil, case .put(let key) = responseKind else {
+            return nil
+        }
+        return (put.status, key.count)
     }
 }

@@ -67,6 +67,8 @@ public struct ResponseContext: Sendable {
 
     /// Whether the response is being rendered off the event loop, where slow work is allowed.
     public var isOffloaded = false
+    /// Whether the caller accepts ``ReadResult/value(bytes:render:)``.
+    public var defersValue: Bool = false
 
     /// This node's wall-clock time, used to reject reads at a future time. If nil, only the latest timestamp
     /// in the replicated state is used.

@@ -148,6 +148,9 @@ public struct HTTPAPI: Sendable {
         }
     }
 
+    /// Whether a request is for a single key. Its plan does not depend on the members, or on `defersBody`.
+    public func isKeyRequest(_ request: HTTP.Request) -> Bool { keyRoute(of: request) != nil }
+
     private func plan(
         for request: HTTP.Request, defersBody: Bool, traits: inout RequestTraits, route: inout RouteIndex?
     ) throws(Problem) -> Plan {

@@ -98,23 +98,23 @@ final class CallExecutor {
             }
         }
         if bytes <= ResponseMemory.smallBytes {
-            call.send(encode())
+            call.send(bytes: bytes, encode: encode)
             return call.finish()
         }
         guard canEverFit(bytes, for: call) else {
             return call.finish(isCommitted ? .responseLost : .responseTooLarge)
         }
         let memory: Int = Self.memory(of: bytes, for: call)
-        let deliver: ([UInt8]) -> Void = { [self] message in
+        func deliver(_ send: () -> Void) {
             if let refusal = isCommitted ? nil : admission.denial(of: call, call.heldPermissions) {
                 return call.refuse(refusal)
             }
-            call.send(message)
+            send()
             call.finish()
             scheduler.trackResponse(of: call) { [channel = call.channel] in channel.unsentBytes }
         }
         if bytes <= Self.maxInlineBytes, scheduler.hasMemory(for: call, bytes: memory) {
-            return deliver(encode())
+            return deliver { call.send(bytes: bytes, encode: encode) }
         }
         let waiting: AnyQueueableCall = AnyQueueableCall(
             call, isOpen: { call.isOpen },
@@ -122,7 +122,7 @@ final class CallExecutor {
         let key: ReadIdentity? = call.method == .range ? ReadIdentity(call, encodedAt: revision) : nil
         var work: PoolWork<[UInt8]> = PoolWork(key: key, responseBytes: memory) { encode }
         work.retainedBytes = min(bytes, Self.maxInlineBytes) / Self.responseBytesPerRetainedByte
-        scheduler.offload(waiting, work, then: deliver)
+        scheduler.offload(waiting, work) { message in deliver { call.send(message) } }
     }
 
     /// A response exists twice while it is queued, and takes up to twice the space as JSON.

@@ -6,6 +6,8 @@ import Store
 package protocol CallChannel: AnyObject {
     var unsentBytes: Int { get }
     func send(_ message: [UInt8])
+    /// Sends a message of about `bytes`, and encodes it on the thread of the connection.
+    func send(bytes: Int, encode: @escaping @Sendable () -> [UInt8])
     /// Ends the call after the messages sent so far.
     func finish(_ error: EtcdError?)
     /// Stops or resumes the client's requests by flow control.
@@ -13,6 +15,7 @@ package protocol CallChannel: AnyObject {
 }
 
 extension CallChannel {
+    package func send(bytes _: Int, encode: @escaping @Sendable () -> [UInt8]) { send(encode()) }
     package func setReceiving(_: Bool) {}
 }
 
@@ -144,6 +147,11 @@ package final class EtcdCall: Ticket {
         guard hasDeferred else { return transmit(message) }
         deferredBytes += message.count
         deferred.append(.encoded(message))
+    }
+
+    /// Sends the only response of a unary call.
+    func send(bytes: Int, encode: @escaping @Sendable () -> [UInt8]) {
+        if hasLimits { send(encode()) } else if !isFinished { channel.send(bytes: bytes, encode: encode) }
     }
 
     private func transmit(_ message: [UInt8]) {

@@ -18,6 +18,7 @@ final class ConnectionWorker {
 
     private let channel: WorkerChannel
     private let tunnels: (any TunnelHandler)?
+    private let parse: HTTPServer.RequestParser?
     private var server: HTTPServer
     /// By the slot in ``server``. ``Entry/reported`` has the total of transferred bytes.
     private var entries: [Entry?] = []
@@ -29,10 +30,14 @@ final class ConnectionWorker {
     private var requestBytes: Int = 0
     private var reportsDue: Instant = .never
 
-    init(server: consuming HTTPServer, channel: WorkerChannel, tunnels: (any TunnelHandler)?) {
+    init(
+        server: consuming HTTPServer, channel: WorkerChannel, tunnels: (any TunnelHandler)?,
+        parse: HTTPServer.RequestParser?
+    ) {
         self.server = server
         self.channel = channel
         self.tunnels = tunnels
+        self.parse = parse
     }
 
     var isPaused: Bool { channel.isFull }
@@ -75,6 +80,7 @@ final class ConnectionWorker {
         entries[Int(id.slot)]?.acceptedBytes += command.outputBytes
         switch command {
         case .respond(let response): server.respond(to: id, response, at: now, into: &inbox)
+        case .render(let response): server.respond(to: id, response.render(), at: now, into: &inbox)
         case .beginStream(let head, let length, let isFinite):
             _ = server.beginStream(id, head, length: length, isFinite: isFinite, at: now)
         case .write(let bytes, let mayBatch):
@@ -130,7 +136,7 @@ final class ConnectionWorker {
                 guard let original = entries[Int(id.slot)]?.originalID else { continue }
                 requestCount += 1
                 requestBytes += request.body.count
-                reportNow(.request(original, request, takeProgress(of: id)))
+                reportNow(.request(original, request, parse?(request), takeProgress(of: id)))
             case .drained(let id) where server.isTunnel(id): tunnels?.connectionDrained(id)
             case .drained(let id):
                 if let original = entries[Int(id.slot)]?.originalID { reportNow(.drained(original)) }

@@ -37,6 +37,7 @@ final class RemoteConnections {
     /// By slot.
     @exclusivity(unchecked) private var states: [State] = []
     @exclusivity(unchecked) private var infos: [ConnectionInfo] = []
+    @exclusivity(unchecked) private var parsed: [(any ParsedRequest)?] = []
     @exclusivity(unchecked) private var commands: [[WorkerCommand]]
     /// The memory of all connections' output.
     @exclusivity(unchecked) private(set) var bufferedOutput: Int = 0
@@ -82,6 +83,7 @@ final class RemoteConnections {
         connectionCounts[worker] += 1
         while states.count <= id.slot {
             states.append(State())
+            parsed.append(nil)
             infos.append(ConnectionInfo())
         }
         infos[Int(id.slot)] = slot.connectionInfo
@@ -101,7 +103,7 @@ final class RemoteConnections {
         guard var state = self[id] else { return false }
         let bytes: Int = command.outputBytes
         switch command {
-        case .respond, .endStream:
+        case .respond, .render, .endStream:
             guard state.awaitsResponse else { return false }
             state.awaitsResponse = false
             state.isStreaming = false
@@ -159,11 +161,16 @@ final class RemoteConnections {
     }
 
     /// Returns false if the application has closed the connection.
-    func recordRequest(on id: ConnectionID) -> Bool {
+    func recordRequest(_ request: (any ParsedRequest)?, on id: ConnectionID) -> Bool {
         if !arriving.isEmpty { arriving[id] = nil }
         guard self[id] != nil else { return false }
         states[Int(id.slot)].awaitsResponse = true
+        parsed[Int(id.slot)] = request
         return true
+    }
+
+    func takeParsedRequest(on id: ConnectionID) -> (any ParsedRequest)? {
+        self[id] == nil ? nil : parsed[Int(id.slot)].take()
     }
 
     func recordLargeBody(_ head: Request, on id: ConnectionID) {
@@ -174,6 +181,7 @@ final class RemoteConnections {
     /// Forgets a connection that its worker has closed, and returns its last state.
     func remove(_ id: ConnectionID) -> State {
         let state: State = exchange(&states[Int(id.slot)], with: State())
+        parsed[Int(id.slot)] = nil
         arriving[id] = nil
         newLargeBodies.remove(id)
         bufferedOutput -= state.queuedBytes + state.bufferedBytes

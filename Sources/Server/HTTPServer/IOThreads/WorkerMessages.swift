@@ -7,6 +7,7 @@ import Primitives
 /// A call of the ``HTTPServer`` method with the same name.
 enum ConnectionCommand: Sendable {
     case respond(Response)
+    case render(PendingResponse)
     case beginStream(Response, length: Int?, isFinite: Bool)
     case write([UInt8], mayBatch: Bool)
     case endStream([UInt8])
@@ -22,6 +23,7 @@ enum ConnectionCommand: Sendable {
     var outputBytes: Int {
         switch self {
         case .respond(let response), .beginStream(let response, _, _): response.body.count
+        case .render(let response): response.bodyBytes
         case .write(let bytes, _), .endStream(let bytes): bytes.count
         default: 0
         }
@@ -39,7 +41,8 @@ enum WorkerCommand: Sendable {
 }
 
 enum WorkerReport: Sendable {
-    case request(ConnectionID, Request, ConnectionProgress)
+    /// A request, with the result of the ``HTTPServer/RequestParser``.
+    case request(ConnectionID, Request, (any ParsedRequest)?, ConnectionProgress)
     /// The head of a request whose body has become large.
     case largeBody(ConnectionID, Request)
     case progress(ConnectionID, ConnectionProgress)

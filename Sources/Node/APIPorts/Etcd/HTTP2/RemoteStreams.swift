@@ -7,11 +7,15 @@ protocol ServerStream: AnyObject {
     var context: AnyObject? { get set }
     func sendHead(status: Int, fields: [(name: [UInt8], value: [UInt8])])
     func send(_ message: [UInt8])
+    /// Sends a message of about `bytes`, which the stream's thread encodes.
+    func send(bytes: Int, encode: @escaping @Sendable () -> [UInt8])
     func setReceiving(_ isReceiving: Bool)
     func finish(_ status: GRPCStatus)
 }
 
-extension GRPCStream: ServerStream {}
+extension GRPCStream: ServerStream {
+    func send(bytes _: Int, encode: @escaping @Sendable () -> [UInt8]) { send(encode()) }
+}
 
 /// The event loop's view of the streams that one ``StreamWorker`` has.
 final class RemoteStreams {
@@ -37,11 +41,17 @@ final class RemoteStreams {
             owner?.send(.sendHead(id, status: status, fields: fields))
         }
 
-        func send(_ message: [UInt8]) {
+        func send(_ message: [UInt8]) { queue(.send(id, message), bytes: message.count) }
+
+        func send(bytes: Int, encode: @escaping @Sendable () -> [UInt8]) {
+            queue(.encode(id, bytes: bytes, encode), bytes: bytes)
+        }
+
+        private func queue(_ command: StreamCommand, bytes: Int) {
             guard let owner else { return }
-            queuedBytes += message.count
-            owner.queuedBytes += message.count
-            owner.send(.send(id, message))
+            queuedBytes += bytes
+            owner.queuedBytes += bytes
+            owner.send(command)
         }
 
         func setReceiving(_ isReceiving: Bool) {

@@ -13,6 +13,7 @@ struct StreamID: Sendable, Equatable {
 enum StreamCommand: Sendable {
     case sendHead(StreamID, status: Int, fields: [(name: [UInt8], value: [UInt8])])
     case send(StreamID, [UInt8])
+    case encode(StreamID, bytes: Int, @Sendable () -> [UInt8])
     case setReceiving(StreamID, Bool)
     case finish(StreamID, GRPCStatus)
     case control(HTTP2Sessions.Control)

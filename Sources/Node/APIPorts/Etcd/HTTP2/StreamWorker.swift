@@ -72,6 +72,13 @@ final class StreamWorker {
         reports.append(.closed(id))
     }
 
+    private func send(_ message: [UInt8], countedAs bytes: Int, on id: StreamID) {
+        guard let entry = entry(id) else { return }
+        entry.acceptedBytes += bytes
+        entry.stream.send(message)
+        markChanged(entry)
+    }
+
     private func markChanged(_ entry: Entry) {
         if !entry.isChanged { changed.append(entry) }
         entry.isChanged = true
@@ -112,11 +119,8 @@ extension StreamWorker: TunnelHandler {
             switch command {
             case .sendHead(let id, let status, let fields):
                 entry(id)?.stream.sendHead(status: status, fields: fields)
-            case .send(let id, let message):
-                guard let entry = entry(id) else { continue }
-                entry.acceptedBytes += message.count
-                entry.stream.send(message)
-                markChanged(entry)
+            case .send(let id, let message): send(message, countedAs: message.count, on: id)
+            case .encode(let id, let bytes, let encode): send(encode(), countedAs: bytes, on: id)
             case .setReceiving(let id, let isReceiving): entry(id)?.stream.setReceiving(isReceiving)
             case .finish(let id, let status):
                 // A stream that is not open was cancelled, and its event is on the way.

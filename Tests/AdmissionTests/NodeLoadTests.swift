@@ -1,0 +1,37 @@
+import Primitives
+import Testing
+
+@testable import Admission
+
+@Suite struct NodeLoadTests {
+    private let first = TestScheduler()
+
+    private func secondLoop() -> NodeScheduler {
+        let second = NodeScheduler(
+            meter: CostMeter(now: { [first] in first.now }, cpuTime: { .zero }), memoryLimit: 64 << 20,
+            reads: ManualExecutor(), passwords: ManualExecutor(), first: first.node)
+        first.node.others = { [second] }
+        return second
+    }
+
+    private func request(from address: String, on node: NodeScheduler) {
+        node.beginTurn(at: first.now)
+        CallScheduler(namespace: "orders", node: node).begin(Ticket(client: ClientInfo(address: address))) {}
+    }
+
+    @Test func `a client of several event loops is one flow, until the window has passed`() {
+        request(from: "a", on: first.node)
+        first.now = .zero + .seconds(3)
+        let second = secondLoop()
+        for address in ["a", "a", "b"] { request(from: address, on: second) }
+        let flows = first.node.load.flows(at: .zero + .seconds(7))
+        #expect(flows.all.map(\.usage.requests) == [3, 1] && flows.window == .seconds(7))
+        #expect(first.node.load.flows(at: .zero + .seconds(60)).all.isEmpty)
+    }
+
+    @Test func `all event loops have one limit for responses`() {
+        let second = secondLoop()
+        first.node.responses.limit = 1_000
+        #expect(second.responses.limit == 1_000)
+    }
+}
