@@ -29,6 +29,21 @@ import Testing
         #expect(first.node.load.flows(at: .zero + .seconds(60)).all.isEmpty)
     }
 
+    @Test func `a queue may use the memory that the others leave, and always an equal share`() {
+        let second = secondLoop()
+        func fill(_ node: NodeScheduler) -> Int {
+            let calls = CallScheduler(namespace: "orders", node: node)
+            while node.queue.removed.isEmpty {
+                let ticket = Ticket(client: ClientInfo(address: "a"))
+                calls.enqueue(AnyQueueableCall(ticket, isOpen: { true }, refuse: { _ in }), .ordinary) {}
+            }
+            return (node.jobCount - 1) * Job.overheadBytes
+        }
+        #expect(fill(second) == 4 << 20)
+        #expect(fill(first.node) == 2 << 20)
+        for node in [first.node, second] { node.close() }
+    }
+
     @Test func `all event loops have one limit for responses`() {
         let second = secondLoop()
         first.node.responses.limit = 1_000

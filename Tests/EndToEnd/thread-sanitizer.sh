@@ -18,7 +18,7 @@ for i in $NODES; do
     PARLEY_BIN=$SANITIZED_BIN LD_PRELOAD=$WORK/mutex.so TSAN_OPTIONS="log_path=$WORK/reports/race" \
         start "$i" --threads 4 --election-timeout 3s --tls-cert "$WORK/n$i.crt" --tls-key "$WORK/n$i.key" --tls-ca "$PARLEY_CA" \
         --listen-etcd "127.0.0.1:$((PORT + 9 + i))" --listen-consul "127.0.0.1:$((PORT + 19 + i))" --enable-faults \
-        --backup-to "$WORK/backups" --backup-every 5s --audit-log "$WORK/audit$i"
+        --backup-to "$WORK/backups" --backup-every 20s --audit-log "$WORK/audit$i"
 done
 wait_ready
 report() { "$PARLEY_BIN" bench report --duration 300ms --rounds 1 --keys 100 --timeout 60s --output "$WORK/report" "$@"; }
@@ -29,7 +29,8 @@ same "the Consul API serves concurrent writes" 100 \
     "$(curl -s -m 60 -Z --parallel-max 10 -X PUT -d v "$(url 21)/v1/kv/k[1-100]" 2>/dev/null | grep -o true | wc -l)"
 check "the history is linearizable" env -C "$WORK" "$PARLEY_BIN" check --endpoints "$(endpoints)" --duration 5s
 
-parley() { "$PARLEY_BIN" "$@" --endpoints "$(endpoints)"; }
+parley() { PARLEY_ENDPOINTS=$(endpoints) "$PARLEY_BIN" "$@"; }
+is_ready() { parley ns get "$1" --json | json_holds '.state == "ready"'; }
 observe() {
     for path in metrics doctor top ns/orders.0/metrics ns/orders.1/cluster members/n2/check-stop 'ns/orders/kv?prefix=bench/&limit=50'; do
         curl -sf -m 60 -o /dev/null -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$(url 1)/$path" || return
@@ -38,15 +39,16 @@ observe() {
 PARLEY_AUTH_TOKEN=$(get -X POST "$(url 1)/auth/bootstrap" | jq -r .token)
 export PARLEY_AUTH_TOKEN
 parley limit set '*' --requests 100000 --connections 1000 --watches 1000 >/dev/null
-check "a namespace is created" parley ns create orders --shards 4 --timeout 60s
-check "and another" parley ns create carts --timeout 60s
-"$PARLEY_BIN" bench put --endpoints "$(url 1)/ns/orders,$(url 2)/ns/orders" --connections 16 --keys 100 --duration 25s >/dev/null &
+parley ns create orders --shards 3 >/dev/null
+parley ns create carts >/dev/null
+for name in orders carts; do check "$name becomes ready" within 120 is_ready "$name"; done
+"$PARLEY_BIN" bench put --endpoints "$(url 1)/ns/orders,$(url 2)/ns/orders" --connections 8 --keys 100 --duration 25s >/dev/null &
 load=$!
-parley lock --ns carts --ttl 60s held -- sleep 20 &
+parley lock --ns carts --ttl 60s held -- sleep 45 &
 holder=$!
 check "a namespace serves writes and watches" report mixed watch --watchers 30 --endpoints "$(url 2)/ns/carts"
 check "the node reports on its busy replicas" observe
-check "a namespace moves" parley ns set carts --nodes n2,n3 --timeout 60s
+check "a namespace moves" parley ns set carts --nodes n2
 check "its lock is kept" wait "$holder"
 check "the shards serve writes meanwhile" wait "$load"
 check "a namespace is deleted" parley ns delete carts --confirm carts

@@ -87,7 +87,7 @@ import Testing
         let directory = "/tmp/parley-reserve-\(Entropy.seed())"
         try Files.createDirectory(directory)
         defer { try? Files.removeRecursively(directory) }
-        var reserve = DiskReserve(in: directory)
+        let reserve = DiskReserve(in: directory)
         reserve.allocate()
         let releases = [Int.max, .max, 40 << 20, 1_000, 1_000].map { reserve.release(forCheckpointOf: $0) }
         #expect(releases == [true, false, false, true, false])

@@ -80,9 +80,8 @@ package struct SharedServices {
         shared.audit = transport
         shared.node = transport.node
         shared.probes = ProbeService(configuration)
-        // The queues of these loops together get as much memory as those of the main one.
         shared.scheduler = NodeScheduler(
-            meter: Self.makeMeter(), memoryLimit: configuration.memory.limit / (configuration.threads - 1),
+            meter: Self.makeMeter(), memoryLimit: configuration.memory.limit,
             reads: reads, passwords: reads, first: scheduler)
         shared.scheduler.responses.addMeter { transport.bufferedOutput }
         shared.scheduler.responses.heldBytes = { [ledger] in ledger.responseBytes }

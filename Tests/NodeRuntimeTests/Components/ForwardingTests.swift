@@ -2,6 +2,7 @@ import HTTP
 import HTTPServer
 import Platform
 import Primitives
+import ReplicaRuntime
 import Testing
 
 @testable import NodeServices

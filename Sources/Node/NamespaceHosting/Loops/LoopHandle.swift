@@ -13,8 +13,10 @@ final class LoopHandle {
     private let thread: LoopThread?
     private let requests: ForwardedRequests?
     @exclusivity(unchecked) private var commands: [LoopCommand] = []
+    /// The most bytes of request bodies that may wait for the thread.
+    private let maxBacklogBytes: Int
     private var bodyBytes: Int = 0
-    /// What the thread had not taken at the last flush.
+    /// An upper bound of the bodies that have been sent, and that the thread has not taken.
     private var backlogBytes: Int = 0
     private var isRequested: Bool = false
     private(set) var isBorrowed: Bool = false
@@ -23,29 +25,29 @@ final class LoopHandle {
         loop = ReplicaLoop(shared: shared)
         thread = nil
         requests = nil
+        maxBacklogBytes = .max
     }
 
-    init(thread: LoopThread, requests: ForwardedRequests) {
+    init(thread: LoopThread, requests: ForwardedRequests, maxBacklogBytes: Int) {
         loop = thread.loop
         self.thread = thread
         self.requests = requests
+        self.maxBacklogBytes = maxBacklogBytes
     }
 
     // MARK: Commands
-
-    /// Whether the request bodies that wait for the loop exceed this size.
-    func isBacklogged(beyond bytes: Int) -> Bool {
-        if backlogBytes + bodyBytes > bytes { backlogBytes = thread?.queuedBodyBytes ?? 0 }
-        return backlogBytes + bodyBytes > bytes
-    }
 
     func send(_ command: consuming LoopCommand) {
         if thread == nil || isBorrowed { loop.perform(command) } else { commands.append(command) }
     }
 
     func pass(_ request: RoutedRequest) {
-        if thread != nil { bodyBytes += request.request.body.count }
         send(.request(request, requests?.forward(request.handle)))
+        guard let thread, !isBorrowed else { return }
+        bodyBytes += request.request.body.count
+        if backlogBytes + bodyBytes > maxBacklogBytes { backlogBytes = thread.queuedBodyBytes }
+        // Only the loop's fair queue knows whom to reject. Waiting for it leaves further input in the kernel.
+        if backlogBytes + bodyBytes > maxBacklogBytes { _ = borrow() }
     }
 
     func requestClosed(_ handle: RequestHandle, of group: GroupID) {

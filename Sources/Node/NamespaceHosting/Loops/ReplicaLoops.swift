@@ -42,6 +42,8 @@ final class OpenReplica {
 final class ReplicaLoops: EnvironmentAccess {
     /// How often the other loops get a copy of the gossip state and the node's counters.
     private static let publishInterval: Instant.TimeAmount = .milliseconds(100)
+    /// The most bytes of request bodies that may be on their way to all loops.
+    private static let maxBacklogBytes: Int = 32 << 20
 
     let environment: NodeEnvironment
     private let root: RootReplica
@@ -175,7 +177,8 @@ final class ReplicaLoops: EnvironmentAccess {
         self.view = view
         let thread: LoopThread = try LoopThread(root: root, node: view, mainWakeup: wakeup)
         let loop: LoopHandle = LoopHandle(
-            thread: thread, requests: ForwardedRequests(http: root.transport, shared: shared))
+            thread: thread, requests: ForwardedRequests(http: root.transport, shared: shared),
+            maxBacklogBytes: environment.memoryBudget.share(of: Self.maxBacklogBytes) / threads.count)
         loop.send(.snapshot(root.snapshot()))
         root.process.ioThreads.run(thread, onThread: index)
         threads[index] = loop

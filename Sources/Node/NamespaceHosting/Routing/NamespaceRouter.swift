@@ -16,17 +16,12 @@ import Store
 final class NamespaceRouter: EnvironmentAccess {
     private static let peerPaths = ["/peer/messages", "/peer/snapshots/", VoteEligibilityCheck.path]
 
-    /// The limit on connections bounds the memory of such requests.
-    private static let smallBody: Int = 4 << 10
-
     let environment: NodeEnvironment
     private let root: RootReplica
     private let rootRouter: RootComponents
     private let host: NamespaceHost
     private let relay: RelayService
     private let responder: NamespaceResponder
-    /// The most bytes of request bodies that may wait for one event loop.
-    private let maxBacklog: Int
     private var parked: ParkedRequests
     /// The group that served the last namespace request in each connection slot.
     private var groups: [GroupID?] = []
@@ -34,9 +29,7 @@ final class NamespaceRouter: EnvironmentAccess {
     init(root: RootReplica, rootRouter: RootComponents, host: NamespaceHost, relay: RelayService) {
         (environment, self.root, self.rootRouter, self.host) = (root.environment, root, rootRouter, host)
         (self.relay, responder) = (relay, NamespaceResponder(root: root, relay: relay.client))
-        let byteLimit: Int = environment.memoryBudget.share(of: 64 << 20)
-        parked = ParkedRequests(byteLimit: byteLimit)
-        maxBacklog = byteLimit / environment.configuration.threads
+        parked = ParkedRequests(byteLimit: environment.memoryBudget.share(of: 64 << 20))
     }
 
     func route(_ request: Request, on handle: RequestHandle) {
@@ -217,8 +210,6 @@ final class NamespaceRouter: EnvironmentAccess {
                     ? "was idle, and has not heard from its leader since"
                     : "has not adopted a change of users or permissions; it may have no quorum")
         }
-        guard pending.request.body.count <= Self.smallBody || !replica.loop.isBacklogged(beyond: maxBacklog)
-        else { return expire(pending, "is overloaded") }
         pass(pending.request, to: replica, on: pending.handle, pending.route)
         return true
     }

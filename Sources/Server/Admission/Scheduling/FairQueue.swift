@@ -9,9 +9,9 @@ final class FairQueue {
 
     /// The jobs that must be rejected.
     var removed: [(job: Job, reason: Overload)] = []
+    let memory: QueueMemory
     private(set) var count: Int = 0
     private let root: Share = Share()
-    private let maxBytes: Int
     private let maxWait: Instant.TimeAmount
     private let sheds: Bool
     private var blocked: [Share] = []
@@ -22,11 +22,14 @@ final class FairQueue {
     private var latest: (flow: Flow, share: Share)?
 
     /// Unless the queue `sheds`, only age and memory limit it.
-    init(maxBytes: Int, maxWait: Instant.TimeAmount = defaultMaxWait, sheds: Bool = true) {
+    init(memory: QueueMemory, maxWait: Instant.TimeAmount = defaultMaxWait, sheds: Bool = true) {
         self.maxWait = maxWait
-        self.maxBytes = maxBytes
+        self.memory = memory
         self.sheds = sheds
+        memory.addQueue()
     }
+
+    private var maxBytes: Int { memory.limit(ownBytes: root.bytes) }
 
     /// The oldest job of the flow that has the most waiting.
     var heaviestJob: Job? { root.largestLeaf.backlog.oldest }
@@ -129,5 +132,6 @@ final class FairQueue {
         count += sign
         job.flow.waiting += sign
         leaf.addBytes(sign * job.bytes)
+        memory.add(sign * job.bytes)
     }
 }

@@ -43,11 +43,14 @@ package final class NodeScheduler {
         startedAt = first?.startedAt ?? now
         monitor = LoadMonitor(at: startedAt)
         responses = ResponseMemory(sharingLimitWith: first?.responses)
-        queue = FairQueue(maxBytes: maxBytes)
-        self.reads = JobPool(reads, queue: FairQueue(maxBytes: maxBytes))
+        queue = FairQueue(memory: first?.queue.memory ?? QueueMemory(maxBytes: maxBytes))
+        self.reads = JobPool(
+            reads, queue: FairQueue(memory: first?.reads.queue.memory ?? QueueMemory(maxBytes: maxBytes)))
         // Few clients repeat a rejected login.
         self.passwords = JobPool(
-            passwords, queue: FairQueue(maxBytes: maxBytes, maxWait: Self.maxPasswordWait, sheds: false))
+            passwords,
+            queue: FairQueue(
+                memory: QueueMemory(maxBytes: maxBytes), maxWait: Self.maxPasswordWait, sheds: false))
     }
 
     package var load: NodeLoad { NodeLoad([self] + others()) }
