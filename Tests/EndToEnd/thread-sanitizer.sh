@@ -30,28 +30,30 @@ same "the Consul API serves concurrent writes" 100 \
 check "the history is linearizable" env -C "$WORK" "$PARLEY_BIN" check --endpoints "$(endpoints)" --duration 5s
 
 parley() { PARLEY_ENDPOINTS=$(endpoints) "$PARLEY_BIN" "$@"; }
-is_ready() { parley ns get "$1" --json | json_holds '.state == "ready"'; }
+# Opening a replica takes longer here than the command line waits for a node.
+call() { curl -sf -m 60 -o "$WORK/response" -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "${@:2}" "$(url 1)/$1"; }
+is_ready() { call "ns/$1" && <"$WORK/response" json_holds '.state == "ready"'; }
 observe() {
     for path in metrics doctor top ns/orders.0/metrics ns/orders.1/cluster members/n2/check-stop 'ns/orders/kv?prefix=bench/&limit=50'; do
-        curl -sf -m 60 -o /dev/null -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$(url 1)/$path" || return
+        call "$path" || return
     done
 }
 PARLEY_AUTH_TOKEN=$(get -X POST "$(url 1)/auth/bootstrap" | jq -r .token)
 export PARLEY_AUTH_TOKEN
 parley limit set '*' --requests 100000 --connections 1000 --watches 1000 >/dev/null
-parley ns create orders --shards 3 >/dev/null
-parley ns create carts >/dev/null
+call ns/orders -X PUT --json '{"shards": 3}'
+call ns/carts -X PUT --json '{}'
 for name in orders carts; do check "$name becomes ready" within 120 is_ready "$name"; done
 "$PARLEY_BIN" bench put --endpoints "$(url 1)/ns/orders,$(url 2)/ns/orders" --connections 8 --keys 100 --duration 25s >/dev/null &
 load=$!
 parley lock --ns carts --ttl 60s held -- sleep 45 &
 holder=$!
-check "a namespace serves writes and watches" report mixed watch --watchers 30 --endpoints "$(url 2)/ns/carts"
+check "a namespace serves writes and watches" report watch --watchers 30 --endpoints "$(url 2)/ns/carts"
 check "the node reports on its busy replicas" observe
-check "a namespace moves" parley ns set carts --nodes n2
+check "a namespace moves" call ns/carts -X PATCH --json '{"nodes": ["n2"]}'
 check "its lock is kept" wait "$holder"
 check "the shards serve writes meanwhile" wait "$load"
-check "a namespace is deleted" parley ns delete carts --confirm carts
+check "a namespace is deleted" call 'ns/carts?confirm=carts' -X DELETE
 for i in $NODES; do
     end TERM "$i"
     same "n$i stops cleanly" 0 "$STATUS"

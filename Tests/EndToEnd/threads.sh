@@ -41,7 +41,7 @@ import collections, http.client, sys
 statuses = collections.Counter()
 def request(prefix):
     connection = http.client.HTTPConnection("127.0.0.1", int(sys.argv[1]), timeout=10)
-    connection.request("GET", prefix + "/kv/absent?consistency=stale")
+    connection.request("GET", prefix + "/kv?limit=1&consistency=stale")
     response = connection.getresponse()
     response.read()
     statuses[response.status] += 1
@@ -52,8 +52,8 @@ both = [request(prefix) for prefix in sys.argv[2:]]
 print(dict(statuses))
 PYTHON
 }
-same "an open connection counts against the next, and a closed one does not" '{404: 301, 429: 1}' "$(reconnect '' '')"
-same "also if other event loops serve them" '{404: 301, 429: 2}' "$(reconnect /ns/orders.0 /ns/orders.1 '')"
+same "an open connection counts against the next, and a closed one does not" '{200: 301, 429: 1}' "$(reconnect '' '')"
+same "also if other event loops serve them" '{200: 301, 429: 2}' "$(reconnect /ns/orders.0 /ns/orders.1 '')"
 end TERM 1
 same "the node stops cleanly" 0 "$STATUS"
 
