@@ -243,11 +243,11 @@ extension WatchTable {
         if watchers[Int(slot)].unsent > unsentLimit / 2 { requestReport(for: slot) }
     }
 
-    /// Counts a fully sent revision against the stream's revision limit. Returns false if the stream reached
+    /// Counts fully sent revisions against the stream's revision limit. Returns false if the stream reached
     /// that limit and was removed.
-    mutating func countSentRevision(to slot: UInt32, into effects: inout [WatchEffect]) -> Bool {
+    mutating func countSent(revisions: Int, to slot: UInt32, into effects: inout [WatchEffect]) -> Bool {
         guard watchers[Int(slot)].remainingRevisions != .max else { return true }
-        watchers[Int(slot)].remainingRevisions -= 1
+        watchers[Int(slot)].remainingRevisions -= revisions
         guard watchers[Int(slot)].remainingRevisions == 0 else { return true }
         effects.append(.end(watchers[Int(slot)].token))
         remove(slot: slot)

@@ -29,7 +29,8 @@ extension WatchTable {
             return unsyncAll(upTo: keyspace.revision)
         }
         var changeIndex = indices.lowerBound
-        let limit = counters.chunks + UInt64(limits.sharedChunks)
+        var pass: SharedPass = SharedPass()
+        defer { deliverAll(&pass, at: now, into: &effects) }
         while changeIndex < indices.upperBound {
             guard changeIndex - indices.lowerBound < limits.sharedChanges else {
                 isLate = true
@@ -38,13 +39,15 @@ extension WatchTable {
             let end = keyspace.endOfRevision(at: changeIndex)
             let revision = keyspace.changeRevision(at: changeIndex)
             if end - changeIndex > limits.sharedChanges {
+                deliverAll(&pass, at: now, into: &effects)
                 deferLargeRevision(changeIndex..<end, of: revision, in: keyspace)
             } else {
-                broadcast(changeIndex..<end, of: revision, in: keyspace, upTo: limit, at: now, into: &effects)
+                broadcast(changeIndex..<end, of: revision, in: keyspace, &pass, at: now, into: &effects)
             }
             frontier = revision
             changeIndex = end
             if !ahead.isEmpty, let slots = ahead.removeValue(forKey: revision.next) {
+                deliverAll(&pass, at: now, into: &effects)
                 slots.forEach { join($0) }
             }
         }
@@ -55,15 +58,7 @@ extension WatchTable {
     private mutating func unsyncAll(upTo revision: Revision) {
         let next = frontier.next
         frontier = revision
-        for groupIndex in groups.indices {
-            let slots = groups[groupIndex].synced
-            groups[groupIndex].synced = []
-            for slot in slots {
-                watchers[Int(slot)].next = next
-                watchers[Int(slot)].done = 0
-                startCatchUp(slot, .unsynced)
-            }
-        }
+        for groupIndex in groups.indices { unsync(group: groupIndex, at: next) }
         for begin in ahead.keys.sorted() where begin <= revision.next {
             ahead.removeValue(forKey: begin)?.forEach { join($0) }
         }
@@ -77,24 +72,25 @@ extension WatchTable {
         for groupIndex in groups.indices where !groups[groupIndex].synced.isEmpty {
             let parts = groups[groupIndex].filter.parts
             if parts.contains(where: { keyspace.hasChange(in: $0.range, indices) }) {
-                let slots = groups[groupIndex].synced
-                groups[groupIndex].synced = []
-                for slot in slots { fallBehind(slot, revision, isSlow: false) }
+                unsync(group: groupIndex, at: revision)
             }
         }
     }
 
-    private mutating func fallBehind(_ slot: UInt32, _ revision: Revision, isSlow: Bool) {
+    private mutating func unsync(group: Int, at revision: Revision) {
+        for slot in exchange(&groups[group].synced, with: []) { fallBehind(slot, revision) }
+    }
+
+    private mutating func fallBehind(_ slot: UInt32, _ revision: Revision) {
         watchers[Int(slot)].next = revision
         watchers[Int(slot)].done = 0
-        if isSlow { counters.fellBehind += 1 }
         startCatchUp(slot, .unsynced)
     }
 
-    /// Sends one revision to the matching up-to-date streams. After `limit` chunks in total, the remaining
+    /// Adds one revision to the batches of the matching groups. After the step's last write, the remaining
     /// streams move to catch-up readers, so that a large fan-out cannot delay the shared reader.
     private mutating func broadcast(
-        _ indices: Range<Int>, of revision: Revision, in keyspace: Keyspace, upTo limit: UInt64,
+        _ indices: Range<Int>, of revision: Revision, in keyspace: Keyspace, _ pass: inout SharedPass,
         at now: Instant, into effects: inout [WatchEffect]
     ) {
         let found = matchingGroups(indices, in: keyspace)
@@ -102,12 +98,12 @@ extension WatchTable {
         var written: [ChunkKey: [UInt8]] = [:]
         for (number, selection) in found {
             let group = groups[Int(number)]
-            guard counters.chunks < limit, keyspace.cost(of: selection, for: group.filter) <= limits.line
+            let mayWrite: Bool = pass.writes < limits.sharedChunks
+            guard mayWrite || pass.batches[number] != nil,
+                keyspace.cost(of: selection, for: group.filter) <= limits.line
             else {
-                // Either this step has sent its maximum number of chunks, or the changes need more than one
-                // chunk. Move the group's streams to catch-up readers.
-                groups[Int(number)].synced = []
-                for slot in group.synced { fallBehind(slot, revision, isSlow: false) }
+                deliver(pass.batches.removeValue(forKey: number), to: number, at: now, into: &effects)
+                unsync(group: Int(number), at: revision)
                 continue
             }
             let chunk: [UInt8]
@@ -122,9 +118,25 @@ extension WatchTable {
                 chunkCache.insert(
                     chunk, ChunkCache.Key(group: group.serial, revision: revision), limit: limits.chunkCache)
             }
-            deliver(chunk, of: revision, to: number, at: now, into: &effects)
+            let maxBytes: Int = batchLimit(streams: group.synced.count)
+            if pass.batches[number]?.append(chunk, maxBytes: maxBytes) == true { continue }
+            deliver(pass.batches.removeValue(forKey: number), to: number, at: now, into: &effects)
+            guard mayWrite else {
+                unsync(group: Int(number), at: revision)
+                continue
+            }
+            pass.writes += group.synced.count
+            // For a single stream, a batch would only add a copy.
+            if group.synced.count > 1 {
+                pass.batches[number] = RevisionBatch(chunk, of: revision)
+            } else {
+                deliver(RevisionBatch(chunk, of: revision), to: number, at: now, into: &effects)
+            }
         }
     }
+
+    /// A batch fits beside the half of a stream's buffer that may be used without a report.
+    private func batchLimit(streams: Int) -> Int { min(unsentLimit / 4, limits.batchBytes / streams) }
 
     /// Returns the groups (streams with the same filter) that are up to date and match some of these changes,
     /// each with its matching changes.
@@ -165,27 +177,40 @@ extension WatchTable {
         return WatchEncoder.lines(selection, of: revision, for: filter, in: keyspace)
     }
 
-    private mutating func deliver(
-        _ chunk: [UInt8], of revision: Revision, to number: UInt32, at now: Instant,
-        into effects: inout [WatchEffect]
+    private mutating func deliverAll(
+        _ pass: inout SharedPass, at now: Instant, into effects: inout [WatchEffect]
     ) {
+        for number in pass.batches.keys.sorted() {
+            deliver(pass.batches.removeValue(forKey: number), to: number, at: now, into: &effects)
+        }
+    }
+
+    private mutating func deliver(
+        _ batch: RevisionBatch?, to number: UInt32, at now: Instant, into effects: inout [WatchEffect]
+    ) {
+        guard let batch else { return }
         let slots = groups[Int(number)].synced
         var slow: [UInt32] = []
+        // The streams whose revision limit ends them within the batch.
+        var ending: [UInt32] = []
         for slot in slots {
-            guard canSend(slot, chunk.count) else {
+            if watchers[Int(slot)].remainingRevisions < batch.count {
+                ending.append(slot)
+            } else if canSend(slot, batch.bytes.count) {
+                send(batch.bytes, to: slot, at: now, into: &effects)
+                counters.chunks += UInt64(batch.count)
+                _ = countSent(revisions: batch.count, to: slot, into: &effects)
+            } else {
                 slow.append(slot)
-                continue
             }
-            send(chunk, to: slot, at: now, into: &effects)
-            counters.chunks += 1
-            _ = countSentRevision(to: slot, into: &effects)
         }
-        guard !slow.isEmpty else { return }
-        let slowSlots = Set(slow)
-        groups[Int(number)].synced.removeAll { slowSlots.contains($0) }
+        guard !slow.isEmpty || !ending.isEmpty else { return }
+        let skipped: Set<UInt32> = Set(slow + ending)
+        groups[Int(number)].synced.removeAll { skipped.contains($0) }
+        for slot in ending { fallBehind(slot, batch.first) }
         for slot in slow {
-            watchers[Int(slot)].next = revision
-            if isPlanted(.watchLosesWhenSlow) { watchers[Int(slot)].next = revision.next }
+            watchers[Int(slot)].next = batch.first
+            if isPlanted(.watchLosesWhenSlow) { watchers[Int(slot)].next = batch.first.next }
             watchers[Int(slot)].done = 0
             watchers[Int(slot)].state = .unsynced
             unsyncedCount += 1

@@ -149,7 +149,7 @@ extension WatchTable {
                 continue
             }
             finishRevision(slot, keyspace.changeRevision(at: changeIndex))
-            guard countSentRevision(to: slot, into: &effects) else { return .finished }
+            guard countSent(revisions: 1, to: slot, into: &effects) else { return .finished }
             changeIndex = end
         }
         // A store's first revision has no change. Without this the stream would be queued again forever.

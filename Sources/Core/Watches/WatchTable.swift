@@ -56,6 +56,8 @@ public struct WatchTable: Sendable {
         /// The maximum number of chunks that the shared reader (for up-to-date streams) sends per call of
         /// `step`. Further matching streams move to their own catch-up readers.
         public var sharedChunks = 4096
+        /// The maximum bytes of a chunk with several revisions, summed over its streams.
+        public var batchBytes: Int = 16 << 20
         /// The number of ranges of closed streams after which a step stops removing them from the index.
         public var removalsPerStep: Int = 512
         /// The size in bytes of the cache of encoded chunks for catch-up readers.

@@ -196,7 +196,11 @@ final class WatchesDeliverAll: Invariant {
         let chunks = consumers[index].unread
         consumers[index].unread = []
         consumers[index].unreadBytes = 0
-        for chunk in chunks { try check(chunk, index, observations) }
+        for chunk in chunks {
+            for line in chunk.split(separator: UInt8(ascii: "\n")) {
+                try check(Array(line), index, observations)
+            }
+        }
     }
 
     // MARK: Checks
@@ -227,7 +231,7 @@ final class WatchesDeliverAll: Invariant {
             revision <= newest, "\(name) received revision \(revision), but only \(newest) is committed")
         try skip(index, upTo: revision.previous, observations)
         consumers[index].partialCount += Self.count("{\"type\":", in: chunk)
-        if Self.ends(chunk, with: "\"more\":true}\n") { return }
+        if Self.ends(chunk, with: "\"more\":true}") { return }
         if let wanted = changes(of: revision, for: index, observations) {
             let got = consumers[index].partialCount
             try require(got == wanted, "\(name) received \(got) of \(wanted) changes of revision \(revision)")
