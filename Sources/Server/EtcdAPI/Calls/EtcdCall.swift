@@ -38,7 +38,9 @@ package final class EtcdCall: Ticket {
     package var token: [UInt8]?
     /// Whether the client wants an error while there is no leader.
     package var requiresLeader = false
-    package private(set) var messageCount = 0, receivedBytes = 0, sentBytes = 0
+    package private(set) var messageCount: Int = 0
+    package private(set) var receivedBytes: Int = 0
+    private(set) var hasSent: Bool = false
     package private(set) var isFinished = false
     /// Called once, with the call's status.
     package var onFinish: ((EtcdCall, EtcdError?) -> Void)?
@@ -149,14 +151,17 @@ package final class EtcdCall: Ticket {
         deferred.append(.encoded(message))
     }
 
-    /// Sends the only response of a unary call.
+    /// Sends a message of about `bytes`. Unless its exact size is needed, the connection's thread encodes it.
     func send(bytes: Int, encode: @escaping @Sendable () -> [UInt8]) {
-        if hasLimits { send(encode()) } else if !isFinished { channel.send(bytes: bytes, encode: encode) }
+        guard !hasLimits, !hasDeferred else { return send(encode()) }
+        guard !isFinished else { return }
+        hasSent = true
+        channel.send(bytes: bytes, encode: encode)
     }
 
     private func transmit(_ message: [UInt8]) {
         guard !isFinished else { return }
-        sentBytes += message.count
+        hasSent = true
         charge(bytes: message.count)
         channel.send(message)
     }

@@ -11,16 +11,14 @@ final class EventSender {
     var hasWork: Bool { waiting.values.contains { $0.canSendDeferred || !$0.hasDeferred } }
 
     func send(_ message: EventMessage, on call: EtcdCall) {
-        guard message.bytes > ResponseMemory.smallBytes else {
-            return call.send(message.encode(call.encoding))
-        }
+        guard message.bytes > ResponseMemory.smallBytes else { return sendNow(message, on: call) }
         guard message.bytes <= CallExecutor.maxInlineBytes, !call.hasDeferred,
             scheduler.hasMemory(for: call, bytes: CallExecutor.memory(of: message.bytes, for: call))
         else {
             waiting[ObjectIdentifier(call)] = call
             return call.sendLater(message)
         }
-        call.send(message.encode(call.encoding))
+        sendNow(message, on: call)
         track(call)
     }
 
@@ -29,6 +27,10 @@ final class EventSender {
             if let message = call.beginEncoding() { encode(message, for: call) }
             if !call.hasDeferred { waiting[key] = nil }
         }
+    }
+
+    private func sendNow(_ message: EventMessage, on call: EtcdCall) {
+        call.send(bytes: message.bytes) { [encoding = call.encoding] in message.encode(encoding) }
     }
 
     private func encode(_ message: EventMessage, for call: EtcdCall) {

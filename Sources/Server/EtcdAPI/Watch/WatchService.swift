@@ -81,7 +81,7 @@ final class WatchService {
                 }
             }
             // The gateway's requests are complete, so such a stream would stay silent forever.
-            if call.encoding == .json, !stream.isAuthorizing, call.sentBytes == 0 {
+            if call.encoding == .json, !stream.isAuthorizing, !call.hasSent {
                 throw .invalidArgument("the request creates no watch")
             }
         } catch { call.finish(error) }
