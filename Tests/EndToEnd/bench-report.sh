@@ -26,6 +26,8 @@ check "the Kubernetes workload runs on both systems" \
 check "each has the scheduled write rate, and latencies of writes and events" json_holds \
     '.results[:2] | length == 2 and all((.per_second.median - 120 | fabs) < 10 and .p99_ms.median > 0 and .watch_p99_ms.median > 0)' \
     "$WORK/own/report.json"
+check "--ca replaces the variable" env -u PARLEY_CA "$PARLEY_BIN" bench report stale --ca "$PARLEY_CA" --output "$WORK/own" \
+    --duration 100ms --rounds 1 --keys 100
 check "a native port is named as the cause" fails_with 'is a native port' kubernetes
 check "so is a real etcd" fails_with 'not a Parley node' kubernetes --endpoints "$AT"
 enable_authentication

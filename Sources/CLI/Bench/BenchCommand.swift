@@ -40,8 +40,7 @@ struct BenchCommand: ParsableCommand {
               parley bench put --rate 5000 --pids $(pgrep -d, parley)
               parley bench --etcd --endpoints http://127.0.0.1:2379
 
-            The token and the TLS files come from the environment: PARLEY_AUTH_TOKEN or \
-            PARLEY_TOKEN_FILE, PARLEY_CA, PARLEY_CLIENT_CERT and PARLEY_CLIENT_KEY. To measure a \
+            The token comes from the environment: PARLEY_AUTH_TOKEN or PARLEY_TOKEN_FILE. To measure a \
             namespace, give URLs such as http://n4:7071/ns/orders; those of its replicas save a hop.
             """)
 
@@ -49,6 +48,7 @@ struct BenchCommand: ParsableCommand {
     var operations: [BenchOperation] = []
 
     @OptionGroup(title: "Target") var target: Target
+    @OptionGroup(title: "TLS") var encryption: TLSOptions
     @OptionGroup(title: "Load") var load: Load
 
     @Flag(help: "Print one line of JSON for each measurement.") var json = false

@@ -31,7 +31,7 @@ struct ReportCommand: ParsableCommand {
             The kubernetes workload runs alone, and --endpoints must name Parley's etcd ports. It compacts \
             the history of all keys, so use clusters that hold nothing else.
 
-            Parley's token and TLS files come from the environment, as for parley bench cluster.
+            Parley's token comes from the environment, as for parley bench cluster.
             """)
 
     @Argument(
@@ -44,6 +44,7 @@ struct ReportCommand: ParsableCommand {
     @Option(help: ArgumentHelp("Where to write the report.", valueName: "directory"))
     var output = "bench-report"
 
+    @OptionGroup(title: "TLS") var encryption: TLSOptions
     @OptionGroup(title: "etcd") var peer: Etcd
     @OptionGroup(title: "Load") var load: Load
 
