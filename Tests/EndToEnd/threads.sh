@@ -19,6 +19,14 @@ wait_ready
 same "a node on one core has no I/O thread" "0 threads" "$(io_tasks | wc -l) threads"
 end TERM 1
 
+prlimit --nofile=256 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1" --cluster "$(cluster)" --threads 64 \
+    2>"$WORK/n1.log" &
+PID[1]=$!
+wait_ready
+same "few descriptors allow only a few threads" 5 "$(io_tasks | wc -l)"
+check "and the log says so" grep -q 'using --threads 6, not 64' "$WORK/n1.log"
+end TERM 1
+
 start 1 --threads 4
 wait_ready
 "$PARLEY_BIN" bench get --endpoints "$(url 1)" --connections 30 --keys 100 --duration 1s >/dev/null

@@ -58,7 +58,7 @@ struct ReplicaAdmission {
             DescriptorBudget.descriptors(
                 for: max(
                     DescriptorBudget.minClientConnections, connections - DescriptorBudget.peerConnections))
-            + (replicas.count + 1) * DescriptorBudget.replicaUse
+            + (replicas.count + 1) * DescriptorBudget.replicaUse + environment.configuration.threadDescriptors
         guard needed <= descriptorLimit else {
             return
                 "it would need too many open files: the process is limited to \(descriptorLimit) (ulimit -Hn)"

@@ -37,6 +37,8 @@ public func runNode(
     SignalSource.ignoreBrokenPipes()
     SignalSource.ignoreChildren()
     Memory.configureAllocator()
+    var configuration: NodeConfiguration = configuration
+    configuration.limitThreads(report)
     let keyring = try withStartError {
         try PeerKeyring(name: configuration.name, keys: configuration.clusterKeys)
     }

@@ -90,7 +90,7 @@ final class NodeReporter: EnvironmentAccess {
         capacity.diskFree = FileSystemSpace(of: configuration.dataDirectory)?.free ?? 0
         capacity.diskReserve = ReplicaAdmission.minFreeDisk + root.core.keyspace.checkpointBytes
         capacity.maxReplicas = DescriptorBudget.maxReplicas(
-            descriptors: ProcessLimits.raiseDescriptorLimit(0))
+            descriptors: ProcessLimits.raiseDescriptorLimit(0) - configuration.threadDescriptors)
         capacity.replicaMemory = Self.replicaMemory
         capacity.replicaDisk = Self.replicaDisk
         capacity.usage = sizes(of: host.replicas.filter { $0.namespace.maxBytes > 0 && $0.acceptsClients }) {

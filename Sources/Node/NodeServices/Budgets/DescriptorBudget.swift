@@ -19,6 +19,8 @@ package struct DescriptorBudget: Equatable {
     package static let replicaUse = 28
     /// The poller and the events with which an I/O thread runs replicas.
     static let eventLoopUse: Int = 4
+    /// The I/O threads may have one part in this many of all descriptors.
+    static let threadShareDivisor: Int = 8
     /// The most connections that one peer opens to another, without the streams of a small cluster. Those
     /// are at most 18, and fit in the fixed reserves.
     static let connectionsPerPeer = PeerTransport.Limits().inFlightPerPeer
@@ -108,10 +110,24 @@ package func peerLimits(_ configuration: NodeConfiguration) -> PeerTransport.Lim
 
 extension NodeConfiguration {
     /// The descriptors of the DNS port and the I/O threads.
-    package var optionalDescriptors: Int {
-        (dnsPort == nil ? 0 : DNSPort.maxConnections)
-            + (threads - 1) * DescriptorBudget.eventLoopUse
+    package var optionalDescriptors: Int { (dnsPort == nil ? 0 : DNSPort.maxConnections) + threadDescriptors }
+
+    package var threadDescriptors: Int {
+        (threads - 1) * DescriptorBudget.eventLoopUse
             + IOThreadPool.descriptors(threads: threads - 1, servers: 1 + etcdPorts.count + consulPorts.count)
+    }
+
+    /// Lowers the number of threads until they leave enough descriptors for files, peers and clients.
+    package mutating func limitThreads(_ report: (NodeLogEvent) -> Void) {
+        let wanted: Int = threads
+        let divisor: Int = DescriptorBudget.threadShareDivisor
+        let limit: Int = ProcessLimits.raiseDescriptorLimit(threadDescriptors * divisor)
+        while threadDescriptors * divisor > limit { threads -= 1 }
+        guard threads < wanted else { return }
+        report(
+            .warning(
+                "using --threads \(threads), not \(wanted): the process is limited to \(limit) open files "
+                    + "(ulimit -Hn)"))
     }
 
     /// How many further peer connections the process's descriptor limit allows, in each direction.
