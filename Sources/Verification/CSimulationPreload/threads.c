@@ -1,5 +1,5 @@
-// Runs one thread at a time, in a seeded order. A thread runs until it blocks. When all are blocked, the
-// process waits for the simulator.
+// Runs one thread at a time, in a seeded order. A thread runs until it blocks, or is preempted where it wakes
+// another or is woken. When all are blocked, the process waits for the simulator.
 #define _GNU_SOURCE
 #include <poll.h>
 #include <pthread.h>
@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -15,6 +16,8 @@
 enum { max_threads = 2048, max_descriptors = 8192 };
 /// A process that never blocks is preempted after this many calls that could have blocked.
 enum { calls_per_slice = 256 };
+/// One in this many uses of an eventfd preempts the thread, and one in this many of those also delays it.
+enum { preemption_odds = 8, delay_odds = 16, max_delay_milliseconds = 5 };
 
 struct thread {
     pthread_t real;
@@ -101,6 +104,27 @@ static void await_ready(const struct pollfd *descriptors, nfds_t count, int64_t 
 }
 
 void sleep_for(int64_t nanoseconds) { block(NULL, 0, machine.now + nanoseconds); }
+
+/// Threads exchange their messages around an eventfd, so this is where their order matters.
+static void maybe_preempt(void) {
+    if (next_random() % preemption_odds != 0) return;
+    bool is_delayed = next_random() % delay_odds == 0;
+    sleep_for(is_delayed ? (int64_t)(next_random() % (max_delay_milliseconds * MILLISECOND)) : 0);
+}
+
+int eventfd_write(int event, eventfd_t value) {
+    maybe_preempt();
+    int result = REAL(eventfd_write)(event, value);
+    maybe_preempt();
+    return result;
+}
+
+int eventfd_read(int event, eventfd_t *value) {
+    maybe_preempt();
+    int result = REAL(eventfd_read)(event, value);
+    maybe_preempt();
+    return result;
+}
 
 static void *run_thread(void *argument) {
     struct thread *self = argument;
