@@ -44,6 +44,24 @@ import Testing
         for node in [first.node, second] { node.close() }
     }
 
+    @Test func `unread responses count against their client on every event loop`() {
+        var unsent = 50 << 20
+        let nodes = [first.node, secondLoop()]
+        let calls = nodes.map { CallScheduler(namespace: "orders", node: $0) }
+        func hasMemory(_ address: String) -> Bool {
+            calls[1].hasMemory(for: Ticket(client: ClientInfo(address: address)), bytes: 1 << 20)
+        }
+        first.node.responses.limit = 100 << 20
+        for node in nodes { node.responses.addMeter { 50 << 20 } }
+        let stalled = Ticket(client: ClientInfo(address: "a"))
+        calls[0].begin(stalled) {}
+        calls[0].trackResponse(of: stalled) { unsent }
+        #expect(!hasMemory("a") && hasMemory("b"))
+        unsent = 0
+        #expect(first.node.deadline == .never)
+        #expect(hasMemory("a"))
+    }
+
     @Test func `all event loops have one limit for responses`() {
         let second = secondLoop()
         first.node.responses.limit = 1_000

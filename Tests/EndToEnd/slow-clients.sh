@@ -69,3 +69,13 @@ same "and reports every change once" "$(seq -f w/%g 10 | xargs)" "$(jq -r '.even
 release
 same "a watch may begin with a line that is larger than the output buffer" w/1 \
     "$(get "$(url 1)/watch?prefix=w/&from=$from&max=1" | jq -r '.events[]?.key')"
+
+begin
+"$PARLEY_BIN" ns create s --shards 3 --endpoints "$(url 1)" >/dev/null
+stall 200 '/ns/s/watch?prefix=w/'
+sleep 1
+head -c 1000000 /dev/zero | tr '\0' x | get -o /dev/null -X PUT "$(url 1)/ns/s/kv/w/[1-4]" --data-binary @-
+sleep 1
+check "beside 200 unread watches of shards the node stayed within its 128 MiB ($(peak))" [ "$(peak)" -le 128 ]
+release
+check "and their memory is freed" within 10 is_freed

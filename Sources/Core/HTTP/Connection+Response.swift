@@ -97,6 +97,10 @@ extension Connection {
             stream = .length(left: left - bytes.count)
             outgoing.append(contentsOf: bytes)
         case .chunked:
+            // Otherwise the line end after a large chunk could double the buffer.
+            if bytes.count > outgoing.capacity {
+                outgoing.reserveCapacity(outgoing.count + bytes.count + Self.maxFramingBytes)
+            }
             appendHexadecimal(bytes.count, to: &outgoing)
             appendLineEnd(to: &outgoing)
             outgoing.append(contentsOf: bytes)

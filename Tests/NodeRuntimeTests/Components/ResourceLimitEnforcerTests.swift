@@ -80,6 +80,26 @@ import Workers
         #expect(resources.usedMemory == probe.usedMemory)
     }
 
+    @Test func `output that is not allocated yet does not raise the limit on responses`() {
+        check()
+        let limit = harness.services.buffers.limit
+        harness.transport.bufferedOutput = 300 << 20
+        harness.advance(by: .seconds(1))
+        check()
+        #expect(harness.services.buffers.limit <= limit + probe.usedMemory / 2)
+    }
+
+    @Test func `freed memory is trimmed before it makes responses wait`() {
+        check()
+        let limit = harness.services.buffers.limit
+        harness.transport.bufferedOutput = limit / 10 * 9
+        probe.usedMemory += harness.transport.bufferedOutput
+        probe.freedMemory = limit / 5
+        harness.advance(by: .seconds(1))
+        check()
+        #expect(harness.services.buffers.limit == limit)
+    }
+
     @Test func `an idle node notices a shortage within half a second`() {
         check()
         check()

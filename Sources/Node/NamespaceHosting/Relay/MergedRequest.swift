@@ -1,4 +1,5 @@
 import API
+import Admission
 import HTTP
 import HTTPServer
 import NodeServices
@@ -27,6 +28,8 @@ final class MergedRequest: RelayedWork {
     private let deadline: Instant
     private var hasWaited: Bool = false
     private var hasUnavailableShard: Bool = false
+    /// The merger's input, as far as the memory for responses includes it.
+    private var countedBytes: Int = 0
     /// The weakest consistency and the greatest lag of the shards' responses.
     private var consistency: String?, lag: Int?
 
@@ -48,6 +51,7 @@ final class MergedRequest: RelayedWork {
         // A deferred call starts even if the client does not read, because other requests wait behind it.
         while !hasEnded, let step = deferred.take() ?? (writer.isReady() ? merger.next() : nil), perform(step)
         {}
+        countInput()
         resumeNextRequest()
         for shard in shards.indices where unacknowledged[shard] > 0 && merger.wantsMore(from: shard) {
             calls[shard]?.acknowledge(unacknowledged[shard])
@@ -107,12 +111,29 @@ final class MergedRequest: RelayedWork {
             unacknowledged[shard] += body.count
             if head?.status ?? 0 >= 500 { hasUnavailableShard = true }
             if isLast { release(1) }
+            countInput()
+            if !isLast, exceedsMemory {
+                calls[shard].take()?.cancel()
+                merger.fail(Problem(.slowConsumer), from: shard)
+            }
         case .failed(let problem):
             hasUnavailableShard = true
             merger.fail(problem, from: shard)
             release(1)
         }
         service.pause(writer.handle)
+    }
+
+    private func countInput() {
+        let bytes: Int = hasEnded ? 0 : merger.bufferedBytes
+        service.services.shared.ledger.addResponseBytes(bytes - exchange(&countedBytes, with: bytes))
+    }
+
+    /// A watch's own input is left out, so that a line of any size can be delivered.
+    private var exceedsMemory: Bool {
+        guard countedBytes > ResponseMemory.smallBytes else { return false }
+        let memory: ResponseMemory = service.services.shared.scheduler.responses
+        return memory.unsentBytes - countedBytes >= memory.limit
     }
 
     private func release(_ count: Int) {
@@ -134,6 +155,7 @@ final class MergedRequest: RelayedWork {
 
     private func end() {
         hasEnded = true
+        countInput()
         for call in calls { call?.cancel() }
         calls = shards.map { _ in nil }
         release(callsInFlight)

@@ -15,6 +15,9 @@ import Workers
 /// Checks memory and disk ten times a second while the node is active. It tells the replica how many bytes of
 /// writes it may accept, and reports shortages to the peers.
 package final class ResourceLimitEnforcer: LoopComponent {
+    /// While responses are short of memory, this part of their limit is worth a trim.
+    private static let responseWasteDivisor: Int = 8
+
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -254,13 +257,19 @@ package final class ResourceLimitEnforcer: LoopComponent {
         let isFreed =
             usage.peakStateSinceTrim - state > max(8 << 20, usage.peakStateSinceTrim / 8)
             || overhead - usage.minOverheadSinceTrim > usage.budget.limit / 8
-        // Freed memory must not cause writes to be rejected, so it is returned first.
-        let isUrgent =
-            usage.memoryPressure == nil && isMemoryFull && now >= usage.nextUrgentTrim
+        // A burst of responses leaves freed copies behind, which lower the limit on responses.
+        let blocksResponses: Bool =
+            !buffers.hasSpareMemory
+            && overhead - usage.minOverheadSinceTrim > buffers.limit / Self.responseWasteDivisor
+        // Freed memory must not reject writes or delay responses, so it is returned first.
+        let isUrgent: Bool =
+            (usage.memoryPressure == nil && isMemoryFull || blocksResponses) && now >= usage.nextUrgentTrim
         if isUrgent || now >= usage.nextTrim && (isFreed || isMemoryFull) { trim(state: state) }
         usage.memoryPressure = isMemoryFull ? memoryShortage : nil
         account.condition.isMemoryFull = usage.memoryPressure != nil
-        buffers.limit = usage.budget.responseLimit(using: usage.used - buffers.memory.unsentBytes)
+        // Output is counted before an I/O thread has allocated it, which must not raise its own limit.
+        let others: Int = max(usage.used - buffers.memory.unsentBytes, min(usage.used, ledger.total.memory))
+        buffers.limit = usage.budget.responseLimit(using: others)
     }
 
     private var isMemoryFull: Bool { usage.isFull(state: ledger.total.state) }

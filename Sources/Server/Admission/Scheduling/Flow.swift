@@ -50,8 +50,6 @@ package final class Flow {
     private var previous: Usage = Usage()
     /// The jobs in all queues.
     package internal(set) var waiting: Int = 0
-    /// The bytes of large responses that the clients have not read. They are counted while memory is scarce.
-    var unsentBytes: Int = 0
     private var unsampledCost: Instant.TimeAmount = .zero
     private var vitalCost: Instant.TimeAmount = .zero
     private var vitalReset: Instant = .zero
@@ -68,6 +66,7 @@ package final class Flow {
         return sum
     }
 
+    var key: FlowTable.Key { FlowTable.Key(namespace: namespace, source: source) }
     var recentCost: Instant.TimeAmount { previous.cost + current.cost }
     var recentRequests: Int { previous.requests + current.requests }
     var isIdle: Bool { previous.isEmpty && current.isEmpty }

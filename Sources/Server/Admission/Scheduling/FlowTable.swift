@@ -51,8 +51,6 @@ package final class FlowTable {
         guard kept.count < all.count else { return }
         all = kept
         indexes = [:]
-        for (index, flow) in all.enumerated() {
-            indexes[Key(namespace: flow.namespace, source: flow.source)] = index
-        }
+        for (index, flow) in all.enumerated() { indexes[flow.key] = index }
     }
 }

@@ -117,11 +117,11 @@ package final class JobPool {
         let flow: Flow = owner.flow(of: ticket)
         runningCount += 1
         owner.pendingCount += 1
-        node.responses.reservedBytes += bytes
+        node.responses.addReservedBytes(bytes)
         executor.execute(body) { [self] result, cost in
             runningCount -= 1
             owner.pendingCount -= 1
-            node.responses.reservedBytes -= bytes
+            node.responses.addReservedBytes(-bytes)
             flow.charge(cost, for: ticket, priority, at: node.now)
             queue.leaf(of: flow, priority, resource: ObjectIdentifier(self))
                 .charge(cost, factor: priority.costFactor)

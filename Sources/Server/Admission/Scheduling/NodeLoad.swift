@@ -34,9 +34,8 @@ package struct NodeLoad {
         for scheduler in schedulers {
             scheduler.monitor.flows.advance(to: now)
             for flow in scheduler.monitor.flows.all {
-                let key: FlowTable.Key = FlowTable.Key(namespace: flow.namespace, source: flow.source)
-                let index: Int = indexes[key] ?? sums.count
-                indexes[key] = index
+                let index: Int = indexes[flow.key] ?? sums.count
+                indexes[flow.key] = index
                 if index == sums.count { sums.append(Flow(namespace: flow.namespace, source: flow.source)) }
                 sums[index].current.add(flow.usage)
                 sums[index].waiting += flow.waiting

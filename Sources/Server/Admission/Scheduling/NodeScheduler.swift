@@ -60,8 +60,9 @@ package final class NodeScheduler {
     // MARK: Event loop
 
     package var deadline: Instant {
-        guard jobCount > 0 else { return .never }
+        // The jobs of other event loops may wait for this memory too.
         responses.refresh()
+        guard jobCount > 0 else { return .never }
         func hasWork(_ queue: FairQueue, hasThread: Bool = true) -> Bool {
             if hasThread { queue.unblock() }
             return !queue.removed.isEmpty || hasThread && queue.hasRunnableJob

@@ -12,24 +12,36 @@ package final class ResponseMemory {
     /// While memory is short, the etcd and Consul ports drop clients that read nothing for this long.
     package static let stallTimeout: Instant.TimeAmount = .seconds(5)
 
-    private final class Limit: Sendable { let bytes: Atomic<Int> = Atomic(.max) }
+    /// What the instances of all event loops share.
+    private final class Totals: Sendable {
+        let limit: Atomic<Int> = Atomic(.max)
+        /// The responses that other threads are rendering.
+        let reserved: Atomic<Int> = Atomic(0)
+        /// The large responses that each flow has not read. They are counted while memory is scarce.
+        let unread: Mutex<[FlowTable.Key: Int]> = Mutex([:])
+    }
+
+    private struct TrackedResponse {
+        let ticket: Ticket
+        let flow: FlowTable.Key
+        let measure: () -> Int
+        var bytes: Int = 0
+    }
 
     /// Returns the bytes of the responses that have not reached their ports yet.
     package var heldBytes: () -> Int = { 0 }
-    private let sharedLimit: Limit
-    /// The responses that other threads are rendering.
-    var reservedBytes: Int = 0
+    private let totals: Totals
     private var hasDenied: Bool = false
     private var meters: [() -> Int] = []
     private var shortageHandlers: [() -> Void] = []
-    private var tracked: [(ticket: Ticket, unsentBytes: () -> Int)] = []
+    private var tracked: [TrackedResponse] = []
 
     /// Each event loop has an instance.
-    init(sharingLimitWith other: ResponseMemory?) { sharedLimit = other?.sharedLimit ?? Limit() }
+    init(sharingLimitWith other: ResponseMemory?) { totals = other?.totals ?? Totals() }
 
     package var limit: Int {
-        get { sharedLimit.bytes.load(ordering: .relaxed) }
-        set { sharedLimit.bytes.store(newValue, ordering: .relaxed) }
+        get { totals.limit.load(ordering: .relaxed) }
+        set { totals.limit.store(newValue, ordering: .relaxed) }
     }
 
     /// Adds a function that returns the unsent bytes of a port.
@@ -53,29 +65,42 @@ package final class ResponseMemory {
         return hasDenied
     }
 
+    func addReservedBytes(_ count: Int) { totals.reserved.add(count, ordering: .relaxed) }
+
     func hasRoom(for flow: Flow, bytes: Int) -> Bool {
-        let used: Int = unsentBytes + reservedBytes
-        if used <= limit / Self.plentyDivisor || flow.unsentBytes + bytes <= limit - used { return true }
+        let used: Int = unsentBytes + totals.reserved.load(ordering: .relaxed)
+        if used <= limit / Self.plentyDivisor { return true }
+        let unread: Int = totals.unread.withLock { $0[flow.key] ?? 0 }
+        if unread + bytes <= limit - used { return true }
         hasDenied = true
         return false
     }
 
     func track(_ ticket: Ticket, _ measure: @escaping () -> Int) {
-        guard !ticket.isTracked, isScarce else { return }
+        guard !ticket.isTracked, isScarce, let flow = ticket.flow else { return }
         ticket.isTracked = true
-        ticket.flow?.unsentBytes += measure()
-        tracked.append((ticket, measure))
+        tracked.append(TrackedResponse(ticket: ticket, flow: flow.key, measure: measure))
+        update(at: tracked.count - 1)
     }
 
     /// Accounts for what the clients have read.
     func refresh() {
         guard !tracked.isEmpty else { return }
-        for response in tracked { response.ticket.flow?.unsentBytes = 0 }
+        for index in tracked.indices { update(at: index) }
         tracked.removeAll { response in
-            let bytes: Int = response.unsentBytes()
-            response.ticket.flow?.unsentBytes += bytes
-            response.ticket.isTracked = bytes > 0
-            return bytes == 0
+            response.ticket.isTracked = response.bytes > 0
+            return response.bytes == 0
+        }
+    }
+
+    private func update(at index: Int) {
+        let bytes: Int = tracked[index].measure()
+        let change: Int = bytes - exchange(&tracked[index].bytes, with: bytes)
+        guard change != 0 else { return }
+        let flow: FlowTable.Key = tracked[index].flow
+        totals.unread.withLock { unread in
+            let sum: Int = unread[flow, default: 0] + change
+            unread[flow] = sum == 0 ? nil : sum
         }
     }
 }

@@ -22,6 +22,8 @@ package enum MergeStep {
 package protocol ShardMerger: AnyObject {
     /// Whether the response continues for as long as the client stays connected.
     var isEndless: Bool { get }
+    /// The memory of the input that an endless response has not passed on yet.
+    var bufferedBytes: Int { get }
     /// Returns nil while the merger waits for a shard.
     func next() -> MergeStep?
     /// Adds the next part of a shard's response. Only the first part has a head.
@@ -34,6 +36,7 @@ package protocol ShardMerger: AnyObject {
 
 extension ShardMerger {
     package var isEndless: Bool { false }
+    package var bufferedBytes: Int { 0 }
     package func wantsMore(from _: Int) -> Bool { true }
 }
 

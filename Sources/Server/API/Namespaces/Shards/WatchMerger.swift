@@ -21,6 +21,18 @@ final class WatchMerger: ShardMerger {
             searched = end ?? input.count
             return end
         }
+
+        /// Removes the line that ends at `end`. An idle stream keeps no buffer, however large its last line was.
+        mutating func takeLine(endingAt end: Int) -> ArraySlice<UInt8> {
+            let line: ArraySlice<UInt8> = input[start..<end]
+            start = end + 1
+            if start == input.count {
+                input = []
+                start = 0
+            }
+            searched = start
+            return line
+        }
     }
 
     private static let linesPerStep = 256
@@ -46,6 +58,8 @@ final class WatchMerger: ShardMerger {
         position = from ?? ShardPosition(next: shards.map { _ in 0 })
         (snapshotsLeft, revisionsLeft) = (isSnapshot ? shards.count : 0, watch.maxRevisions ?? .max)
     }
+
+    var bufferedBytes: Int { shards.indices.reduce(0) { $0 + shards[$1].input.capacity } }
 
     func receive(head: HTTP.Response?, body: [UInt8], isLast: Bool, from index: Int) {
         let isStreaming = head?.status == 200 || shards[index].isStreaming
@@ -102,9 +116,7 @@ final class WatchMerger: ShardMerger {
         // Changes must follow the snapshots of all shards.
         guard !shards[index].hasEnded, shards[index].isInSnapshot || snapshotsLeft == 0 else { return .idle }
         if let end = shards[index].lineEnd() {
-            let line = shards[index].input[shards[index].start..<end]
-            (shards[index].start, shards[index].searched) = (end + 1, end + 1)
-            return handle(line, from: index) ? .read : .finished
+            return handle(shards[index].takeLine(endingAt: end), from: index) ? .read : .finished
         }
         guard shards[index].response.isComplete else { return .idle }
         if shards[index].response.problem != nil || watch.wait == nil {
