@@ -5,6 +5,8 @@ import Primitives
 
 /// One of the clusters of a report, and the data that the report has stored in it.
 final class MeasuredCluster {
+    private static let keysPerTransaction: Int = 100
+
     let name: String
     let api: any StoreAPI
     let data: Dataset
@@ -85,8 +87,10 @@ final class MeasuredCluster {
         try readFromEveryNode()
         var run = try makeRun(connections: 8, interruption)
         attemptedKeys = keys
+        // A transaction can't span shards.
+        let size: Int = try spansShards() ? 1 : Self.keysPerTransaction
         _ = try run.complete(
-            BatchScript("loading the keys", loadedKeys..<keys, size: 100) { [api, data] batch in
+            BatchScript("loading the keys", loadedKeys..<keys, size: size) { [api, data] batch in
                 api.putAll(batch.map(data.key), data.values[0])
             })
         loadedKeys = keys
@@ -105,6 +109,13 @@ final class MeasuredCluster {
     /// A linearizable read proves that the node is usable, and has applied all earlier writes.
     private func readFromEveryNode() throws {
         for node in targets.indices { try connect(node).call(api.range(from: data.key(0), to: data.key(1))) }
+    }
+
+    private func spansShards() throws -> Bool {
+        guard !isEtcd else { return false }
+        let connection: BenchConnection = try connect(0)
+        try connection.call(api.range(from: data.key(0), to: data.key(1)))
+        return try JSONValue(parsing: connection.body)["position"] != nil
     }
 
     /// Gets a new token, because etcd's tokens expire within minutes.
