@@ -34,6 +34,8 @@ busy_io_threads() { io_tasks | while read -r task; do awk '$1 > 10e6' "$task/sch
 same "each of three I/O threads has served clients" 3 "$(busy_io_threads)"
 "$PARLEY_BIN" ns create orders --shards 3 --replicas 1 --endpoints "$(url 1)" >/dev/null
 "$PARLEY_BIN" bench put --endpoints "$(url 1)/ns/orders" --connections 30 --keys 100 --duration 1s >/dev/null
+check "a report loads its keys into the shards" \
+    "$PARLEY_BIN" bench report stale --endpoints "$(url 1)/ns/orders" --keys 100 --duration 100ms --rounds 1 --output "$WORK/report"
 check "top shows a client of three event loops once" \
     json_holds '[.items[] | select(.namespace == "orders" and .requests_per_s > 0)] | length == 1' <<<"$(get "$(url 1)/top")"
 # The first request of a connection is parsed and answered on the event loop, and the later ones on an I/O thread.
@@ -41,6 +43,14 @@ stable() { grep -iv '^date:\|^parley-request-id:'; }
 first=$(get -i -X PUT -d v "$(url 1)/kv/same" >/dev/null && get -i "$(url 1)/kv/same" | stable)
 same "an I/O thread renders the same response" "$first" \
     "$(get -o /dev/null "$(url 1)/kv/same" --next -si "$(url 1)/kv/same" | stable)"
+check "a half-closed watch gets its head from another event loop" python3 - "$PORT" <<'PYTHON'
+import socket, sys
+for _ in range(100):
+    with socket.create_connection(("127.0.0.1", int(sys.argv[1])), timeout=10) as connection:
+        connection.sendall(b"GET /ns/orders.0/watch?prefix=none&snapshot HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
+        connection.shutdown(socket.SHUT_WR)
+        assert connection.recv(4096).startswith(b"HTTP/1.1 200")
+PYTHON
 PARLEY_AUTH_TOKEN=$(get -X POST "$(url 1)/auth/bootstrap" | jq -r .token) \
     "$PARLEY_BIN" limit set '*' --connections 1 --endpoints "$(url 1)" >/dev/null
 reconnect() {

@@ -170,10 +170,7 @@ extension HTTPServer {
     mutating func closeAfterWriting(_ id: ConnectionID, at now: Instant) {
         guard let index = table.index(of: id) else { return }
         advance(to: now)
-        if table[index].wantsWrite, let bytes = table[index].write(at: tickContext) {
-            counters.bytesSent += UInt64(bytes)
-            count(bytes, for: index)
-        }
+        if table[index].wantsWrite { writeOutput(index) }
         remove(index)
     }
 }

@@ -69,6 +69,8 @@ extension HTTPServer {
 
     /// Does one read on the connection's socket. If more data remains, the poller reports the socket again.
     mutating func receive(_ index: Int, into inbox: inout [Inbound]) {
+        // A half-close discards a stream's output, which may have arrived from another thread in this turn.
+        if table[index].isTouched, table[index].isStreaming, table[index].wantsWrite { writeOutput(index) }
         switch table[index].receive(into: buffer.bytes, at: tickContext) {
         case .bytes(let count):
             counters.bytesReceived += UInt64(count)
@@ -121,10 +123,7 @@ extension HTTPServer {
             return schedule(index, table[index].deadline)
         }
         if table[index].wantsWrite {
-            guard let count = table[index].write(at: tickContext) else { return drop(index, into: &inbox) }
-            counters.bytesSent += UInt64(count)
-            localOutput += table[index].takeOutputGrowth()
-            self.count(count, for: index)
+            guard writeOutput(index) else { return drop(index, into: &inbox) }
             dispatchNextRequest(index, into: &inbox)
         }
         guard !table[index].finish(at: tickContext) else { return drop(index, into: &inbox) }
@@ -141,6 +140,15 @@ extension HTTPServer {
         }
         guard table[index].placement != .moves else { return move(index, on: poller) }
         schedule(index, table[index].deadline)
+    }
+
+    /// Does one write on the connection's socket. Returns false if the connection is broken.
+    @discardableResult mutating func writeOutput(_ index: Int) -> Bool {
+        guard let bytes = table[index].write(at: tickContext) else { return false }
+        counters.bytesSent += UInt64(bytes)
+        localOutput += table[index].takeOutputGrowth()
+        count(bytes, for: index)
+        return true
     }
 
     /// Ensures that ``expire(at:on:into:)`` checks a connection no later than its deadline.
