@@ -66,6 +66,15 @@ for signal in KILL TERM STOP; do
     within 30 is_ready "$victim"
 done
 
+hold 1 between 1m
+victim=$(header Parley-Node "$A/kv/k" | tr -d n)
+end KILL "$victim"
+sleep 0.05
+end TERM 99
+check "a holder that disconnects between two replicas releases its lock" within 10 is_free between
+up "$victim"
+within 30 is_ready "$victim"
+
 hold 2 orphan 1m
 end KILL 2
 sleep 1

@@ -5,11 +5,13 @@ import HTTP
 import HTTPServer
 import JSON
 import NodeServices
+import NodeSettings
 import PeerAuthentication
 import PeerTransport
 import Primitives
 import ReplicaRuntime
 import Store
+import TLS
 
 /// One request to a namespace's replicas. It tries another replica only if the last one has certainly not
 /// executed the request, or if repeating the request is harmless.
@@ -161,6 +163,12 @@ final class RelayCall {
             .failed(Problem(isSafe ? .namespaceUnavailable : .outcomeUnknown, detail)), isRunning: isRunning)
     }
 
+    /// A single node gives no other sign that it must trust its own certificate.
+    private func advice(on reason: String) -> String {
+        let lacksCA: Bool = client.configuration.tls?.authorities == nil
+        return lacksCA && reason.hasPrefix("SSL certificate") ? "; set --tls-ca to the CA of the nodes" : ""
+    }
+
     func receive(_ report: RelayReport) {
         var head: Response?
         if let (status, lines) = report.head {
@@ -186,7 +194,8 @@ final class RelayCall {
                     client.now + Self.quickRejection,
                     startedAt + client.root.responder.api.timeout(of: content.request))
             }
-            return fail(error.reason, mayHaveExecuted: error.reached, isRunning: false)
+            return fail(
+                error.reason + advice(on: error.reason), mayHaveExecuted: error.reached, isRunning: false)
         }
         let isLast = if case .success? = report.end { true } else { false }
         let length = isLast ? nil : report.head.flatMap { Self.contentLength(in: $0.lines) }

@@ -125,8 +125,13 @@ final class RelayedHold: RelayedWork {
     func resume() {}
     func clientClosed() {
         if isPlanted(.relayKeepsHold) { return }
-        call.take()?.cancel(clientClosed: true)
+        if call == nil, !isClientSilent, hold.releasesOnDisconnect { attach() }
+        guard let call = call.take() else { return }
+        guard skipsLine else { return call.cancel(clientClosed: true) }
+        // Only a replica that has taken over the hold can release it.
+        call.redirect { _ in call.cancel(clientClosed: true) }
     }
+
     func endIfLongLived() { end(service.services.responder.api.shutdownLine()) }
 
     private func end(_ problem: Problem) {
