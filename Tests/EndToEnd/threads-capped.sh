@@ -7,5 +7,5 @@ measure() { python3 -B "$(dirname "$0")/overload/threads.py" | tee "$WORK/result
 check "the measurements run" measure
 for workload in get watch put-tls put-8-shards; do
     check "$workload gains half as much again, or more" \
-        json_holds "select(.workload == \"$workload\") | .ratio >= 1.5" "$WORK/results"
+        json_holds -s "any(.workload == \"$workload\" and .ratio >= 1.5)" "$WORK/results"
 done
