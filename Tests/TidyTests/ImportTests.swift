@@ -248,10 +248,20 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "ClusterDiscovery": ["Synchronization": ["Discovery.swift"], "Curl": ["PeerProbe.swift"]],
     "NodeServices": [
         "Glibc": ["AuditFile.swift"],
-        "Synchronization": ["AuditFile.swift", "ConnectionAdmission.swift", "InjectedDiskDelay.swift"],
+        "Synchronization": [
+            "AuditFile.swift", "ConnectionAdmission.swift", "DiskReserve.swift", "InjectedDiskDelay.swift",
+            "ProcessView.swift", "RelayOrigins.swift", "ResourceLedger.swift", "SharedMemoryGauge.swift",
+            "SlotQueue.swift", "VerifiedPasswords.swift",
+        ],
         "Curl": ["ProbeProtocols.swift", "ProbeThread.swift", "SharedServices.swift"],
     ],
     "ReplicaRuntime": ["Synchronization": ["DigestJob.swift"]],
+    "NamespaceHosting": ["Synchronization": ["LoopOwnership.swift", "LoopThread.swift"]],
+    "Admission": [
+        "Synchronization": [
+            "ClientUsage.swift", "QueueMemory.swift", "RateLimiter.swift", "ResponseMemory.swift",
+        ]
+    ],
     "NodeRuntime": ["Curl": ["RunNode.swift"]],
     "BackupStorage": [
         "Glibc": ["BackupDirectory.swift", "BackupFileSource.swift", "S3Credentials.swift"],
@@ -263,7 +273,9 @@ private let onlyIn: [String: [String: Set<String>]] = [
     // One system call per readable or writable socket; a wrapper would add nothing.
     "HTTPServer": [
         "Glibc": ["HTTPServer+Sockets.swift", "Acceptor.swift"],
-        "Synchronization": ["HTTPServer.swift", "IOThreadPool.swift", "WorkerChannel.swift"],
+        "Synchronization": [
+            "AccountTable.swift", "HTTPServer.swift", "IOThreadPool.swift", "WorkerChannel.swift",
+        ],
     ],
     // The sink: a thread writes lines to standard error.
     "Telemetry": ["Glibc": ["LogHandler.swift"], "Synchronization": ["LogHandler.swift"]],

@@ -105,8 +105,8 @@ package final class Responder: LoopComponent {
         transport.respond(to: handle, response)
     }
 
-    /// Whether it pays to leave the rendering of a response to the thread of its connection. That thread can't
-    /// add the headers of a namespace, a trace or a clock.
+    /// Whether it pays to leave the rendering of a response to the thread of its connection. That thread
+    /// can't add the headers of a namespace, a trace or a clock.
     func defersRendering(on handle: RequestHandle) -> Bool {
         transport.rendersElsewhere(handle) && pathPrefix == nil && tracer.trace(of: handle) == nil
             && !clocks.isTimestamped(handle)

@@ -22,7 +22,7 @@ final class WatchMerger: ShardMerger {
             return end
         }
 
-        /// Removes the line that ends at `end`. An idle stream keeps no buffer, however large its last line was.
+        /// Removes the line that ends at `end`. An idle stream keeps no buffer, even after a large line.
         mutating func takeLine(endingAt end: Int) -> ArraySlice<UInt8> {
             let line: ArraySlice<UInt8> = input[start..<end]
             start = end + 1
