@@ -17,7 +17,7 @@ public enum Verdict: Sendable, Equatable {
 
 /// The reason that a checker could not decide.
 public enum UndecidedReason: Sendable, Equatable, CustomStringConvertible {
-    /// The search took too many steps.
+    /// The search took too many steps or too much memory.
     case budget(String)
     /// A write does not report its revision.
     case noRevisions(String)

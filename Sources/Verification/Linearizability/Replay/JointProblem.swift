@@ -235,7 +235,7 @@ struct JointProblem {
 
 extension KeyPart {
     /// The revision in the part's condition.
-    fileprivate var conditionRevision: UInt64? {
+    var conditionRevision: UInt64? {
         switch action {
         case .put(_, .revision(let revision)), .delete(.revision(let revision), _): revision
         case .put, .delete, .increment, .observe: nil

@@ -11,6 +11,7 @@
 //    search moves past it.
 //
 // The search is depth-first and iterative. It backtracks with an undo log and caches dead ends.
+// `Lookahead` detects many of them early.
 
 import Primitives
 
@@ -25,6 +26,8 @@ struct JointReplay {
         case impossible(stuck: Int)
         /// The budget ran out.
         case exhausted
+        /// The dead-end cache reached its size limit.
+        case outOfMemory
     }
 
     /// A possible next step.
@@ -68,6 +71,9 @@ struct JointReplay {
     private var frames: [Frame] = []
     private var cursor = Cursor()
     private var memo = DeadEndCache()
+    private let lookahead: Lookahead?
+    /// Whether the lookahead rejected a state, so that `stuck` may precede the operation at fault.
+    private(set) var hasPruned: Bool = false
 
     // The current search state.
     private var keys: [ExactKey?]
@@ -87,9 +93,10 @@ struct JointReplay {
     private var furthest = -1
     private let hasChoices: Bool
 
-    init(_ problem: JointProblem, budget: Int) {
+    init(_ problem: JointProblem, budget: Int, looksAhead: Bool = true) {
         self.problem = problem
         self.budget = budget
+        lookahead = looksAhead ? Lookahead(problem) : nil
         keys = problem.traits.map { _ in nil }
         clock = problem.startRevision
         remaining = problem.required.count
@@ -103,7 +110,8 @@ struct JointReplay {
     mutating func run() -> Result {
         skipDone()
         while remaining > 0 {
-            if steps > budget || memo.size > JointReplay.memoryLimit { return .exhausted }
+            if steps > budget { return .exhausted }
+            if memo.size > JointReplay.memoryLimit { return .outOfMemory }
             if cursor.stage == 0, applyForcedStep() { continue }
             if advance() { continue }
             recordDeadEnd()
@@ -258,12 +266,19 @@ struct JointReplay {
     /// the dead-end check.
     private mutating func enter(_ choice: Choice, cursor: Cursor?) -> Bool {
         guard push(choice, cursor: cursor) else { return false }
-        guard let cursor, choice.isBranch, memo.contains(currentFingerprint, used: usedOfClass) else {
-            return true
-        }
+        guard let cursor, choice.isBranch, isDeadEnd() else { return true }
         pop()
         self.cursor = cursor
         return false
+    }
+
+    private mutating func isDeadEnd() -> Bool {
+        if memo.contains(currentFingerprint, used: usedOfClass) { return true }
+        guard
+            lookahead?.isDeadEnd(keys: keys, clock: clock, nextPinned: nextPinned, used: usedOfClass) == true
+        else { return false }
+        hasPruned = true
+        return true
     }
 
     /// The fingerprint of the search state. It does not cover which writes with unknown outcomes have been

@@ -106,13 +106,21 @@ struct RevisionReplay {
     /// final verdict. The per-key checks run first because they find most violations sooner and explain them
     /// better.
     private static func whole(_ history: History, budget: Int) -> CheckResult {
-        var replay = JointReplay(JointProblem(history, isDense: history.isExclusive), budget: budget)
+        let problem: JointProblem = JointProblem(history, isDense: history.isExclusive)
+        var replay: JointReplay = JointReplay(problem, budget: budget)
         switch replay.run() {
         case .found: return .valid
         case .exhausted:
             return .undecided(.budget("the replay of all keys together took more than \(budget) steps"))
-        case .impossible(let stuck):
+        case .outOfMemory:
+            return .undecided(.budget("the replay of all keys together reached its fixed memory limit"))
+        case .impossible(var stuck):
             if history.isExclusive, let gap = gap(history, budget: budget) { return .violation(gap) }
+            if replay.hasPruned {
+                // Only a search without lookahead gets as far as the operation at fault.
+                replay = JointReplay(problem, budget: budget, looksAhead: false)
+                if case .impossible(let culprit) = replay.run() { stuck = culprit }
+            }
             var finding = Finding(
                 kind: .answer, keys: CompiledHistory(history).keys, culprit: history.operations[stuck].id,
                 scope: .whole)
