@@ -51,8 +51,10 @@ import Testing
             }
             #expect(verdicts.agreement != .contradiction, "seed \(seed)")
             // The replay alone is exact whenever it reaches a verdict.
-            if case .undecided(.budget) = verdicts.revisions {
+            switch verdicts.revisions {
+            case .undecided(.budget), .undecided(.memory):
                 Issue.record("seed \(seed): the replay is in doubt")
+            default: break
             }
         }
         print(stats.text)

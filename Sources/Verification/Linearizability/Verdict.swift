@@ -17,15 +17,17 @@ public enum Verdict: Sendable, Equatable {
 
 /// The reason that a checker could not decide.
 public enum UndecidedReason: Sendable, Equatable, CustomStringConvertible {
-    /// The search took too many steps or too much memory.
+    /// The search took too many steps.
     case budget(String)
+    /// The search reached a limit that no setting raises.
+    case memory(String)
     /// A write does not report its revision.
     case noRevisions(String)
 
     /// A one-line explanation.
     public var description: String {
         switch self {
-        case .budget(let text), .noRevisions(let text): text
+        case .budget(let text), .memory(let text), .noRevisions(let text): text
         }
     }
 }

@@ -113,7 +113,7 @@ struct RevisionReplay {
         case .exhausted:
             return .undecided(.budget("the replay of all keys together took more than \(budget) steps"))
         case .outOfMemory:
-            return .undecided(.budget("the replay of all keys together reached its fixed memory limit"))
+            return .undecided(.memory("the replay of all keys together reached its fixed memory limit"))
         case .impossible(var stuck):
             if history.isExclusive, let gap = gap(history, budget: budget) { return .violation(gap) }
             if replay.hasPruned {

@@ -86,7 +86,8 @@ struct CheckCommand: ParsableCommand {
         switch report.verdicts.verdict {
         case .linearizable: return
         case .violation: throw ExitCode(ExitStatus.failure.rawValue)
-        case .undecided(let doubt): throw Self.noVerdict("\(doubt); see --steps")
+        case .undecided(.budget(let reason)): throw Self.noVerdict("\(reason); see --steps")
+        case .undecided(let doubt): throw Self.noVerdict("\(doubt)")
         }
     }
 
