@@ -119,7 +119,11 @@ struct Fixture {
     ) throws -> HTTP.Response {
         let plan = try write(method, target, fields, body: body)
         let outcome = apply(plan.operation(at: keyspace.revision), idempotencyKey: plan.idempotencyKey)
-        return api.render(write: plan, outcome: outcome, context: context)
+        let response = api.render(write: plan, outcome: outcome, context: context)
+        if let summary = plan.summary(of: outcome) {
+            #expect(summary.status == response.status && 6 * summary.bodyBytes >= response.body.count)
+        }
+        return response
     }
 
     /// Plans and renders a read; nil if it has to wait.
@@ -134,8 +138,14 @@ struct Fixture {
             answer = api.render(read: plan, keyspace: keyspace, context: context, isFinal: isFinal)
         }
         switch answer {
-        case .response(let response): return response
-        case .value(_, let render): return render()
+        case .response(let response):
+            context.defersRendering = true
+            let deferred = api.render(read: plan, keyspace: keyspace, context: context, isFinal: isFinal)
+            if case .pending(_, let render) = deferred {
+                #expect(response.status == 200 && render().body == response.body)
+            }
+            return response
+        case .pending(_, let render): return render()
         case .wait, .offload: return nil
         case .stream(var response, var lines):
             while let part = lines.next(atLeast: 64) { response.body += part }

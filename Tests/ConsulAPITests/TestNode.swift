@@ -11,8 +11,15 @@ import Testing
 final class Exchange: ConsulChannel {
     weak var call: ConsulCall?
     private(set) var response: Response?
+    var rendersElsewhere = false
+    private(set) var render: (() -> Response)?
 
     func beginLongPoll() {}
+
+    func finish(_: ConsulCall, bytes _: Int, render: @escaping @Sendable () -> Response) {
+        self.render = render
+        response = render()
+    }
 
     func finish(_: ConsulCall, _ response: Response?) { self.response = response }
 
@@ -39,6 +46,7 @@ final class TestNode: ConsulBackend {
     var leaderContact = (isKnown: true, age: Int64(0))
     /// Whether slow jobs wait for ``finishJobs()``.
     var holdsJobs = false
+    var hasIOThread = false
     var jobCount: Int { scheduler.executor.jobCount }
     private(set) lazy var server = ConsulServer(
         backend: self,
@@ -58,9 +66,11 @@ final class TestNode: ConsulBackend {
         -> Exchange
     {
         let exchange = Exchange()
+        exchange.rendersElsewhere = hasIOThread
+        let request = Request(method: method, target: "/v1/" + path, body: Array(body.utf8))
         let call = ConsulCall(
-            Request(method: method, target: "/v1/" + path, body: Array(body.utf8)),
-            from: ClientInfo(address: address), on: exchange, to: self, datacenter: "dc1")
+            request, ConsulRequest(request, datacenter: "dc1", parsesBody: hasIOThread),
+            from: ClientInfo(address: address), on: exchange, to: self)
         exchange.call = call
         server.begin(call)
         server.deliver()

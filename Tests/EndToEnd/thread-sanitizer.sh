@@ -27,6 +27,15 @@ check "the native and etcd APIs serve writes and watches" \
 check "and multiplexed calls" report kubernetes --min-nodes 200 --max-nodes 200 --endpoints "$(url 11),$(url 12),$(url 13)"
 same "the Consul API serves concurrent writes" 100 \
     "$(curl -s -m 60 -Z --parallel-max 10 -X PUT -d v "$(url 21)/v1/kv/k[1-100]" 2>/dev/null | grep -o true | wc -l)"
+successes() { curl -s -m 60 -Z --parallel-max 5 -w '\nstatus %{http_code}\n' "$@" 2>/dev/null | grep -c '^status 20'; }
+successes -X PUT -d w "$(url 1)/kv/k[1-500]" >/dev/null &
+writer=$!
+same "lists are rendered beside writes" 100 "$(successes "$(url 1)/kv?prefix=k&limit=[1-50]" "$(url 21)/v1/kv/k?recurse&n=[1-50]")"
+for version in --http1.1 --http2; do
+    same "and the gateway's, with $version" 50 "$(successes "$version" -d '{"key":"aw==","range_end":"bA=="}' "$(url 11)/v3/kv/range?n=[1-50]")"
+done
+same "and grants of locks" 50 "$(successes -X POST "$(url 1)/locks/l[1-50]/acquire")"
+wait "$writer"
 check "the history is linearizable" env -C "$WORK" "$PARLEY_BIN" check --endpoints "$(endpoints)" --duration 5s
 
 parley() { PARLEY_ENDPOINTS=$(endpoints) "$PARLEY_BIN" "$@"; }

@@ -38,11 +38,6 @@ check "a report loads its keys into the shards" \
     "$PARLEY_BIN" bench report stale --endpoints "$(url 1)/ns/orders" --keys 100 --duration 100ms --rounds 1 --output "$WORK/report"
 check "top shows a client of three event loops once" \
     json_holds '[.items[] | select(.namespace == "orders" and .requests_per_s > 0)] | length == 1' <<<"$(get "$(url 1)/top")"
-# The first request of a connection is parsed and answered on the event loop, and the later ones on an I/O thread.
-stable() { grep -iv '^date:\|^parley-request-id:'; }
-first=$(get -i -X PUT -d v "$(url 1)/kv/same" >/dev/null && get -i "$(url 1)/kv/same" | stable)
-same "an I/O thread renders the same response" "$first" \
-    "$(get -o /dev/null "$(url 1)/kv/same" --next -si "$(url 1)/kv/same" | stable)"
 check "a half-closed watch gets its head from another event loop" python3 - "$PORT" <<'PYTHON'
 import socket, sys
 for _ in range(100):
@@ -76,6 +71,7 @@ end TERM 1
 same "the node stops cleanly" 0 "$STATUS"
 
 export PARLEY_BIN PORT PARLEY_THREADS=4
+check "I/O threads give the same responses and audit records" python3 -B "$(dirname "$0")/overload/thread_parity.py"
 for script in etcd consul slow-clients limits admission namespace-limits; do
     check "$script passes with 4 threads" bash "$(dirname "$0")/$script.sh"
 done

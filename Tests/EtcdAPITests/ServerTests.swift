@@ -61,6 +61,17 @@ private final class Client: CallChannel {
         } while server.hasWork(at: node.keyspace.revision)
     }
 
+    @Test func `only small and valid KV requests are decoded before admission`() {
+        func isDecoded(_ method: EtcdMethod, _ text: String) -> Bool {
+            KVRequestDecoder(maxOperations: 1).decode(Array(text.utf8), of: method, .json) != nil
+        }
+        let key = #"{"key":"YQ=="}"#
+        #expect(isDecoded(.range, key) && isDecoded(.txn, #"{"compare":[\#(key)]}"#))
+        #expect(!isDecoded(.range, key + String(repeating: " ", count: SizeLimits.eagerBodyBytes)))
+        #expect(!isDecoded(.txn, #"{"compare":[\#(key),\#(key)]}"#))
+        #expect(!isDecoded(.range, "{}") && !isDecoded(.unlock, key))
+    }
+
     @Test func `a revision that exceeds the memory arrives in fragments, or is reported as compacted`() {
         for key in 0..<8 { node.put("k\(key)", bytes: 1 << 20) }
         node.scheduler.node.responses.limit = 8 << 20

@@ -47,6 +47,14 @@ extension HTTPServer {
         respond(to: id, response.render(), at: now, into: &inbox)
     }
 
+    /// Has the connection's I/O thread render and write a stream's chunk of about `bytes`. Returns false if
+    /// it has no such thread, or the chunk does not fit.
+    public func write(_ id: ConnectionID, bytes: Int, render: @escaping @Sendable () -> [UInt8]) -> Bool {
+        guard let remote, let state = remote[id], limits.allowsOutput(bytes, after: state.outputCount)
+        else { return false }
+        return remote.send(.renderChunk(bytes: bytes, render), to: id)
+    }
+
     /// Queues a value for the ``TunnelHandler`` of a thread. It is sent with the next flush.
     public func sendToTunnelHandler(_ value: any Sendable, on thread: Int) {
         remote?.send(.tunnel(value), on: thread)

@@ -18,11 +18,14 @@ package final class ConsulComponents: EventSource {
         on poller: borrowing Poller
     ) throws(SystemError) {
         guard !sockets.isEmpty else { return nil }
+        let environment: NodeEnvironment = namespaces.root.environment
+        let datacenter: String = environment.configuration.consulDatacenter
         for socket in sockets {
             try socket.server.register(with: poller)
-            try socket.server.distributeConnections(over: namespaces.root.process.ioThreads, on: poller)
+            try socket.server.distributeConnections(
+                over: namespaces.root.process.ioThreads, on: poller,
+                parse: { ParsedConsulRequest($0, datacenter: datacenter) })
         }
-        let environment: NodeEnvironment = namespaces.root.environment
         metrics = namespaces.root.services.metrics
         listeners = sockets.map {
             ConsulListener($0, namespaces: namespaces)

@@ -13,31 +13,13 @@ import ReplicaRuntime
 import RootRuntime
 import Store
 
-/// The connection of one call.
-final class ConsulConnection: ConsulChannel {
-    let id: ConnectionID
-    private unowned let listener: ConsulListener
-
-    fileprivate init(_ id: ConnectionID, _ listener: ConsulListener) {
-        self.id = id
-        self.listener = listener
-    }
-
-    func beginLongPoll() { listener.socket.server.beginLongPoll(on: id) }
-    func finish(_ call: ConsulCall, _ response: Response?) { listener.finish(call, response, on: self) }
-}
-
-extension ConsulCall {
-    var connection: ConsulConnection? { channel as? ConsulConnection }
-}
-
 /// Connects one Consul port to the replica that it serves: passes calls through admission, and wakes
 /// blocking queries.
 final class ConsulListener: EnvironmentAccess {
     private static let replicaStopped: ConsulError = .unavailable("the replica on this node has stopped")
 
     let environment: NodeEnvironment
-    fileprivate let socket: APISocket
+    let socket: APISocket
     private let root: RootReplica
     private let host: NamespaceHost
     private let port: PortBinding
@@ -165,9 +147,11 @@ final class ConsulListener: EnvironmentAccess {
     private func begin(_ request: Request, on id: ConnectionID) {
         let peer: ClientInfo = ClientInfo(socket.server.connectionInfo(of: id))
         let client: ClientInfo? = proxies.isEmpty ? peer : forwardedClient(of: request, from: peer)
+        let parsed: ConsulRequest =
+            (socket.server.takeParsedRequest(on: id) as? ParsedConsulRequest)?.request
+            ?? ConsulRequest(request, datacenter: datacenter, parsesBody: false)
         let call = ConsulCall(
-            request, from: client ?? peer, on: ConsulConnection(id, self), to: binding?.replica,
-            datacenter: datacenter)
+            request, parsed, from: client ?? peer, on: ConsulConnection(id, self), to: binding?.replica)
         calls[id] = call
         guard client != nil else {
             return call.fail(ConsulError(400, "X-Forwarded-For must list IP addresses"))
@@ -186,7 +170,7 @@ final class ConsulListener: EnvironmentAccess {
         }
     }
 
-    fileprivate func finish(_ call: ConsulCall, _ response: Response?, on connection: ConsulConnection) {
+    func finish(_ call: ConsulCall, _ response: Response?, on connection: ConsulConnection) {
         calls[connection.id] = nil
         if var response {
             // The user may well have the missing permission in another namespace.
@@ -200,20 +184,30 @@ final class ConsulListener: EnvironmentAccess {
                 }
             }
         }
+        conclude(call, status: response?.status)
+    }
+
+    func finish(_ call: ConsulCall, pending response: PendingResponse, on connection: ConsulConnection) {
+        calls[connection.id] = nil
+        socket.server.respond(to: connection.id, response, at: now, into: &inbound)
+        conclude(call, status: 200)
+    }
+
+    private func conclude(_ call: ConsulCall, status: Int?) {
         let denial: ProblemCode? =
-            switch response?.status {
+            switch status {
             case 403: call.caller == nil ? .unauthenticated : .permissionDenied
             case 429: .rateLimited
             default: nil
             }
         call.conclude(isDenied: denial != nil) {
-            if let response {
+            if let status {
                 root.services.metrics.recordConsulRequest(
-                    to: call.route, status: response.status, duration: now - call.startedAt)
+                    to: call.route, status: status, duration: now - call.startedAt)
             }
         } audit: {
             let path: [UInt8] = PercentEncoding.decode(call.request.path[...]) ?? call.request.path
-            port.audit(call, call.request.method, path: path, status: response?.status, denial: denial)
+            port.audit(call, call.request.method, path: path, status: status, denial: denial)
         }
     }
 }

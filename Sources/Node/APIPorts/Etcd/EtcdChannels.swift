@@ -39,6 +39,8 @@ final class GatewayChannel: CallChannel {
     let exchange: any GatewayExchange
     private let isStream: Bool
     private var response: Response
+    /// The response of a unary call, if it has yet to be rendered.
+    private var pending: PendingResponse?
     private var hasBegun = false
     /// The lines that did not fit in the connection's buffer yet.
     private var backlog: [ArraySlice<UInt8>] = []
@@ -65,7 +67,23 @@ final class GatewayChannel: CallChannel {
         writeBacklog()
     }
 
+    func send(bytes: Int, encode: @escaping @Sendable () -> [UInt8]) {
+        let jsonBytes: Int = bytes * GatewayFormat.maxExpansion
+        guard isStream else {
+            pending = PendingResponse(bodyBytes: jsonBytes) { [head = response] in
+                var response: Response = head
+                response.body = encode()
+                return response
+            }
+            return
+        }
+        let isQueued: Bool =
+            hasBegun && backlog.isEmpty && exchange.write(bytes: jsonBytes) { GatewayFormat.line(encode()) }
+        if !isQueued { send(encode()) }
+    }
+
     func finish(_ error: EtcdError?) {
+        if let pending = pending.take(), error == nil { return exchange.respond(pending) }
         guard hasBegun else {
             if let error {
                 (response.status, response.body) = (error.code.http.status, GatewayFormat.body(of: error))

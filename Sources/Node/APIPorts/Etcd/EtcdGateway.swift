@@ -2,14 +2,23 @@ import API
 import Admission
 import EtcdAPI
 import HTTP
+import HTTPServer
 import Primitives
+
+extension DecodedRequest: ParsedRequest {}
+
+extension KVRequestDecoder {
+    func decode(gateway request: Request) -> DecodedRequest? {
+        EtcdMethod.at(gatewayPath: request.path).flatMap { decode(request.body, of: $0, .json) }
+    }
+}
 
 /// Routes the plain HTTP requests of an etcd port: the JSON gateway's calls, and probes such as `/health`.
 struct EtcdGateway {
     let api: HTTPAPI
 
     func serve(
-        _ request: Request, on exchange: some GatewayExchange, at now: Instant,
+        _ request: Request, _ decoded: DecodedRequest?, on exchange: some GatewayExchange, at now: Instant,
         _ delegate: some EtcdTransportDelegate
     ) {
         let origin: String?
@@ -36,7 +45,7 @@ struct EtcdGateway {
             for message in method.streamsRequests
                 ? try GatewayFormat.messages(in: request.body) : [request.body]
             {
-                call.receive(message)
+                call.receive(message, decoded: decoded)
             }
         } catch { return call.finish(error) }
         call.halfClose()

@@ -48,10 +48,12 @@ final class EtcdTransport: EnvironmentAccess {
 
     func distributeConnections(over pool: IOThreadPool, on poller: borrowing Poller) throws(SystemError) {
         remoteStreams = (0..<pool.count).map { _ in RemoteStreams() }
+        let decoder: KVRequestDecoder = KVRequestDecoder(
+            maxOperations: environment.configuration.etcdOptions.maxTransactionOperations)
         try socket.server.distributeConnections(
-            over: pool, on: poller,
+            over: pool, on: poller, parse: { decoder.decode(gateway: $0) },
             makeTunnelHandler: { [budget] in
-                StreamWorker(budget: budget)
+                StreamWorker(budget: budget, decoder: decoder)
             })
     }
 
@@ -94,7 +96,9 @@ final class EtcdTransport: EnvironmentAccess {
             index += 1
             switch event {
             case .request(let id, let request):
-                gateway.serve(request, on: HTTP1Exchange(transport: self, connection: id), at: now, delegate)
+                gateway.serve(
+                    request, socket.server.takeParsedRequest(on: id) as? DecodedRequest,
+                    on: HTTP1Exchange(transport: self, connection: id), at: now, delegate)
             case .closed(let id):
                 forget(id)
                 sessions.connectionClosed(id)
@@ -166,6 +170,11 @@ final class EtcdTransport: EnvironmentAccess {
     func respond(_ response: Response, on id: ConnectionID) {
         gatewayCalls[id] = nil
         socket.respond(to: id, response, at: now, into: &inbound)
+    }
+
+    func respond(_ response: PendingResponse, on id: ConnectionID) {
+        gatewayCalls[id] = nil
+        socket.server.respond(to: id, response, at: now, into: &inbound)
     }
 
     func beginStream(_ head: Response, on id: ConnectionID) -> Bool {

@@ -14,9 +14,12 @@ protocol GatewayExchange {
     /// Has the call cancelled if its client goes away.
     func attach(_ call: EtcdCall, _ channel: GatewayChannel)
     func respond(_ response: Response)
+    func respond(_ response: PendingResponse)
     func beginStream(_ head: Response) -> Bool
     /// Returns false if the bytes do not fit now. The channel is then asked to write its backlog later.
     func write(_ bytes: [UInt8]) -> Bool
+    /// Has the connection's thread render a chunk of about `bytes`. Returns false if the caller must.
+    func write(bytes: Int, render: @escaping @Sendable () -> [UInt8]) -> Bool
     func endStream(_ last: [UInt8])
 }
 
@@ -38,8 +41,12 @@ struct HTTP1Exchange: GatewayExchange {
         transport?.attach(call, channel, to: connection)
     }
     func respond(_ response: Response) { transport?.respond(response, on: connection) }
+    func respond(_ response: PendingResponse) { transport?.respond(response, on: connection) }
     func beginStream(_ head: Response) -> Bool { transport?.beginStream(head, on: connection) == true }
     func write(_ bytes: [UInt8]) -> Bool { transport?.write(bytes, on: connection) == true }
+    func write(bytes: Int, render: @escaping @Sendable () -> [UInt8]) -> Bool {
+        transport?.socket.server.write(connection, bytes: bytes, render: render) == true
+    }
     func endStream(_ last: [UInt8]) { transport?.endStream(last, on: connection) }
 }
 
@@ -54,10 +61,13 @@ struct HTTP2Exchange: GatewayExchange {
     func attach(_ call: EtcdCall, _: GatewayChannel) { stream.context = call }
 
     func respond(_ response: Response) {
-        var fields: [(name: [UInt8], value: [UInt8])] = response.lowercaseFields
-        fields.append((Array("content-length".utf8), Array(String(response.body.count).utf8)))
-        stream.sendHead(status: response.status, fields: fields)
+        stream.sendHead(of: response)
         endStream(omitsBody ? [] : response.body)
+    }
+
+    func respond(_ response: PendingResponse) {
+        stream.render(response)
+        stream.finish(GRPCStatus())
     }
 
     func beginStream(_ head: Response) -> Bool {
@@ -67,6 +77,11 @@ struct HTTP2Exchange: GatewayExchange {
 
     func write(_ bytes: [UInt8]) -> Bool {
         stream.send(bytes)
+        return true
+    }
+
+    func write(bytes: Int, render: @escaping @Sendable () -> [UInt8]) -> Bool {
+        stream.send(bytes: bytes, encode: render)
         return true
     }
 

@@ -1,4 +1,3 @@
-package import API
 package import Admission
 package import HTTP
 package import HTTPServer
@@ -51,14 +50,6 @@ package protocol ClientTransport: AnyObject {
     func beginLongPoll(on handle: RequestHandle)
     func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount)
     func silence(of handle: RequestHandle) -> Instant.TimeAmount
-}
-
-/// A request that an I/O thread has parsed.
-package final class PlannedRequest: ParsedRequest {
-    package let plan: Plan
-    package let route: RouteIndex?
-
-    init(_ request: Request, by api: HTTPAPI) { (plan, route) = api.planAndRoute(for: request) }
 }
 
 extension ClientTransport {

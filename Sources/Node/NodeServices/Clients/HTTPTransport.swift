@@ -40,7 +40,7 @@ package final class HTTPTransport {
         throws(SystemError)
     {
         try server.distributeConnections(
-            over: pool, on: poller, parse: { api.isKeyRequest($0) ? PlannedRequest($0, by: api) : nil })
+            over: pool, on: poller, parse: { api.isDataRequest($0) ? PlannedRequest($0, by: api) : nil })
     }
 
     package var deadline: Instant {

@@ -82,6 +82,7 @@ final class CoordinationHandler: EnvironmentAccess {
             if message.wait != nil { return longPolls.awaitDelivery(of: id, message, on: handle) }
         }
         let context = explainer.writeContext(plan, id)
+        if plan.hold == nil, responder.deferResponse(to: plan, outcome, context, on: handle) { return }
         let response = responder.api.render(write: plan, outcome: outcome, context: context)
         guard plan.hold != nil, let lease = holds.heldLease(outcome), response.status < 300 else {
             return responder.send(handle, response)

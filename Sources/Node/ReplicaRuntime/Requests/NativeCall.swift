@@ -9,6 +9,7 @@ import Store
 struct NativeCall: CallDescription {
     let request: Request
     var plan: Plan
+    var planned: PlannedRequest?
     let route: RouteIndex?
     let handle: RequestHandle
     let record: InFlightRequest

@@ -191,9 +191,7 @@ final class ReadHandler: LoopComponent {
         if plan.traits.flags.contains(.explain) {
             context.explanation = explanation(ofReadOn: handle, readIndex: readIndex)
         }
-        if case .key = plan.target {
-            context.defersValue = responder.defersRendering(on: handle)
-        }
+        context.defersRendering = responder.defersRendering(on: handle)
         respond(plan, on: handle, context, until: start + (plan.wait ?? .zero))
     }
 
@@ -221,9 +219,10 @@ final class ReadHandler: LoopComponent {
                 attempt(plan, on: handle, consistency: consistency(plan.freshness), since: now)
             }
         case .response(let response): responder.send(handle, response)
-        case .value(let bytes, let render) where bytes > ResponseMemory.smallBytes:
+        case .pending(let bytes, let render)
+        where bytes > ResponseBuffers.largeOutputInKernel || !calls.node.responses.acceptsEstimate(of: bytes):
             deliver(.response(render()), to: plan, on: handle)
-        case .value(let bytes, let render):
+        case .pending(let bytes, let render):
             responder.send(handle, status: 200, PendingResponse(bodyBytes: bytes, render: render))
         case .stream(let head, let lines):
             permissions.recordVisibleKeys(of: plan, on: handle)

@@ -6,9 +6,6 @@ package import NodeServices
 
 /// The native API's frontend: routes each request, describes it to admission, and passes it on.
 package final class RequestRouter: EnvironmentAccess {
-    /// A larger body is parsed after admission, which charges the time to its client.
-    private static let maxEagerBodyBytes: Int = 1 << 10
-
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -50,9 +47,10 @@ package final class RequestRouter: EnvironmentAccess {
             return responder.send(handle, rejection)
         }
         if request.hasPathPrefix("/peer/") { return peers(request, handle) }
-        let isAdmitted: Bool = request.body.count <= Self.maxEagerBodyBytes && admission.admitsEveryCall
+        let isAdmitted: Bool = request.body.count <= SizeLimits.eagerBodyBytes && admission.admitsEveryCall
+        let planned: PlannedRequest? = transport.takeParsedRequest(of: handle)
         let (plan, route) =
-            transport.takeParsedRequest(of: handle).map { ($0.plan, $0.route) }
+            planned.map { (isAdmitted ? $0.bodyPlan ?? $0.plan : $0.plan, $0.route) }
             ?? responder.api.planAndRoute(for: request, defersBody: !isAdmitted)
         let record: InFlightRequest = InFlightRequest(
             audited: .of(request, plan, on: route), connectionInfo: connection, startedAt: now)
@@ -71,7 +69,7 @@ package final class RequestRouter: EnvironmentAccess {
         if isAdmitted { return admission.scheduler.begin(record) { dispatch(plan, request, handle) } }
         admission.admit(
             NativeCall(
-                request: request, plan: plan, route: route, handle: handle, record: record,
+                request: request, plan: plan, planned: planned, route: route, handle: handle, record: record,
                 api: responder.api, core: core), from: self)
     }
 }
@@ -96,7 +94,7 @@ extension RequestRouter: Frontend {
         guard case .deferred = call.plan else { return dispatch(call.plan, call.request, call.handle) }
         // A body is parsed only for an admitted client, and may call for more permissions.
         var parsed: NativeCall = call
-        parsed.plan = responder.api.plan(for: call.request)
+        parsed.plan = call.planned?.bodyPlan ?? responder.api.plan(for: call.request)
         call.record.audited = .of(call.request, parsed.plan, on: call.route)
         admission.admit(parsed, from: self)
     }

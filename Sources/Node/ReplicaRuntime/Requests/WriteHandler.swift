@@ -137,13 +137,7 @@ package final class WriteHandler: LoopComponent {
         {
             return renderInBackground(plan, outcome, context, on: handle)
         }
-        if responder.defersRendering(on: handle), let summary = plan.summary(of: outcome) {
-            let response: PendingResponse = PendingResponse(bodyBytes: summary.bodyBytes) {
-                [api = responder.api] in
-                api.render(write: plan, outcome: outcome, context: context)
-            }
-            return responder.send(handle, status: summary.status, response)
-        }
+        if responder.deferResponse(to: plan, outcome, context, on: handle) { return }
         let response = responder.api.render(write: plan, outcome: outcome, context: context)
         guard response.body.count <= ResponseBuffers.smallOutput || buffers.hasSpareMemory else {
             return deferredResponses.append((handle, plan, outcome, context))

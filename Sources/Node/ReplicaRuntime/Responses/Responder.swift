@@ -112,10 +112,27 @@ package final class Responder: LoopComponent {
             && !clocks.isTimestamped(handle)
     }
 
-    /// Sends a small response to a request that has succeeded, if ``defersRendering(on:)``.
+    /// Sends the response to a request that has succeeded, if ``defersRendering(on:)``.
     func send(_ handle: RequestHandle, status: Int, _ response: PendingResponse) {
         recordResponse(on: handle, Response(status: status))
         transport.respond(to: handle, response)
+    }
+
+    /// Leaves the response to a write to the thread of its connection. Returns false if that is not possible.
+    func deferResponse(
+        to plan: WritePlan, _ outcome: Outcome, _ context: ResponseContext, on handle: RequestHandle
+    ) -> Bool {
+        guard defersRendering(on: handle), let (status, bytes) = plan.summary(of: outcome),
+            bytes <= ResponseMemory.smallBytes
+        else { return false }
+        let response: PendingResponse = PendingResponse(bodyBytes: bytes) {
+            [api, context = context.withoutTimers] in
+            let rendered: Response = api.render(write: plan, outcome: outcome, context: context)
+            assert(rendered.status == status, "the summary must predict the status")
+            return rendered
+        }
+        send(handle, status: status, response)
+        return true
     }
 
     package func reject(

@@ -41,10 +41,27 @@ extension HTTPAPI {
             let listing = try Listing(query, keyspace: keyspace, limits: settings.limits)
             if shouldOffload(listing.rows, withValues: query.content == .items, context) { return .offload }
             let times = LeaseTimes(keyspace, context)
+            if context.defersRendering {
+                return pending(listing, times, query, revision: revision, traits: traits, context: context)
+            }
             return .response(
                 render(listing, times, query, revision: revision, traits: traits, context: context))
         } catch {
             return .response(problem(error, traits: traits, context: context))
+        }
+    }
+
+    private func pending(
+        _ listing: Listing, _ times: LeaseTimes, _ query: RangeQuery, revision: Revision,
+        traits: RequestTraits, context: ResponseContext
+    ) -> ReadResult {
+        // The next write would have to copy a state that another thread still holds.
+        let times: LeaseTimes = times.resolved(for: listing.rows)
+        let bytes: Int =
+            listing.rows.reduce(0) { $0 + $1.responseBytes(withValue: query.content == .items) }
+            + listing.commonPrefixes.reduce(0) { $0 + $1.count }
+        return .pending(bytes: bytes) { [context = context.withoutTimers] in
+            render(listing, times, query, revision: revision, traits: traits, context: context)
         }
     }
 

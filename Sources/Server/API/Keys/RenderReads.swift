@@ -11,8 +11,8 @@ public import WatchProtocol
 public enum ReadResult: Sendable {
     /// A complete response.
     case response(HTTP.Response)
-    /// A response with status 200 and a key's value, which any thread can render.
-    case value(bytes: Int, render: @Sendable () -> HTTP.Response)
+    /// A response with status 200 and a body of about `bytes`, which any thread can render.
+    case pending(bytes: Int, render: @Sendable () -> HTTP.Response)
     /// A response head, and a listing that produces the body in chunks.
     indirect case stream(HTTP.Response, RangeLines)
     /// A response head, and a watch that produces the body.
@@ -119,8 +119,8 @@ extension HTTPAPI {
             addStandardHeaders(to: &response, revision: revision, traits: traits, context: context)
             return .response(response)
         }
-        if context.defersValue, !query.meta {
-            return .value(bytes: row.valueCount) {
+        if context.defersRendering {
+            return .pending(bytes: query.meta ? row.responseBytes() : row.valueCount) {
                 render(row, query, revision: revision, traits: traits, context: context)
             }
         }

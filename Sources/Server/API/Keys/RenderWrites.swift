@@ -265,18 +265,3 @@ extension WritePlan {
         }
     }
 }
-
-extension PutOutcome {
-    fileprivate var status: Int { created ? 201 : 200 }
-}
-
-extension WritePlan {
-    /// Returns the status and the approximate size of a put's response without rendering it; nil for other
-    /// outcomes, and if the response includes the previous value.
-    package func summary(of outcome: Store.Outcome) -> (status: Int, bodyBytes: Int)? {
-        guard case .put(let put) = outcome, put.previous == nil, case .put(let key) = responseKind else {
-            return nil
-        }
-        return (put.status, key.count)
-    }
-}

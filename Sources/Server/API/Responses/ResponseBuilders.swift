@@ -62,31 +62,10 @@ extension HTTPAPI {
         json.field("version", row.version)
         if let lease = row.lease {
             json.field("lease", lease)
-            if let remaining = times.remaining(lease) { json.field("remaining_ms", remaining) }
-            if times.keepsKeys(lease) { json.field("expires", false) }
+            let expiry: LeaseTimes.Expiry = times.expiry(lease)
+            if let remaining = expiry.remainingMilliseconds { json.field("remaining_ms", remaining) }
+            if expiry.keepsKeys { json.field("expires", false) }
         }
         json.endObject()
-    }
-}
-
-/// Looks up the remaining time of leases, as this node measures it.
-struct LeaseTimes: Sendable {
-    private let keyspace: Keyspace
-    private let timeLeft: (@Sendable (UInt64) -> Int64?)?
-
-    init(_ keyspace: borrowing Keyspace, _ context: ResponseContext) {
-        self.keyspace = copy keyspace
-        timeLeft = context.timeLeft
-    }
-
-    /// Whether the lease is a Consul session that never expires, or only unlocks its keys when it does.
-    func keepsKeys(_ lease: String) -> Bool {
-        keyspace.session(lease).map { !$0.deletesKeys || timeLeft != nil && remaining(lease) == nil } ?? false
-    }
-
-    /// Returns the lease's remaining time in milliseconds.
-    func remaining(_ lease: String) -> Int64? {
-        guard let timeLeft, let lease = keyspace.lease(lease) else { return nil }
-        return timeLeft(lease.timer)
     }
 }

@@ -67,8 +67,15 @@ public struct ResponseContext: Sendable {
 
     /// Whether the response is being rendered off the event loop, where slow work is allowed.
     public var isOffloaded = false
-    /// Whether the caller accepts ``ReadResult/value(bytes:render:)``.
-    public var defersValue: Bool = false
+    /// Whether the caller accepts ``ReadResult/pending(bytes:render:)``.
+    public var defersRendering: Bool = false
+
+    /// A context for another thread. The replica would have to copy timers that such a thread still holds.
+    package var withoutTimers: ResponseContext {
+        var context: ResponseContext = self
+        context.timeLeft = nil
+        return context
+    }
 
     /// This node's wall-clock time, used to reject reads at a future time. If nil, only the latest timestamp
     /// in the replicated state is used.

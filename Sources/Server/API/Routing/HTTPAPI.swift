@@ -103,6 +103,11 @@ public struct HTTPAPI: Sendable {
         }
     }
 
+    private static let dataPrefixes: [StaticString] = [
+        "/kv", "/txn", "/leases", "/locks", "/elections", "/semaphores", "/queues", "/tasks", "/jobs",
+        "/services", "/groups", "/barriers", "/watch",
+    ]
+
     private var storage: Storage
 
     /// The API's configuration.
@@ -148,8 +153,10 @@ public struct HTTPAPI: Sendable {
         }
     }
 
-    /// Whether a request is for a single key. Its plan does not depend on the members, or on `defersBody`.
-    public func isKeyRequest(_ request: HTTP.Request) -> Bool { keyRoute(of: request) != nil }
+    /// Whether any thread may plan a request: the plan is small, and needs neither the members nor a file.
+    public func isDataRequest(_ request: HTTP.Request) -> Bool {
+        Self.dataPrefixes.contains(where: request.hasPathPrefix)
+    }
 
     private func plan(
         for request: HTTP.Request, defersBody: Bool, traits: inout RequestTraits, route: inout RouteIndex?

@@ -55,6 +55,12 @@ package final class ResponseMemory {
     /// Whether a response may have to wait.
     package var isScarce: Bool { unsentBytes > limit / Self.plentyDivisor }
 
+    /// Whether a response of about `bytes` may be queued before it is rendered. Escaping can make it six
+    /// times as large, for which there is room unless memory is scarce.
+    package func acceptsEstimate(of bytes: Int) -> Bool {
+        bytes <= Self.smallBytes || unsentBytes + bytes <= limit / Self.plentyDivisor
+    }
+
     /// Records that a response has had to wait on another event loop.
     package func recordShortage() { hasDenied = true }
 

@@ -6,68 +6,42 @@ import Store
 
 /// The connection of a call.
 package protocol ConsulChannel: AnyObject {
+    /// Whether another thread has the connection.
+    var rendersElsewhere: Bool { get }
     /// Says that the response may take long.
     func beginLongPoll()
     /// Called once for each call. `response` is nil if the client is gone.
     func finish(_ call: ConsulCall, _ response: Response?)
+    /// Called instead if the connection's thread is to render a response of about `bytes`, with status 200.
+    func finish(_ call: ConsulCall, bytes: Int, render: @escaping @Sendable () -> Response)
 }
 
 /// One request, from its arrival to its response.
 package final class ConsulCall: Ticket {
-    /// Parameters that would change the result, and are therefore not ignored like unknown ones.
-    private static let unsupportedParameters: Set = [
-        "filter", "hash", "peer", "sameness-group", "segment", "ns", "partition",
-    ]
-
     package let request: Request
     package let channel: any ConsulChannel
     /// Nil if this node has no replica for the call's port.
     let backend: (any ConsulBackend)?
-    package private(set) var route: ConsulRoute?
-    /// Why the path or the parameters are invalid. It is reported once the call is admitted.
-    private(set) var parseError: ConsulError?
+    private let parsed: ConsulRequest
     package private(set) var isFinished = false
-    /// The decoded rest of the path after the route.
-    private(set) var argument: [UInt8] = []
-    private(set) var query = Query()
     /// Releases what the call holds while it waits.
     var cleanUp: (() -> Void)?
 
     package init(
-        _ request: Request, from client: ClientInfo, on channel: any ConsulChannel,
-        to backend: (any ConsulBackend)?, datacenter: String
+        _ request: Request, _ parsed: ConsulRequest, from client: ClientInfo, on channel: any ConsulChannel,
+        to backend: (any ConsulBackend)?
     ) {
         self.request = request
+        self.parsed = parsed
         self.channel = channel
         self.backend = backend
         super.init(client: client)
-        do throws(ConsulError) { try parse(datacenter: datacenter) } catch { parseError = error }
     }
 
-    /// Parses the path and the parameters that all routes share.
-    private func parse(datacenter: String) throws(ConsulError) {
-        let (route, argument) = try ConsulRoute.match(request)
-        (self.route, self.argument) = (route, argument)
-        guard !request.query.isEmpty else { return }
-        // Go skips empty parameters, and some clients send them.
-        let ampersand = UInt8(ascii: "&")
-        guard
-            let parsed = (try? Query(parsing: request.query))
-                ?? (try? Query(
-                    parsing: Array(request.query.split(separator: ampersand).joined(separator: [ampersand]))))
-        else { throw .badRequest("the query string is malformed") }
-        query = parsed
-        for parameter in parsed.parameters where !parameter.value.isEmpty {
-            if parameter.name == "dc", parameter.text != datacenter { throw .unknownDatacenter }
-            let namesDefault =
-                (parameter.name == "ns" || parameter.name == "partition") && parameter.text == "default"
-            if !namesDefault, Self.unsupportedParameters.contains(parameter.name),
-                !route.supports(parameter.name)
-            {
-                throw .unsupported("the parameter '\(parameter.name)'")
-            }
-        }
-    }
+    package var route: ConsulRoute? { parsed.route }
+    var parseError: ConsulError? { parsed.error }
+    var argument: [UInt8] { parsed.argument }
+    var query: Query { parsed.query }
 
     package override var operationName: String { "Consul /v1/\(route?.rawValue ?? "")" }
     package override var firstKey: [UInt8]? {
@@ -133,7 +107,27 @@ package final class ConsulCall: Ticket {
         return name
     }
 
+    // MARK: Body
+
+    func bodyObject() throws(ConsulError) -> RequestObject {
+        if case .object(let object) = parsed.body { object } else { try RequestObject(body: request.body) }
+    }
+
+    func bodyOperations() throws(ConsulError) -> [KeyOperation] {
+        if case .operations(let operations) = parsed.body { return operations }
+        return try TransactionEndpoint.operations(in: request.body)
+    }
+
     // MARK: Outcome
+
+    /// Whether the connection's thread may render the response. A rate limit needs the exact size.
+    var defersRendering: Bool { channel.rendersElsewhere && !hasLimits && !has("pretty") }
+
+    /// Sends a response of about `bytes` with status 200.
+    func finish(bytes: Int, render: @escaping @Sendable () -> Response) {
+        guard defersRendering else { return finish(render()) }
+        if close(charging: bytes) { channel.finish(self, bytes: bytes, render: render) }
+    }
 
     func finish(_ response: Response) {
         guard has("pretty"), response.fieldText("Content-Type") == "application/json",
@@ -162,11 +156,16 @@ package final class ConsulCall: Ticket {
     package func cancel() { end(nil) }
 
     private func end(_ response: Response?) {
-        guard !isFinished else { return }
+        if close(charging: response?.body.count ?? 0) { channel.finish(self, response) }
+    }
+
+    /// Returns false if the call was finished before.
+    private func close(charging bytes: Int) -> Bool {
+        guard !isFinished else { return false }
         isFinished = true
         cleanUp.take()?()
-        charge(bytes: response?.body.count ?? 0)
+        charge(bytes: bytes)
         closeAccount()
-        channel.finish(self, response)
+        return true
     }
 }

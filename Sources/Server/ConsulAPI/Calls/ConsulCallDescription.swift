@@ -32,7 +32,7 @@ extension ConsulCall: CallDescription, QueueableCall {
         switch route {
         case .key: return ApplyKeyOperations([try KeyEndpoints.operation(of: self)])
         case .transaction:
-            let operations: [KeyOperation] = try TransactionEndpoint.operations(in: request.body)
+            let operations: [KeyOperation] = try bodyOperations()
             return operations.isEmpty ? nil : ApplyKeyOperations(operations)
         case .renewSession: return RenewLease(id: try SessionEndpoints.id(in: self), timeToLive: nil)
         case .destroySession: return RevokeLease(id: try SessionEndpoints.id(in: self))

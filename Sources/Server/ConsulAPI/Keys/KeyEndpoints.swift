@@ -82,10 +82,13 @@ struct KeyEndpoints {
             if executor.admission.denial(of: call, [RequiredPermission(.read, .kv, .name(call.argument))])
                 == nil,
                 let row = executor.backend.row(call.argument),
-                var response = Self.entries([row], CallExecutor.smallResponseBytes)
+                row.entryBytes() <= CallExecutor.smallResponseBytes
             {
-                response.addQueryFields(index: row.modRevision.rawValue)
-                return call.finish(response)
+                return call.finish(bytes: row.entryBytes()) {
+                    var response: Response = Self.entries([row])
+                    response.addQueryFields(index: row.modRevision.rawValue)
+                    return response
+                }
             }
             do throws(ConsulError) { try queries.run(query(of: call), for: call, isCaughtUp: true) } catch {
                 call.fail(error)
@@ -98,19 +101,22 @@ struct KeyEndpoints {
         if listsKeys || call.has("recurse") {
             // Consul still accepts its old misspelling.
             let separator = (call.query["separator"] ?? call.query["seperator"])?.value ?? []
+            let rows: @Sendable (Keyspace) -> [Row] = { (try? $0.range(.prefix(key)).get().rows) ?? [] }
             return ConsulQuery(
                 topic: .prefix(key), permissions: [RequiredPermission(.read, .kv, .some)],
-                isSlow: { Self.isLarge(.prefix(key), in: $0) },
+                isSlow: { Self.isLarge(.prefix(key), in: $0) }, rows: listsKeys ? nil : rows,
                 render: { state, maxBytes in
                     if listsKeys { return Self.names(below: key, separator, in: state, maxBytes) }
-                    return Self.entries((try? state.range(.prefix(key)).get().rows) ?? [], maxBytes)
+                    return Self.entries(rows(state), maxBytes)
                 })
         }
         guard !key.isEmpty else { throw .badRequest("Missing key name") }
         let isRaw = call.has("raw")
+        let rows: @Sendable (Keyspace) -> [Row] = { (try? $0.row(key).get()).map { [$0] } ?? [] }
         return ConsulQuery(
             topic: .key(key), permissions: [RequiredPermission(.read, .kv, .name(key))],
             isSlow: { !isRaw && (try? $0.row(key).get())?.valueCount ?? 0 > CallExecutor.maxInlineBytes },
+            rows: isRaw ? nil : rows,
             render: { state, maxBytes in
                 guard let row = try? state.row(key).get() else { return Response(status: 404) }
                 return isRaw ? Self.raw(row) : Self.entries([row], maxBytes)
@@ -133,8 +139,11 @@ struct KeyEndpoints {
 
     private static func entries(_ rows: [Row], _ maxBytes: Int) -> Response? {
         guard !rows.isEmpty else { return Response(status: 404) }
-        let bytes = rows.reduce(0) { $0 + $1.entryBytes() }
-        return bytes > maxBytes ? nil : .json(capacity: bytes) { $0.objects(of: rows) { $0.entry($1) } }
+        return rows.entryBytes > maxBytes ? nil : entries(rows)
+    }
+
+    static func entries(_ rows: [Row]) -> Response {
+        .json(capacity: rows.entryBytes) { $0.objects(of: rows) { $0.entry($1) } }
     }
 
     private static func names(

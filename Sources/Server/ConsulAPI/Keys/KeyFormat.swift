@@ -44,6 +44,10 @@ extension Row {
     func entryBytes(withValue: Bool = true) -> Int { keyCount + (withValue ? valueCount * 4 / 3 : 0) + 200 }
 }
 
+extension [Row] {
+    var entryBytes: Int { reduce(0) { $0 + $1.entryBytes() } }
+}
+
 extension JSONWriter {
     mutating func entry(_ row: Row, withValue: Bool = true) {
         let attributes = row.attributes

@@ -11,7 +11,7 @@ struct SessionEndpoints {
     let queries: QueryRunner
 
     func create(_ call: ConsulCall) throws(ConsulError) {
-        let fields = try RequestObject(body: call.request.body)
+        let fields = try call.bodyObject()
         try fields.allowOnly([
             "Name", "Node", "TTL", "LockDelay", "Behavior", "Checks", "NodeChecks", "ServiceChecks",
         ])

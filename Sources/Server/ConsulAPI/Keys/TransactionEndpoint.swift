@@ -16,7 +16,7 @@ struct TransactionEndpoint {
     let executor: CallExecutor
 
     func serve(_ call: ConsulCall) throws(ConsulError) {
-        let operations = try Self.operations(in: call.request.body)
+        let operations = try call.bodyOperations()
         let written = operations.filter(\.verb.isWrite)
         guard !written.isEmpty else { return read(operations, call) }
         call.audit(written.map(\.key))
@@ -33,16 +33,17 @@ struct TransactionEndpoint {
     private func write(_ operations: [KeyOperation], _ call: ConsulCall) {
         executor.write(call, ApplyKeyOperations(operations)) { results in
             call.auditDetails.conditionFailed = !results.failures.isEmpty
+            let bytes: Int = Self.bytes(of: results)
+            if results.failures.isEmpty, bytes <= CallExecutor.smallResponseBytes {
+                return call.finish(bytes: bytes) { Self.response(results, operations) }
+            }
             let lost = ConsulError.unavailable(
                 "the transaction was applied, but \(ConsulError.responseTooLarge.message)")
-            guard
-                results.entries.count > KeyOperation.maxCount
-                    || Self.bytes(of: results) > CallExecutor.maxInlineBytes
-            else {
+            guard results.entries.count > KeyOperation.maxCount || bytes > CallExecutor.maxInlineBytes else {
                 return call.finish(Self.response(results, operations))
             }
             executor.offload(
-                call, { Self.bytes(of: results) > $1 ? lost.response : Self.response(results, operations) },
+                call, { bytes > $1 ? lost.response : Self.response(results, operations) },
                 refusal: lost, then: call.finish)
         }
     }

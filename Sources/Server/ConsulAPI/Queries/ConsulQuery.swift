@@ -52,6 +52,8 @@ struct ConsulQuery: Sendable {
     var isSlow: @Sendable (Keyspace) -> Bool = { _ in false }
     /// Identifies the result at the topic's index, if it is worth keeping.
     var cacheKey: [UInt8]?
+    /// Returns the keys of the response, if ``render`` would list them with ``KeyEndpoints/entries(_:)``.
+    var rows: (@Sendable (Keyspace) -> [Row])?
     /// Returns the response, or nil if it would exceed the given number of bytes.
     let render: @Sendable (Keyspace, Int) -> Response?
 }

@@ -111,6 +111,11 @@ final class QueryRunner {
             return isDue || options.isNew(index, in: state) ? (index, query.render(state, maxBytes)) : nil
         }
         guard call.filter != nil || query.isSlow(state) else {
+            if call.defersRendering, let rows = query.rows {
+                let index: UInt64 = query.topic.index(in: state, known: options.index)
+                guard isDue || options.isNew(index, in: state), !deferResponse(pending, rows(state), index)
+                else { return }
+            }
             return complete(pending, work(state, executor.maxResponseBytes))
         }
         pending.isEvaluating = true
@@ -121,6 +126,24 @@ final class QueryRunner {
                 isAllowed(pending) && !respondFromCache(pending, executor.backend.keyspace)
             },
             then: { [self] in if isAllowed(pending) { complete(pending, $0, hasMemory: true) } })
+    }
+
+    /// Leaves the rendering of keys to the connection's thread. Returns false if that is not possible.
+    private func deferResponse(_ pending: PendingQuery, _ rows: [Row], _ index: UInt64) -> Bool {
+        let bytes: Int = rows.entryBytes
+        guard !rows.isEmpty, executor.scheduler.node.responses.acceptsEstimate(of: bytes) else {
+            return false
+        }
+        pending.call.finish(bytes: bytes) { [contact = contact(for: pending)] in
+            var response: Response = KeyEndpoints.entries(rows)
+            response.addQueryFields(index: index, contact: contact)
+            return response
+        }
+        return true
+    }
+
+    private func contact(for pending: PendingQuery) -> (isKnown: Bool, age: Int64) {
+        pending.options.maxLag == nil ? (true, 0) : executor.backend.leaderContact
     }
 
     /// Ends the query if it is not allowed.
@@ -172,8 +195,7 @@ final class QueryRunner {
                 evaluate(pending)
             }
         }
-        let isStale = pending.options.maxLag != nil
-        response.addQueryFields(index: index, contact: isStale ? executor.backend.leaderContact : (true, 0))
+        response.addQueryFields(index: index, contact: contact(for: pending))
         pending.call.finish(response)
     }
 }

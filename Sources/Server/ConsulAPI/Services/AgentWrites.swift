@@ -34,7 +34,7 @@ struct AgentWrites {
     }
 
     private func registerService() throws(ConsulError) -> any Action {
-        let fields = try RequestObject(body: call.request.body)
+        let fields = try call.bodyObject()
         var instance = try ServiceInstance(fields, nameField: "Name", others: ["Check", "Checks"])
         let host: CallerHost = self.host.followingChecks(in: state)
         instance = host.placing(instance)
@@ -110,7 +110,7 @@ struct AgentWrites {
     }
 
     private func registerCheck() throws(ConsulError) -> any Action {
-        let fields = try RequestObject(body: call.request.body)
+        let fields = try call.bodyObject()
         let check = try HealthCheck(agent: fields, host: host.address, isRemote: host.isRemote, level: level)
         if let error = check.validationError { throw .badRequest(error) }
         let service: String? = try fields.string("ServiceID")
@@ -134,7 +134,7 @@ struct AgentWrites {
     }
 
     private func updateCheck() throws(ConsulError) -> any Action {
-        let fields = try RequestObject(body: call.request.body)
+        let fields = try call.bodyObject()
         try fields.allowOnly(["Status", "Output"])
         guard let status = try fields.status() else { throw .badRequest("Missing check status") }
         return try heartbeat(status, output: fields.string("Output"))

@@ -11,7 +11,7 @@ struct CatalogWrites {
     private let node: String
 
     init(_ executor: CallExecutor, _ call: ConsulCall, datacenter: String) throws(ConsulError) {
-        let fields = try RequestObject(body: call.request.body)
+        let fields = try call.bodyObject()
         guard try fields.string("Datacenter") ?? datacenter == datacenter else { throw .unknownDatacenter }
         guard let node = try fields.string("Node"), Store.Limits.isValidName(node) else {
             throw .badRequest("Must provide a valid node")

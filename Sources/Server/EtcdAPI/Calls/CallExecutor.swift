@@ -125,9 +125,9 @@ final class CallExecutor {
         scheduler.offload(waiting, work) { message in deliver { call.send(message) } }
     }
 
-    /// A response exists twice while it is queued, and takes up to twice the space as JSON.
+    /// A response exists twice while it is queued.
     static func memory(of bytes: Int, for call: EtcdCall) -> Int {
-        bytes * (call.encoding == .json ? 4 : 2)
+        2 * bytes * (call.encoding == .json ? GatewayFormat.maxExpansion : 1)
     }
 
     /// Whether there is memory for a response now.

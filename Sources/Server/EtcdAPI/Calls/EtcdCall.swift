@@ -49,6 +49,8 @@ package final class EtcdCall: Ticket {
 
     private var requests = FIFO<[UInt8]>()
     private var queuedBytes = 0
+    /// The unread request of a unary call, if another thread has decoded it.
+    private(set) var decoded: DecodedRequest?
     /// The request of a unary call, once it has been read.
     private(set) var request: [UInt8] = []
     /// The messages that wait until the client has read the earlier ones.
@@ -80,8 +82,9 @@ package final class EtcdCall: Ticket {
 
     // MARK: Input from the transport
 
-    package func receive(_ message: [UInt8]) {
+    package func receive(_ message: [UInt8], decoded: DecodedRequest? = nil) {
         guard !isFinished else { return }
+        if let decoded { self.decoded = decoded }
         queuedBytes += message.count + Self.requestOverheadBytes
         receivedBytes += message.count
         charge(bytes: message.count)
@@ -110,6 +113,13 @@ package final class EtcdCall: Ticket {
             channel.setReceiving(true)
         }
         return try MessageReader(message, encoding)
+    }
+
+    /// Replaces ``nextRequest()`` unless it returns nil.
+    func takeDecodedRequest() -> KVRequest? {
+        guard let decoded = decoded.take(), let message = requests.next() else { return nil }
+        request = message
+        return decoded.request
     }
 
     var unreadRequest: [UInt8]? {

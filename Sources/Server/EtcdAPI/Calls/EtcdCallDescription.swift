@@ -36,7 +36,10 @@ extension EtcdCall: CallDescription, QueueableCall {
     }
 
     package var operation: Operation? {
-        guard method != .put else { return nil }
+        guard method != .put, method != .range else { return nil }
+        if case .txn(let request) = decoded?.request {
+            return .act(ApplyRangeTransaction(request.transaction))
+        }
         return try? unreadRequest.flatMap { try operation(in: MessageReader($0, encoding)) }
     }
 

@@ -42,6 +42,7 @@ package final class EtcdServer {
         if call.method == .watch { return watches.begin(call) }
         if call.method == .leaseKeepAlive { return leases.keepAlive(call) }
         do throws(EtcdError) {
+            if let request = call.takeDecodedRequest() { return try kv.serve(call, request) }
             guard let request = try call.nextRequest() else {
                 throw .badProtobuf("the request has no message")
             }

@@ -3,6 +3,8 @@ import Primitives
 
 /// The framing of etcd's JSON gateway.
 package enum GatewayFormat {
+    /// A message takes up to this many times the space of its protobuf form.
+    package static let maxExpansion: Int = 2
     /// The maximum number of messages in the body of a streaming request.
     private static let maxMessages = 10_000
 
@@ -29,6 +31,10 @@ package enum GatewayFormat {
             message[$0...].prefix(chunkBytes)
         }
         return [start] + parts + [end]
+    }
+
+    package static func line(_ message: [UInt8]) -> [UInt8] {
+        chunks(ofLine: message).reduce(into: []) { $0 += $1 }
     }
 
     package static func body(of error: EtcdError) -> [UInt8] {

@@ -15,13 +15,16 @@ final class KVService {
     init(_ executor: CallExecutor) { self.executor = executor }
 
     func serve(_ call: EtcdCall, _ fields: MessageReader) throws(EtcdError) {
-        switch call.method {
-        case .range: range(call, try RangeRequest(fields))
-        case .put: try put(call, try RangeTransaction.Put(fields))
-        case .deleteRange: try deleteRange(call, try DeleteRangeRequest(fields))
-        case .txn: try txn(call, try TxnRequest(fields, maxOperations: executor.limits.transactionOperations))
-        default:
-            let revision = try fields.int64(1, "revision")
+        try serve(call, KVRequest(call.method, fields, maxOperations: executor.limits.transactionOperations))
+    }
+
+    func serve(_ call: EtcdCall, _ request: KVRequest) throws(EtcdError) {
+        switch request {
+        case .range(let request): range(call, request)
+        case .put(let request): try put(call, request)
+        case .deleteRange(let request): try deleteRange(call, request)
+        case .txn(let request): try txn(call, request)
+        case .compact(let revision):
             guard revision >= 0 else { throw .compacted }
             call.audit()
             call.auditDetails.setParameter("revision", to: String(revision))
@@ -129,7 +132,9 @@ final class KVService {
             ?? .put(key: put.key, value: value, guard: nil, returnPrevious: false)
         executor.authorize(call, [RequiredPermission(.write, .kv, .name(put.key))]) { [executor] in
             executor.write(call, operation) { outcome in
-                if case .put(let put) = outcome { executor.respond(call, at: put.revision) }
+                if case .put(let put) = outcome {
+                    executor.respond(call, at: put.revision, bytes: 0) { _ in }
+                }
             }
         }
     }
@@ -147,7 +152,7 @@ final class KVService {
         executor.authorize(call, [RequiredPermission(.write, .kv, .all(range))]) { [executor] in
             executor.write(call, operation) { outcome in
                 guard case .deleted(let count, let revision, _) = outcome else { return }
-                executor.respond(call, at: revision) { $0.int64(2, "deleted", Int64(count)) }
+                executor.respond(call, at: revision, bytes: 0) { $0.int64(2, "deleted", Int64(count)) }
             }
         }
     }

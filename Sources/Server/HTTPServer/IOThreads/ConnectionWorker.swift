@@ -86,6 +86,7 @@ final class ConnectionWorker {
         case .write(let bytes, let mayBatch):
             // The application was told that the bytes fit.
             _ = server.write(id, bytes, mayBatch: mayBatch, ignoresLimit: true, at: now)
+        case .renderChunk(_, let render): _ = server.write(id, render(), ignoresLimit: true, at: now)
         case .endStream(let last): server.endStream(id, last, at: now, into: &inbox)
         case .reportDrain: server.reportDrain(of: id)
         case .limitUnsent(let bytes): server.limitUnsent(id, to: bytes)

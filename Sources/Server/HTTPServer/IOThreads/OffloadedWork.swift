@@ -8,7 +8,7 @@ public protocol ParsedRequest: AnyObject, Sendable {}
 /// A response whose content is decided, but has yet to be rendered.
 public struct PendingResponse: Sendable {
     /// The approximate size of the body, which counts as output from now on.
-    let bodyBytes: Int
+    public let bodyBytes: Int
     /// Renders the response on any thread.
     public let render: @Sendable () -> Response
 

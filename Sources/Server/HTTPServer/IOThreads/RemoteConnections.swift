@@ -112,7 +112,7 @@ final class RemoteConnections {
             guard state.awaitsResponse else { return false }
             state.isStreaming = true
             if length == nil, !isFinite { state.isOpenEnded = true }
-        case .write: guard state.isStreaming else { return false }
+        case .write, .renderChunk: guard state.isStreaming else { return false }
         case .watch(let isWatched): state.isWatched = isWatched
         case .rejectArriving: arriving[id] = nil
         case .close: state.isOpen = false

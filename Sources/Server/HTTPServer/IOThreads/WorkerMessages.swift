@@ -10,6 +10,7 @@ enum ConnectionCommand: Sendable {
     case render(PendingResponse)
     case beginStream(Response, length: Int?, isFinite: Bool)
     case write([UInt8], mayBatch: Bool)
+    case renderChunk(bytes: Int, @Sendable () -> [UInt8])
     case endStream([UInt8])
     case reportDrain
     case limitUnsent(Int32)
@@ -25,6 +26,7 @@ enum ConnectionCommand: Sendable {
         case .respond(let response), .beginStream(let response, _, _): response.body.count
         case .render(let response): response.bodyBytes
         case .write(let bytes, _), .endStream(let bytes): bytes.count
+        case .renderChunk(let bytes, _): bytes
         default: 0
         }
     }

@@ -1,4 +1,5 @@
 import GRPC
+import HTTP
 import HTTPServer
 
 /// An HTTP/2 stream, as the event loop uses it. For details, see `GRPCStream`.
@@ -9,12 +10,28 @@ protocol ServerStream: AnyObject {
     func send(_ message: [UInt8])
     /// Sends a message of about `bytes`, which the stream's thread encodes.
     func send(bytes: Int, encode: @escaping @Sendable () -> [UInt8])
+    /// Sends the head and the body of a plain response, which the stream's thread renders.
+    func render(_ response: PendingResponse)
     func setReceiving(_ isReceiving: Bool)
     func finish(_ status: GRPCStatus)
 }
 
+extension ServerStream {
+    func sendHead(of response: Response) {
+        var fields: [(name: [UInt8], value: [UInt8])] = response.lowercaseFields
+        fields.append((Array("content-length".utf8), Array(String(response.body.count).utf8)))
+        sendHead(status: response.status, fields: fields)
+    }
+}
+
 extension GRPCStream: ServerStream {
     func send(bytes _: Int, encode: @escaping @Sendable () -> [UInt8]) { send(encode()) }
+
+    func render(_ pending: PendingResponse) {
+        let response: Response = pending.render()
+        sendHead(of: response)
+        send(response.body)
+    }
 }
 
 /// The event loop's view of the streams that one ``StreamWorker`` has.
@@ -46,6 +63,8 @@ final class RemoteStreams {
         func send(bytes: Int, encode: @escaping @Sendable () -> [UInt8]) {
             queue(.encode(id, bytes: bytes, encode), bytes: bytes)
         }
+
+        func render(_ response: PendingResponse) { queue(.render(id, response), bytes: response.bodyBytes) }
 
         private func queue(_ command: StreamCommand, bytes: Int) {
             guard let owner else { return }

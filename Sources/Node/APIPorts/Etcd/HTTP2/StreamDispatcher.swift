@@ -13,9 +13,10 @@ struct StreamDispatcher<Delegate: EtcdTransportDelegate>: HTTP2Consumer {
     func handle(_ report: StreamReport, of streams: RemoteStreams) {
         switch report {
         case .opened(let id, let head, let origin): open(streams.open(id), head, from: origin)
-        case .request(let id, let request, let origin): serve(request, streams.open(id), from: origin)
-        case .message(let id, let message):
-            if let context = streams[id]?.context { receive(message, context: context) }
+        case .request(let id, let request, let decoded, let origin):
+            serve(request, decoded, streams.open(id), from: origin)
+        case .message(let id, let message, let decoded):
+            if let context = streams[id]?.context { receive(message, decoded, context: context) }
         case .halfClosed(let id): if let context = streams[id]?.context { halfClose(context: context) }
         case .progress(let id, let accepted, let unsent):
             streams.recordProgress(of: id, accepted: accepted, unsent: unsent)
@@ -28,13 +29,15 @@ struct StreamDispatcher<Delegate: EtcdTransportDelegate>: HTTP2Consumer {
     }
 
     func serve(_ request: Request?, _ stream: GRPCStream, on session: HTTP2Sessions.Session) {
-        serve(request, stream, from: session.origin)
+        serve(request, nil, stream, from: session.origin)
     }
 
-    func receive(_ message: [UInt8], context: AnyObject) {
+    func receive(_ message: [UInt8], context: AnyObject) { receive(message, nil, context: context) }
+
+    private func receive(_ message: [UInt8], _ decoded: DecodedRequest?, context: AnyObject) {
         guard let call = context as? EtcdCall, call.method.streamsRequests || call.messageCount == 0
         else { return }
-        call.receive(message)
+        call.receive(message, decoded: decoded)
         if !call.method.streamsRequests { delegate.begin(call) }
     }
 
@@ -56,11 +59,13 @@ struct StreamDispatcher<Delegate: EtcdTransportDelegate>: HTTP2Consumer {
         if head.method.streamsRequests { delegate.begin(call) }
     }
 
-    private func serve(_ request: Request?, _ stream: any ServerStream, from origin: StreamOrigin) {
+    private func serve(
+        _ request: Request?, _ decoded: DecodedRequest?, _ stream: any ServerStream, from origin: StreamOrigin
+    ) {
         let exchange: HTTP2Exchange = HTTP2Exchange(
             stream: stream, connection: origin.connection, client: origin.client,
             omitsBody: request?.method == .head)
         guard let request else { return exchange.respond(EtcdGateway.text(501, "Not Implemented")) }
-        gateway.serve(request, on: exchange, at: now, delegate)
+        gateway.serve(request, decoded, on: exchange, at: now, delegate)
     }
 }

@@ -1,7 +1,9 @@
 // What the event loop and an I/O thread send each other about HTTP/2 streams.
 
+import EtcdAPI
 import GRPC
 import HTTP
+import HTTPServer
 
 /// Names a stream of one I/O thread. Slots are reused with a new generation.
 struct StreamID: Sendable, Equatable {
@@ -14,6 +16,7 @@ enum StreamCommand: Sendable {
     case sendHead(StreamID, status: Int, fields: [(name: [UInt8], value: [UInt8])])
     case send(StreamID, [UInt8])
     case encode(StreamID, bytes: Int, @Sendable () -> [UInt8])
+    case render(StreamID, PendingResponse)
     case setReceiving(StreamID, Bool)
     case finish(StreamID, GRPCStatus)
     case control(HTTP2Sessions.Control)
@@ -22,8 +25,8 @@ enum StreamCommand: Sendable {
 enum StreamReport: Sendable {
     case opened(StreamID, CallHead, StreamOrigin)
     /// A plain request; nil if its method is unknown.
-    indirect case request(StreamID, Request?, StreamOrigin)
-    case message(StreamID, [UInt8])
+    indirect case request(StreamID, Request?, DecodedRequest?, StreamOrigin)
+    case message(StreamID, [UInt8], DecodedRequest?)
     case halfClosed(StreamID)
     /// The bytes of messages that have arrived since the last such report, and all that are unsent.
     case progress(StreamID, accepted: Int, unsent: Int)

@@ -12,6 +12,8 @@ final class StreamWorker {
         let id: StreamID
         let stream: GRPCStream
         let connection: ConnectionID
+        /// The method of a gRPC call, until its first message has arrived.
+        var method: EtcdMethod?
         var acceptedBytes: Int = 0
         var reportedUnsent: Int = 0
         /// Whether the entry is in `changed`, or in `blocked`.
@@ -26,6 +28,7 @@ final class StreamWorker {
     }
 
     private let sessions: HTTP2Sessions
+    private let decoder: KVRequestDecoder
     // No access to these calls back into the worker, so they need no exclusivity checks.
     @exclusivity(unchecked) private var entries: [Entry?] = []
     @exclusivity(unchecked) private var freeSlots: [UInt32] = []
@@ -39,7 +42,8 @@ final class StreamWorker {
     private var requestCount: Int = 0
     private var requestBytes: Int = 0
 
-    init(budget: GRPCBudget) {
+    init(budget: GRPCBudget, decoder: KVRequestDecoder) {
+        self.decoder = decoder
         sessions = HTTP2Sessions(budget: budget)
         sessions.onProgress = { [unowned self] id in
             guard !blocked.isEmpty else { return }
@@ -50,7 +54,9 @@ final class StreamWorker {
         }
     }
 
-    private func add(_ stream: GRPCStream, on session: HTTP2Sessions.Session) -> StreamID {
+    private func add(_ stream: GRPCStream, of method: EtcdMethod?, on session: HTTP2Sessions.Session)
+        -> StreamID
+    {
         if freeSlots.isEmpty {
             freeSlots.append(UInt32(entries.count))
             entries.append(nil)
@@ -59,6 +65,7 @@ final class StreamWorker {
         let id: StreamID = StreamID(slot: freeSlots.removeLast(), generation: generation)
         let entry: Entry = Entry(id, stream, session.id)
         entries[Int(id.slot)] = entry
+        entry.method = method
         stream.context = entry
         return id
     }
@@ -121,6 +128,10 @@ extension StreamWorker: TunnelHandler {
                 entry(id)?.stream.sendHead(status: status, fields: fields)
             case .send(let id, let message): send(message, countedAs: message.count, on: id)
             case .encode(let id, let bytes, let encode): send(encode(), countedAs: bytes, on: id)
+            case .render(let id, let pending):
+                let response: Response = pending.render()
+                entry(id)?.stream.sendHead(of: response)
+                send(response.body, countedAs: pending.bodyBytes, on: id)
             case .setReceiving(let id, let isReceiving): entry(id)?.stream.setReceiving(isReceiving)
             case .finish(let id, let status):
                 // A stream that is not open was cancelled, and its event is on the way.
@@ -159,20 +170,24 @@ extension StreamWorker: HTTP2Consumer {
     func open(_ stream: GRPCStream, _ head: CallHead, on session: HTTP2Sessions.Session) {
         // A unary call is counted with its message.
         if head.method.streamsRequests { requestCount += 1 }
-        reportNow(.opened(add(stream, on: session), head, session.origin))
+        reportNow(.opened(add(stream, of: head.method, on: session), head, session.origin))
     }
 
     func serve(_ request: Request?, _ stream: GRPCStream, on session: HTTP2Sessions.Session) {
         requestCount += 1
         requestBytes += request?.body.count ?? 0
-        reportNow(.request(add(stream, on: session), request, session.origin))
+        let decoded: DecodedRequest? = request.flatMap(decoder.decode)
+        reportNow(.request(add(stream, of: nil, on: session), request, decoded, session.origin))
     }
 
     func receive(_ message: [UInt8], context: AnyObject) {
         guard let entry = context as? Entry else { return }
         requestCount += 1
         requestBytes += message.count
-        reportNow(.message(entry.id, message))
+        let decoded: DecodedRequest? = entry.method.take().flatMap {
+            decoder.decode(message, of: $0, .protobuf)
+        }
+        reportNow(.message(entry.id, message, decoded))
     }
 
     func halfClose(context: AnyObject) {
