@@ -30,11 +30,11 @@ import Testing
         #expect(blocked.render != nil && blocked.column("Value") == ["Mg=="])
     }
 
-    @Test func `a large response is not deferred while memory is scarce`() {
+    @Test func `a large response is not deferred if escaping could make memory scarce`() {
         node.put("kv/large", String(repeating: "v", count: 10_000))
         #expect(node.get("kv/large").render != nil)
         node.scheduler.node.responses.limit = 8 << 20
-        node.scheduler.node.responses.addMeter { 1 << 20 }
+        node.scheduler.node.responses.addMeter { 200 << 10 }
         let large = node.get("kv/large")
         #expect(large.status == 200 && large.render == nil)
         #expect(node.get("kv/a").render != nil)

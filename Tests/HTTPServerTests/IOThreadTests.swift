@@ -51,6 +51,29 @@ import Testing
         #expect(client.read { $0.contains("\r\n") }.hasPrefix("HTTP/1.1 400"))
     }
 
+    @Test func `a body is not parsed after an error response`() throws {
+        let server = try TestServer(ioThreads: 1)
+        let client = try movedClient(of: server)
+        for (status, isParsed) in [(401, true), (429, false), (200, false), (200, true)] {
+            client.send("PUT /parsed?\(status) HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx")
+            #expect(client.expects("\(isParsed)"))
+        }
+        server.stop()
+    }
+
+    @Test(arguments: ioThreadCounts, ["big", "pending"])
+    func `the kernel holds little of a large response that is not read`(ioThreads: Int, path: String) throws {
+        let server = try TestServer(ioThreads: ioThreads)
+        let client = try movedClient(of: server)
+        var size: Int32 = 64 << 10
+        setsockopt(client.number, SOL_SOCKET, SO_RCVBUF, &size, socklen_t(MemoryLayout<Int32>.size))
+        client.send("GET /\(path)?3000000 HTTP/1.1\r\nHost: x\r\n\r\n")
+        #expect(server.reaches { $0.counters.bytesSent > 100_000 })
+        usleep(100_000)
+        #expect(server.now.counters.bytesSent < 700_000)
+        client.close()
+    }
+
     @Test func `the totals are exact after connections have come and gone`() throws {
         let server = try TestServer(ioThreads: 3)
         let request = "GET /big?100000 HTTP/1.1\r\nHost: x\r\n\r\n"

@@ -76,6 +76,8 @@ final class Shared: Sendable {
     let value = Mutex(Status())
 }
 
+private final class Parsed: ParsedRequest {}
+
 private struct TestLoop: ~Copyable {
     var poller: Poller
     var server: HTTPServer
@@ -95,7 +97,7 @@ private struct TestLoop: ~Copyable {
             listeningOn: "127.0.0.1:0", limits: limits, maxConnections: maxConnections, reserve: reserve,
             name: "test", handshakes: handshakes)
         try server.register(with: poller)
-        try server.distributeConnections(over: pool, on: poller)
+        try server.distributeConnections(over: pool, on: poller, parse: { _ in Parsed() })
         try poller.add(orders.wakeup.descriptor, token: 0, for: .read)
         self.poller = poller
         self.server = server
@@ -178,6 +180,14 @@ private struct TestLoop: ~Copyable {
             server.respond(
                 to: id, Response(status: 200, body: [UInt8](repeating: 120, count: Int(query) ?? 0)), at: now,
                 into: &inbox)
+        case "/pending":
+            let response = PendingResponse(bodyBytes: 1) {
+                Response(status: 200, body: [UInt8](repeating: 120, count: Int(query) ?? 0))
+            }
+            server.respond(to: id, response, at: now, into: &inbox)
+        case "/parsed":
+            let body = Array("\(server.takeParsedRequest(on: id) != nil)".utf8)
+            server.respond(to: id, Response(status: Int(query) ?? 200, body: body), at: now, into: &inbox)
         case "/who":
             let connectionInfo = server.connectionInfo(of: id)
             let name =

@@ -7,6 +7,10 @@ import Platform
 public import Primitives
 
 extension HTTPServer {
+    /// The limit on a large response's unsent bytes in the socket buffer. By default the kernel would buffer
+    /// megabytes, which count against a container's memory limit but not against the node's memory budget.
+    public static var largeOutputInKernel: Int32 { 256 << 10 }
+
     /// Responds to the connection's current request. If a pipelined request is waiting behind it, that
     /// request may be appended to `inbox`.
     public mutating func respond(
@@ -14,6 +18,7 @@ extension HTTPServer {
     ) {
         guard let index = indexAwaitingResponse(id) else { return forward(.respond(response), to: id) }
         advance(to: now)
+        if response.body.count > Self.largeOutputInKernel { limitUnsent(id, to: Self.largeOutputInKernel) }
         table[index].respond(response, at: tickContext)
         touch(index)
         dispatchNextRequest(index, into: &inbox)

@@ -179,7 +179,7 @@ final class EtcdTransport: EnvironmentAccess {
 
     func beginStream(_ head: Response, on id: ConnectionID) -> Bool {
         socket.server.enableKeepalive(on: id, timeout: .seconds(120))
-        socket.server.limitUnsent(id, to: ResponseBuffers.largeOutputInKernel)
+        socket.server.limitUnsent(id, to: HTTPServer.largeOutputInKernel)
         return socket.server.beginStream(id, head, at: now)
     }
 

@@ -64,6 +64,7 @@ package final class APISocket {
         var head: Response = response
         head.body = []
         guard server.beginStream(id, head, length: response.body.count, at: now) else { return }
+        server.limitUnsent(id, to: HTTPServer.largeOutputInKernel)
         largeBodies[id] = (response.body, 0)
         largeBodyBytes += response.body.count
         server.reportDrain(of: id)

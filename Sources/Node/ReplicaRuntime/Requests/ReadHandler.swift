@@ -220,7 +220,7 @@ final class ReadHandler: LoopComponent {
             }
         case .response(let response): responder.send(handle, response)
         case .pending(let bytes, let render)
-        where bytes > ResponseBuffers.largeOutputInKernel || !calls.node.responses.acceptsEstimate(of: bytes):
+        where bytes > HTTPServer.largeOutputInKernel || !calls.node.responses.acceptsEstimate(of: bytes):
             deliver(.response(render()), to: plan, on: handle)
         case .pending(let bytes, let render):
             responder.send(handle, status: 200, PendingResponse(bodyBytes: bytes, render: render))

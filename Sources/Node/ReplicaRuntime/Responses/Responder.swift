@@ -96,10 +96,7 @@ package final class Responder: LoopComponent {
     }
 
     package func send(_ handle: RequestHandle, _ response: consuming Response) {
-        if response.body.count > ResponseBuffers.largeOutputInKernel {
-            if response.body.count > ChunkedBody.threshold { return sendInParts(handle, response) }
-            transport.limitUnsent(handle, to: ResponseBuffers.largeOutputInKernel)
-        }
+        if response.body.count > ChunkedBody.threshold { return sendInParts(handle, response) }
         recordResponse(on: handle, response)
         addHeaders(to: &response, for: handle)
         transport.respond(to: handle, response)
@@ -178,7 +175,7 @@ package final class Responder: LoopComponent {
     ) {
         recordResponse(on: handle, head)
         addHeaders(to: &head, for: handle)
-        transport.limitUnsent(handle, to: ResponseBuffers.largeOutputInKernel)
+        transport.limitUnsent(handle, to: HTTPServer.largeOutputInKernel)
         if transport.beginStream(handle, head, length: length, isFinite: true) {
             let ticket: Ticket =
                 inFlight.last(on: handle) ?? Ticket(client: ClientInfo(transport.connectionInfo(of: handle)))

@@ -127,10 +127,6 @@ package final class ResponseBuffers: LoopComponent {
         return !body.needsMemory || hasSpareMemory
     }
 
-    /// The limit on a large response's unsent bytes in the socket buffer. By default the kernel would buffer
-    /// megabytes, which count against a container's memory limit but not against the node's memory budget.
-    package static var largeOutputInKernel: Int32 { 256 << 10 }
-
     /// The number of bytes of a large body that may be queued for a slow client.
     private static var streamBuffer: Int { 64 << 10 }
 }

@@ -8,6 +8,8 @@ package final class ResponseMemory {
     package static let smallBytes: Int = 4 << 10
     /// Below this part of the limit, responses of any size are accepted, and none is tracked.
     private static let plentyDivisor: Int = 8
+    /// JSON takes this many bytes for a control character.
+    private static let maxExpansion: Int = 6
 
     /// While memory is short, the etcd and Consul ports drop clients that read nothing for this long.
     package static let stallTimeout: Instant.TimeAmount = .seconds(5)
@@ -55,10 +57,10 @@ package final class ResponseMemory {
     /// Whether a response may have to wait.
     package var isScarce: Bool { unsentBytes > limit / Self.plentyDivisor }
 
-    /// Whether a response of about `bytes` may be queued before it is rendered. Escaping can make it six
-    /// times as large, for which there is room unless memory is scarce.
+    /// Whether a response of about `bytes` may be queued before it is rendered. No flow is charged for such
+    /// responses, so memory must stay plentiful even if all of them grow.
     package func acceptsEstimate(of bytes: Int) -> Bool {
-        bytes <= Self.smallBytes || unsentBytes + bytes <= limit / Self.plentyDivisor
+        bytes <= Self.smallBytes || (unsentBytes + bytes) * Self.maxExpansion <= limit / Self.plentyDivisor
     }
 
     /// Records that a response has had to wait on another event loop.

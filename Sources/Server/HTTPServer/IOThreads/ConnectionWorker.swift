@@ -14,6 +14,8 @@ final class ConnectionWorker {
         let originalID: ConnectionID
         var reported: ConnectionProgress
         var acceptedBytes: Int = 0
+        /// Whether the last response was an error. A rejected client must not cost the parsing of bodies.
+        var hasFailed: Bool = false
     }
 
     private let channel: WorkerChannel
@@ -79,8 +81,12 @@ final class ConnectionWorker {
         guard let id = localIDs[Int(original.slot)], server.isOpen(id) else { return }
         entries[Int(id.slot)]?.acceptedBytes += command.outputBytes
         switch command {
-        case .respond(let response): server.respond(to: id, response, at: now, into: &inbox)
-        case .render(let response): server.respond(to: id, response.render(), at: now, into: &inbox)
+        case .respond(let response):
+            entries[Int(id.slot)]?.hasFailed = response.status >= 400
+            server.respond(to: id, response, at: now, into: &inbox)
+        case .render(let response):
+            entries[Int(id.slot)]?.hasFailed = false
+            server.respond(to: id, response.render(), at: now, into: &inbox)
         case .beginStream(let head, let length, let isFinite):
             _ = server.beginStream(id, head, length: length, isFinite: isFinite, at: now)
         case .write(let bytes, let mayBatch):
@@ -134,10 +140,12 @@ final class ConnectionWorker {
         for event in inbox {
             switch event {
             case .request(let id, let request):
-                guard let original = entries[Int(id.slot)]?.originalID else { continue }
+                guard let entry = entries[Int(id.slot)] else { continue }
                 requestCount += 1
                 requestBytes += request.body.count
-                reportNow(.request(original, request, parse?(request), takeProgress(of: id)))
+                let parsed: (any ParsedRequest)? =
+                    entry.hasFailed && !request.body.isEmpty ? nil : parse?(request)
+                reportNow(.request(entry.originalID, request, parsed, takeProgress(of: id)))
             case .drained(let id) where server.isTunnel(id): tunnels?.connectionDrained(id)
             case .drained(let id):
                 if let original = entries[Int(id.slot)]?.originalID { reportNow(.drained(original)) }

@@ -14,6 +14,7 @@ final class StreamWorker {
         let connection: ConnectionID
         /// The method of a gRPC call, until its first message has arrived.
         var method: EtcdMethod?
+        var hasErrorStatus: Bool = false
         var acceptedBytes: Int = 0
         var reportedUnsent: Int = 0
         /// Whether the entry is in `changed`, or in `blocked`.
@@ -37,6 +38,8 @@ final class StreamWorker {
     @exclusivity(unchecked) private var reports: [StreamReport] = []
     /// The streams whose output waits for their client.
     private var blocked: [ConnectionID: [Entry]] = [:]
+    /// The connections whose last response was an error. A rejected client must not cost any decoding.
+    private var failed: Set<ConnectionID> = []
     private var generation: UInt32 = 0
     private var isUrgent: Bool = false
     private var requestCount: Int = 0
@@ -125,6 +128,7 @@ extension StreamWorker: TunnelHandler {
         for command in (command as? StreamBatch<StreamCommand>)?.messages ?? [] {
             switch command {
             case .sendHead(let id, let status, let fields):
+                entry(id)?.hasErrorStatus = status >= 400
                 entry(id)?.stream.sendHead(status: status, fields: fields)
             case .send(let id, let message): send(message, countedAs: message.count, on: id)
             case .encode(let id, let bytes, let encode): send(encode(), countedAs: bytes, on: id)
@@ -137,6 +141,11 @@ extension StreamWorker: TunnelHandler {
                 // A stream that is not open was cancelled, and its event is on the way.
                 guard let entry = entry(id), entry.stream.isOpen else { continue }
                 entry.stream.finish(status)
+                if entry.hasErrorStatus || status.code != 0 {
+                    failed.insert(entry.connection)
+                } else if !failed.isEmpty {
+                    failed.remove(entry.connection)
+                }
                 markChanged(entry)
             case .control(let control): sessions.perform(control, on: &server, at: now)
             }
@@ -154,7 +163,11 @@ extension StreamWorker: TunnelHandler {
         while let entry = changed.popLast() { reportProgress(of: entry) }
     }
 
-    func connectionClosed(_ id: ConnectionID) { sessions.connectionClosed(id) }
+    func connectionClosed(_ id: ConnectionID) {
+        failed.remove(id)
+        sessions.connectionClosed(id)
+    }
+
     func connectionDrained(_ id: ConnectionID) { sessions.connectionDrained(id) }
 
     func takeReport() -> (value: any Sendable, requests: Int, bytes: Int) {
@@ -176,7 +189,7 @@ extension StreamWorker: HTTP2Consumer {
     func serve(_ request: Request?, _ stream: GRPCStream, on session: HTTP2Sessions.Session) {
         requestCount += 1
         requestBytes += request?.body.count ?? 0
-        let decoded: DecodedRequest? = request.flatMap(decoder.decode)
+        let decoded: DecodedRequest? = failed.contains(session.id) ? nil : request.flatMap(decoder.decode)
         reportNow(.request(add(stream, of: nil, on: session), request, decoded, session.origin))
     }
 
@@ -184,6 +197,7 @@ extension StreamWorker: HTTP2Consumer {
         guard let entry = context as? Entry else { return }
         requestCount += 1
         requestBytes += message.count
+        if failed.contains(entry.connection) { entry.method = nil }
         let decoded: DecodedRequest? = entry.method.take().flatMap {
             decoder.decode(message, of: $0, .protobuf)
         }
