@@ -70,6 +70,8 @@ with Cluster(size=1, memory_mib=4096) as cluster:
     cluster.start()
     cluster.fill("k", 50)
     cluster.client.require("POST", "/leases?id=l&ttl=1h")
+    # The work of the node's first second must not count.
+    load(cluster, "get")
     for workload in sys.argv[1:] or WORKLOADS:
         before = cpu_microseconds(cluster.nodes[0].pid)
         count = load(cluster, workload)
