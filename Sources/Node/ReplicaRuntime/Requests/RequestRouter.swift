@@ -92,7 +92,7 @@ extension RequestRouter: Frontend {
 
     func serve(_ call: NativeCall) {
         guard case .deferred = call.plan else { return dispatch(call.plan, call.request, call.handle) }
-        // A body is parsed only for an admitted client, and may call for more permissions.
+        // Only an admitted client gets the plan of its body, which may call for more permissions.
         var parsed: NativeCall = call
         parsed.plan = call.planned?.bodyPlan ?? responder.api.plan(for: call.request)
         call.record.audited = .of(call.request, parsed.plan, on: call.route)
