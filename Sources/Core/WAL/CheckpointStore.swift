@@ -139,9 +139,9 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
     private let disk: D
     private let directory: String
     private let target: String
-    private let file: DiskFile
+    /// Nil once the file is closed.
+    private var owned: OwnedFile<D>?
     private var unsynced = 0
-    private var isOpen = true
     private var failure: DiskError?
 
     init(disk: D, directory: String, position: LogPosition, target: String, file: DiskFile) {
@@ -149,11 +149,7 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
         self.directory = directory
         self.position = position
         self.target = target
-        self.file = file
-    }
-
-    deinit {
-        if isOpen { disk.close(file) }
+        owned = OwnedFile(file, on: disk)
     }
 
     /// Appends a chunk. After an error, every call throws that error again.
@@ -170,7 +166,9 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
 
     /// Appends `chunk`, or finishes the checkpoint if `chunk` is nil.
     private mutating func attempt(_ chunk: [UInt8]?) throws(DiskError) {
-        precondition(isOpen, "the checkpoint writer was used after it was closed")
+        guard let file = owned?.file else {
+            preconditionFailure("the checkpoint writer was used after it was closed")
+        }
         if let failure { throw failure }
         do {
             if let chunk {
@@ -186,12 +184,11 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
             try disk.sync(file)
             try disk.rename(file.path, to: target)
             if isPlanted(.renamesCheckpointUnsynced) {
-                isOpen = false
-                return disk.close(file)
+                owned = nil
+                return
             }
             try disk.syncDirectory(directory)
-            isOpen = false
-            disk.close(file)
+            owned = nil
         } catch {
             failure = error
             throw error
@@ -200,9 +197,8 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
 
     /// Discards the checkpoint and frees its space.
     public mutating func abandon() throws(DiskError) {
-        guard isOpen else { return }
-        isOpen = false
-        disk.close(file)
+        guard let file = owned?.file else { return }
+        owned = nil
         try disk.remove(file.path)
     }
 }
@@ -212,22 +208,18 @@ public struct CheckpointReader<D: Disk>: ~Copyable {
     /// The checkpoint being read.
     public let checkpoint: Checkpoint
 
-    private let disk: D
-    private let file: DiskFile
+    private let owned: OwnedFile<D>
 
     init(disk: D, checkpoint: Checkpoint, file: DiskFile) {
-        self.disk = disk
         self.checkpoint = checkpoint
-        self.file = file
+        owned = OwnedFile(file, on: disk)
     }
-
-    deinit { disk.close(file) }
 
     /// Up to `count` bytes from `offset` on; fewer only at the end, none beyond it.
     public func read(at offset: Int, count: Int) throws(DiskError) -> [UInt8] {
         guard offset >= 0, offset < checkpoint.bytes, count > 0 else { return [] }
         var buffer = [UInt8](repeating: 0, count: min(count, checkpoint.bytes - offset))
-        let bytesRead = try disk.read(file, at: offset, into: &buffer)
+        let bytesRead = try owned.disk.read(owned.file, at: offset, into: &buffer)
         if bytesRead < buffer.count { buffer.removeLast(buffer.count - bytesRead) }
         return buffer
     }

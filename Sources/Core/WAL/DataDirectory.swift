@@ -54,7 +54,7 @@ public struct DataDirectory<D: Disk>: ~Copyable {
     public private(set) var level: FormatLevel
 
     private let disk: D
-    private let lock: DirectoryLock<D>
+    private let lock: OwnedFile<D>
 
     /// The path of the log directory.
     public var logDirectory: String { path + "/log" }
@@ -63,10 +63,10 @@ public struct DataDirectory<D: Disk>: ~Copyable {
 
     /// Creates the directory if needed, locks it and reads its identity.
     public init(disk: D, path: String) throws(DataDirectoryError) {
-        let lock: DirectoryLock<D>
+        let lock: OwnedFile<D>
         do {
             try disk.createDirectory(path)
-            lock = DirectoryLock(try disk.lock(path + "/lock"), on: disk)
+            lock = OwnedFile(try disk.lock(path + "/lock"), on: disk)
         } catch {
             throw error.code == DiskError.wouldBlock ? .inUse(path: path) : .disk(error)
         }
@@ -241,18 +241,4 @@ public struct DataDirectory<D: Disk>: ~Copyable {
             throw .disk(error)
         }
     }
-}
-
-/// Holds the directory's file lock and releases it in `deinit`. It is a class, because a noncopyable struct
-/// with its own `deinit` can't be partially consumed.
-private final class DirectoryLock<D: Disk> {
-    private let file: DiskFile
-    private let disk: D
-
-    init(_ file: DiskFile, on disk: D) {
-        self.file = file
-        self.disk = disk
-    }
-
-    deinit { disk.close(file) }
 }

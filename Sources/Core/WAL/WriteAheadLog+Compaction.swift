@@ -21,17 +21,18 @@ extension WriteAheadLog {
     }
 
     private mutating func removeSegments(below index: LogIndex) throws(WALError) {
-        let firstRetained = segments.indices.last {
-            $0 > 0 && segments[$0].base.index < index && containsBase(of: $0)
+        let firstRetained = files.segments.indices.last {
+            $0 > 0 && files.segments[$0].base.index < index && containsBase(of: $0)
         }
         guard let firstRetained else { return }
-        metadata.removeSegments(before: segments[firstRetained].sequence, base: segments[firstRetained].base)
+        metadata.removeSegments(
+            before: files.segments[firstRetained].sequence, base: files.segments[firstRetained].base)
         do {
             for _ in 0..<firstRetained {
                 // Make each removal durable in turn, so that a crash can't leave a gap.
-                try segmentDirectory.recycle(segments.removeFirst())
+                try files.directory.recycle(files.segments.removeFirst())
                 if isPlanted(.recyclesUnsynced) { continue }
-                try segmentDirectory.disk.syncDirectory(segmentDirectory.directory)
+                try files.directory.disk.syncDirectory(files.directory.directory)
             }
         } catch {
             throw failed(error)
@@ -42,9 +43,10 @@ extension WriteAheadLog {
     /// Whether the log still contains the entry just before the segment at `position`. Only then can the
     /// older segments be removed.
     private func containsBase(of position: Int) -> Bool {
-        let base = segments[position].base.index
+        let base = files.segments[position].base.index
         guard base > metadata.terms.base.index, let mark = metadata.mark(before: base) else { return true }
-        return base <= metadata.terms.lastIndex && metadata.marks[mark].sequence < segments[position].sequence
+        return base <= metadata.terms.lastIndex
+            && metadata.marks[mark].sequence < files.segments[position].sequence
     }
 
     /// Atomically restarts the log after an installed snapshot: a crash leaves either the old log or the new
@@ -57,7 +59,7 @@ extension WriteAheadLog {
         var state = hardState ?? self.hardState
         state.commit = min(state.commit, snapshot.index)
         let header = SegmentHeader(
-            sequence: segments[segments.count - 1].sequence + 1, cluster: identity.cluster,
+            sequence: files.segments[files.segments.count - 1].sequence + 1, cluster: identity.cluster,
             node: identity.node,
             group: identity.group, base: snapshot, isReset: true, previous: 0, previousEnd: 0)
         var batch = Batch(header, capacity: limits.segmentBytes, identity: identity)
@@ -67,16 +69,16 @@ extension WriteAheadLog {
         }
         batch.close()
         do {
-            let segment = try segmentDirectory.createSegment(batch)
-            let old = segments
-            segments = [segment]
+            let segment = try files.directory.createSegment(batch)
+            let old = files.segments
+            files.segments = [segment]
             batch.becameDurable()
             tail = batch
             unwritten = []
             metadata = LogMetadata(after: snapshot)
             metadata.hardState = state
-            for segment in old { try segmentDirectory.recycle(segment) }
-            try segmentDirectory.disk.syncDirectory(segmentDirectory.directory)
+            for segment in old { try files.directory.recycle(segment) }
+            try files.directory.disk.syncDirectory(files.directory.directory)
         } catch {
             throw failed(error)
         }

@@ -16,7 +16,7 @@ extension WriteAheadLog {
         var result: [Entry] = []
         var budget = maxBytes
         var reopened: Segment?
-        defer { reopened?.close(on: segmentDirectory.disk) }
+        defer { reopened?.close(on: files.directory.disk) }
         var scanner = try scanner(at: metadata.marks[markIndex], reopened: &reopened)
         var next = from
         while next < end {
@@ -50,7 +50,7 @@ extension WriteAheadLog {
             }
             let found: FoundRecord?
             do {
-                found = try scanner.next(on: segmentDirectory.disk)
+                found = try scanner.next(on: files.directory.disk)
             } catch {
                 throw .disk(error)
             }
@@ -74,15 +74,15 @@ extension WriteAheadLog {
     private func scanner(at mark: LogMetadata.Mark, reopened: inout Segment?) throws(WALError)
         -> SegmentScanner
     {
-        reopened?.close(on: segmentDirectory.disk)
+        reopened?.close(on: files.directory.disk)
         let window: FileWindow
         if let batch = pendingBatch(mark.sequence), mark.offset >= batch.offset {
             window = FileWindow(pending: batch)
         } else {
             // Segments are numbered without gaps, so the difference in sequence numbers is the array index.
-            var segment: Segment = segments[Int(mark.sequence - segments[0].sequence)]
+            var segment: Segment = files.segments[Int(mark.sequence - files.segments[0].sequence)]
             if !segment.isOpen {
-                try withWALError { () throws(DiskError) in try segment.open(on: segmentDirectory.disk) }
+                try withWALError { () throws(DiskError) in try segment.open(on: files.directory.disk) }
                 reopened = segment
             }
             window = FileWindow(
@@ -95,7 +95,7 @@ extension WriteAheadLog {
 
     private func damaged(_ scanner: SegmentScanner, _ reason: String) -> WALError {
         .corrupt(
-            file: segmentDirectory.path(SegmentDirectory<D>.segmentName(scanner.sequence)),
+            file: files.directory.path(SegmentDirectory<D>.segmentName(scanner.sequence)),
             offset: scanner.offset,
             reason: reason)
     }

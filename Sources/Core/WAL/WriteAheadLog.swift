@@ -13,10 +13,8 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     public private(set) var isShortOfSpace = false
 
     let identity: DirectoryIdentity
-    var limits: Limits { segmentDirectory.limits }
-    var segmentDirectory: SegmentDirectory<D>
-    /// The segments on disk, oldest first; never empty.
-    var segments: [Segment]
+    let files: LogFiles<D>
+    var limits: Limits { files.directory.limits }
     /// The unwritten records of segments that are now full, one batch per segment, oldest first.
     var unwritten: [Batch] = []
     /// The write buffer that receives the next record.
@@ -77,9 +75,8 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
             throw error.isNoSpace ? .noSpace(error) : .disk(error)
         }
         self.identity = identity
-        self.segmentDirectory = segmentDirectory
         self.tail = tail
-        segments = recovery.segments
+        files = LogFiles(recovery.segments, in: segmentDirectory)
         metadata = recovery.metadata
         recovered = recovery.recovered
     }
@@ -109,11 +106,6 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         return batch
     }
 
-    deinit {
-        for segment in segments where segment.isOpen { segmentDirectory.disk.close(segment.file) }
-        if let work = segmentDirectory.preparing { segmentDirectory.disk.close(work.file) }
-    }
-
     /// Closes the log's files. Pending data is discarded.
     public consuming func close() {}
 
@@ -122,7 +114,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     /// The hard state last appended.
     public var hardState: HardState { metadata.hardState ?? HardState() }
     /// The size of the log's segments on disk, in bytes.
-    public var bytesOnDisk: Int { segments.reduce(0) { $0 + $1.size } }
+    public var bytesOnDisk: Int { files.segments.reduce(0) { $0 + $1.size } }
     /// The number of bytes appended since the last sync.
     public var bytesPending: Int { unwritten.reduce(tail.bytes.count) { $0 + $1.bytes.count } }
 
@@ -170,13 +162,13 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
             if tail.isNew {
                 try addSegment(tail)
             } else {
-                let file = segments[segments.count - 1].file
-                try segmentDirectory.disk.write(tail.bytes, to: file, at: tail.offset)
+                let file = files.segments[files.segments.count - 1].file
+                try files.directory.disk.write(tail.bytes, to: file, at: tail.offset)
                 if isPlanted(.doesNotSync) { return tail.becameDurable() }
                 if isPlanted(.doesNotSyncHardState), tail.bytes.count <= SegmentHeader.byteCount {
                     return tail.becameDurable()
                 }
-                try segmentDirectory.disk.sync(file)
+                try files.directory.disk.sync(file)
             }
             tail.becameDurable()
         } catch {
@@ -189,9 +181,9 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
 
     private mutating func write(_ batch: Batch) throws(DiskError) {
         if batch.isNew { return try addSegment(batch) }
-        let file = segments[segments.count - 1].file
-        try segmentDirectory.disk.write(batch.bytes, to: file, at: batch.offset)
-        try segmentDirectory.disk.sync(file)
+        let file = files.segments[files.segments.count - 1].file
+        try files.directory.disk.write(batch.bytes, to: file, at: batch.offset)
+        try files.directory.disk.sync(file)
     }
 
     /// Preallocates one chunk of the next segment file (the spare), so that appends never wait long for a new
@@ -201,12 +193,12 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     public mutating func prepareSpare() throws(WALError) -> Bool {
         try checkUsable()
         do {
-            let isReady = try segmentDirectory.prepareSlice()
+            let isReady = try files.directory.prepareSlice()
             if isPlanted(.staysShortOfSpace) { return !isReady }
             if isReady { isShortOfSpace = false }
             return !isReady
         } catch {
-            if error.isNoSpace { try? segmentDirectory.abandonPreparing() }
+            if error.isNoSpace { try? files.directory.abandonPreparing() }
             let failure = failed(error)
             guard case .noSpace = failure else { throw failure }
             return false
@@ -220,27 +212,27 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     public mutating func resizeSegments(to bytes: Int) throws(WALError) {
         try checkUsable()
         do {
-            try segmentDirectory.setSegmentBytes(bytes)
+            try files.directory.setSegmentBytes(bytes)
         } catch {
             throw failed(error)
         }
         guard tail.capacity > bytes, bytesPending == 0 else { return }
         while try prepareSpare() {}
-        guard !segmentDirectory.spares.isEmpty else { return }
+        guard !files.directory.spares.isEmpty else { return }
         let end: Int = aligned(tail.end, to: SegmentHeader.byteCount)
         rollOver(needing: 0)
         try sync()
         do {
-            try segments[segments.count - 2].truncate(to: end, on: segmentDirectory.disk)
+            try files.segments[files.segments.count - 2].truncate(to: end, on: files.directory.disk)
         } catch {
             throw failed(error)
         }
     }
 
     private mutating func addSegment(_ batch: Batch) throws(DiskError) {
-        let segment: Segment = try segmentDirectory.createSegment(batch)
-        segments[segments.count - 1].close(on: segmentDirectory.disk)
-        segments.append(segment)
+        let segment: Segment = try files.directory.createSegment(batch)
+        files.segments[files.segments.count - 1].close(on: files.directory.disk)
+        files.segments.append(segment)
     }
 
     private mutating func rollOver(needing size: Int) {
@@ -287,7 +279,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
 
     mutating func spareWasRecycled() {
         if isPlanted(.staysShortOfSpace) { return }
-        if !segmentDirectory.spares.isEmpty { isShortOfSpace = false }
+        if !files.directory.spares.isEmpty { isShortOfSpace = false }
     }
 }
 
