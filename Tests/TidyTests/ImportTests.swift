@@ -265,7 +265,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "NodeRuntime": ["Curl": ["RunNode.swift"]],
     "BackupStorage": [
         "Glibc": ["BackupDirectory.swift", "BackupFileSource.swift", "S3Credentials.swift"],
-        "Curl": ["S3Client.swift"],
+        "Curl": ["S3Client.swift", "S3Signer.swift"],
         "Synchronization": ["BackupDirectory.swift", "BackupMarker.swift", "S3Bucket.swift"],
     ],
     // Reads the process environment.

@@ -90,14 +90,15 @@ final class S3Client {
 
     private let source: S3CredentialSource
     private let region: String
-    private var files = ClientFiles()
-    private var client = HTTPClient()
-    /// The credentials that ``client`` signs with.
+    private var client: HTTPClient
+    /// The credentials that signed the last request.
     private var credentials: S3Credentials?
 
     init(credentials source: S3CredentialSource, region: String, caBundle: String?) {
         (self.source, self.region) = (source, region)
+        var files: ClientFiles = ClientFiles()
         files.authorities = caBundle
+        client = HTTPClient(files: files)
     }
 
     /// Exponential backoff with jitter, or the store's `Retry-After`, and never more than ten seconds.
@@ -132,12 +133,10 @@ final class S3Client {
         let response: CurlResponse
         do {
             let current = try source.load()
-            if current != credentials {
-                let signer = HTTPSigner(key: current.key, secret: current.secret, region: region)
-                client = HTTPClient(signer: signer, files: files)
-                credentials = current
-            }
-            response = try client.perform(Self.httpRequest(for: request, token: current.token))
+            credentials = current
+            var signed: CurlRequest = Self.httpRequest(for: request)
+            S3Signer(credentials: current, region: region).sign(&signed, at: Clock.wallTime())
+            response = try client.perform(signed)
         } catch { throw S3Error(description: "\(error) (\(request.action))") }
         if response.status < 300, let range = request.range {
             // A server may ignore the range, and send the whole object.
@@ -159,14 +158,10 @@ final class S3Client {
             retryAfter: response.field("retry-after").flatMap { UInt16($0) }.map { .seconds(Int($0)) })
     }
 
-    private static func httpRequest(for request: Request, token: String?) -> CurlRequest {
-        // Older releases of libcurl sign the query string exactly as given, so its parameters must already be
-        // sorted and percent-encoded.
+    private static func httpRequest(for request: Request) -> CurlRequest {
         let query = request.query.sorted { $0.key < $1.key }.map { "\($0.key)=\(percentEncoded($0.value))" }
         let url = query.isEmpty ? request.url : "\(request.url)?\(query.joined(separator: "&"))"
         var httpRequest = CurlRequest(request.method, url, body: request.body)
-        httpRequest.headers = [("x-amz-content-sha256", "UNSIGNED-PAYLOAD")]
-        if let token { httpRequest.headers.append(("x-amz-security-token", token)) }
         if let range = request.range {
             httpRequest.headers.append(("Range", "bytes=\(range.lowerBound)-\(range.upperBound - 1)"))
         }

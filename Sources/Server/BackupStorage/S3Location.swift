@@ -112,8 +112,7 @@ private struct SplitURL {
         else { throw Self.malformed }
         (scheme, host) = (String(parts[0].lowercased().dropLast()), parts[2])
         path = parts.dropFirst(3).filter { !$0.isEmpty }
-        // Reject characters that need percent-encoding, because different libcurl versions compute different
-        // request signatures for them.
+        // Reject characters that need percent-encoding, because paths are sent and signed as they are.
         guard path.allSatisfy({ percentEncoded($0) == $0 && $0 != "." && $0 != ".." }) else {
             throw Self.malformed
         }

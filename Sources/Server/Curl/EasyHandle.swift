@@ -81,11 +81,8 @@ struct HeaderList: ~Copyable {
     let list: UnsafeMutablePointer<curl_slist>?
 
     /// Creates the list from lines such as `Name: value`. An empty `Expect:` line is added to suppress
-    /// libcurl's `Expect` header, unless `isSigned` is set: libcurl would include that line in the AWS
-    /// signature.
-    init(_ lines: [String], isSigned: Bool = false) {
-        self.init(verbatim: (isSigned ? [] : ["Expect:"]) + lines)
-    }
+    /// libcurl's `Expect` header.
+    init(_ lines: [String]) { self.init(verbatim: ["Expect:"] + lines) }
 
     init(verbatim lines: [String]) {
         var list: UnsafeMutablePointer<curl_slist>?

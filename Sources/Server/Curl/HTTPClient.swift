@@ -28,16 +28,6 @@ public struct CurlRequest: Sendable {
     }
 }
 
-/// Credentials for signing requests to Amazon S3 and compatible stores (AWS Signature Version 4).
-public struct HTTPSigner: Sendable {
-    let key, secret, region: String
-
-    /// Creates a signer from an access key, its secret, and the store's region.
-    public init(key: String, secret: String, region: String) {
-        (self.key, self.secret, self.region) = (key, secret, region)
-    }
-}
-
 /// A response received by an ``HTTPClient``.
 public struct CurlResponse: Sendable {
     /// The status code.
@@ -63,11 +53,9 @@ public struct HTTPClient: ~Copyable {
     // Allocated manually, because libcurl's callbacks keep a pointer to this state and its address must not
     // change.
     private let state: UnsafeMutablePointer<TransferState>
-    private let isSigning: Bool
 
     /// Creates a client without open connections.
-    public init(signer: HTTPSigner? = nil, files: ClientFiles = ClientFiles()) {
-        isSigning = signer != nil
+    public init(files: ClientFiles = ClientFiles()) {
         state = .allocate(capacity: 1)
         state.initialize(to: TransferState())
         easy.set(CURLOPT_WRITEFUNCTION, receiveBody)
@@ -78,10 +66,6 @@ public struct HTTPClient: ~Copyable {
         easy.set(CURLOPT_PREREQDATA, UnsafeRawPointer(state))
         easy.setPrerequest(allowRequest)
         state.pointee.tls = easy.use(files)
-        guard let signer else { return }
-        easy.set(CURLOPT_USERNAME, signer.key)
-        easy.set(CURLOPT_PASSWORD, signer.secret)
-        easy.set(CURLOPT_AWS_SIGV4, "aws:amz:\(signer.region):s3")
     }
 
     deinit {
@@ -125,7 +109,7 @@ public struct HTTPClient: ~Copyable {
         easy.set(CURLOPT_CONNECTTIMEOUT_MS, Int(request.connectTimeout.milliseconds))
         easy.set(CURLOPT_TIMEOUT_MS, request.timeout.map { max(1, Int($0.milliseconds)) } ?? 0)
         easy.set(CURLOPT_NOBODY, request.method == "HEAD" ? 1 : 0)
-        let headers = HeaderList(Self.lines(of: request), isSigned: isSigning)
+        let headers = HeaderList(Self.lines(of: request))
         easy.set(CURLOPT_HTTPHEADER, headers)
         var code = send(request)
         if code == CURLE_ABORTED_BY_CALLBACK, state.pointee.tls?.failure != nil, !easy.hasSent {
