@@ -351,7 +351,7 @@ extension Raft {
         candidacy = nil
         // Don't report a transition for each retry of a candidate.
         if changed {
-            assert(
+            invariant(
                 reason.cause.leads(from: oldRole, to: newRole),
                 "the transition from \(oldRole) to \(newRole) is not specified for the reason: \(reason)")
             let transition = Transition(

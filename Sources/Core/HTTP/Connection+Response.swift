@@ -115,7 +115,7 @@ extension Connection {
     private mutating func appendHead(
         _ response: Response, _ framing: StreamFraming, closes: Bool, _ context: TickContext
     ) {
-        assert((200...599).contains(response.status))
+        invariant((200...599).contains(response.status))
         if outgoing.isEmpty { outgoing.reserveCapacity(512) }
         let line: StaticString = statusLine(response.status)
         let (standard, fields, isHTTP10) = (context.standardFields, response.lines, minorVersion == 0)

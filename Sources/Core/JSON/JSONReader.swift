@@ -1,3 +1,5 @@
+import Primitives
+
 /// A pull parser for JSON (RFC 8259) that builds no tree.
 ///
 ///     var reader = try JSONReader(body)
@@ -77,7 +79,7 @@ public struct JSONReader: Sendable {
 
     /// Returns the next member's name, or consumes the closing brace and returns nil.
     public mutating func nextName() throws(JSONError) -> String? {
-        assert(
+        invariant(
             depth > 0 && objects >> UInt64(depth - 1) & 1 == 1, "nextName() was called outside a JSON object")
         var byte = try nextByte()
         if byte == UInt8(ascii: "}") {
@@ -108,7 +110,7 @@ public struct JSONReader: Sendable {
 
     /// Returns true if another element follows, or consumes the closing bracket and returns false.
     public mutating func nextElement() throws(JSONError) -> Bool {
-        assert(
+        invariant(
             depth > 0 && objects >> UInt64(depth - 1) & 1 == 0,
             "nextElement() was called outside a JSON array")
         let byte = try nextByte()

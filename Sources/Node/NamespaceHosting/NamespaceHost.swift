@@ -360,7 +360,7 @@ package final class NamespaceHost: EnvironmentAccess {
         _ directory: ReplicaDirectory, _ namespace: Namespace, loaded: SeedInstaller.Checkpoint?,
         on poller: borrowing Poller
     ) {
-        assert(!isInUse(directory), "two replicas would write to one directory")
+        invariant(!isInUse(directory), "two replicas would write to one directory")
         let obstacle: String? = admission.obstacle(
             toOpening: directory, beside: replicas + closing,
             isJoining: namespace.isJoining(directory.replica))

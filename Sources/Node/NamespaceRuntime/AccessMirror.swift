@@ -99,12 +99,12 @@ final class AccessMirror: LoopComponent, AccessAuthority {
         switch reply {
         case .caughtUp(let id, let version):
             guard let resume = catchUps.removeValue(forKey: id) else {
-                return assertionFailure("a second reply")
+                fatalError("a second reply")
             }
             waiting.append((version, now + Self.updateTimeout, resume))
         case .verdict(let id, let verdict):
             guard let resume = passwordChecks.removeValue(forKey: id) else {
-                return assertionFailure("a second reply")
+                fatalError("a second reply")
             }
             resume(verdict)
         }

@@ -222,7 +222,7 @@ package final class NamespaceReplica: EnvironmentAccess {
     }
 
     package func update(_ namespace: Namespace) {
-        assert(namespace.group == directory.group, "a replica never changes its group")
+        invariant(namespace.group == directory.group, "a replica never changes its group")
         if namespace != placement.namespace { recordActivity() }
         if namespace.version != placement.namespace.version { components.operations.backups.flush() }
         placement.namespace = namespace
@@ -250,7 +250,7 @@ package final class NamespaceReplica: EnvironmentAccess {
     }
 
     package func finishTurn() {
-        assert(!isClosed, "a closed replica has no workers")
+        invariant(!isClosed, "a closed replica has no workers")
         wake()
         let replica = components.hostedReplica
         core.node.setHasClients(
@@ -321,7 +321,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         where transport.isWaiting(handle) && !detachedHolds.contains(handle) {
             transport.close(handle)
         }
-        assert(!isClosed, "the replica is already closed")
+        invariant(!isClosed, "the replica is already closed")
         isClosed = true
         onWake = {}
         components.services.admission.scheduler.isClosed = true
@@ -335,7 +335,7 @@ package final class NamespaceReplica: EnvironmentAccess {
 
     /// Waits for the workers after ``close()``.
     package func join() {
-        assert(isClosed, "the replica still needs its workers")
+        invariant(isClosed, "the replica still needs its workers")
         workers.stop()
     }
 }

@@ -24,7 +24,7 @@ package final class LoopClock {
 
     package func beginTurn() {
         let time: Instant = Clock.now()
-        assert(time >= now, "the monotonic clock went backwards")
+        invariant(time >= now, "the monotonic clock went backwards")
         now = time
     }
 }

@@ -34,7 +34,7 @@ package final class ThreadExecutor: JobExecutor {
         _ work: @escaping @Sendable () -> any Sendable,
         then completion: @escaping (any Sendable, Instant.TimeAmount) -> Void
     ) {
-        assert(completions.count < threadCount, "jobs must wait in their fair queue")
+        invariant(completions.count < threadCount, "jobs must wait in their fair queue")
         lastNumber += 1
         completions[lastNumber] = completion
         pool.run { [reports, number = lastNumber] in

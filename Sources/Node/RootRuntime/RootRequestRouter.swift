@@ -44,7 +44,7 @@ final class RootRequestRouter: RequestDelegate {
         case .fault(let plan): faultEndpoint.serve(plan, on: handle)
         case .secret(let plan): issuer.issue(plan, on: handle)
         case .restore(let plan): queries.restore(plan, handle)
-        default: assertionFailure("the replica serves its other requests itself")
+        default: fatalError("the replica serves its other requests itself")
         }
     }
 
@@ -59,7 +59,7 @@ final class RootRequestRouter: RequestDelegate {
             if let failure { return responder.reject(handle, failure, traits) }
             messageSender.send(plans, traits, on: handle, isCurrent: true)
         case .largeBody(let connection): largeBodies.rejectIfUnauthenticated(on: connection)
-        default: assertionFailure("the replica serves its other requests itself")
+        default: fatalError("the replica serves its other requests itself")
         }
     }
 
@@ -68,7 +68,7 @@ final class RootRequestRouter: RequestDelegate {
         case .message(let plan): queries.resume(waiter, plan: plan, isOver: isOver)
         case .snapshot(let plan, let id): globalSnapshots.resume(plan, id, waiter, isOver: isOver)
         case .delivery(let plan, let id): messageSender.resume(waiter, plan: plan, id: id, isOver: isOver)
-        default: assertionFailure("the replica serves its other requests itself")
+        default: fatalError("the replica serves its other requests itself")
         }
     }
 }

@@ -37,7 +37,7 @@ package final class RootStateObserver: StateDelegate, EnvironmentAccess {
                 InboxMessage(
                     sender: message.sender, recipient: "", channel: message.channel, id: id,
                     body: message.body))
-        default: assertionFailure("the replica performs its other effects itself")
+        default: fatalError("the replica performs its other effects itself")
         }
     }
 

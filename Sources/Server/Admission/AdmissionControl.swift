@@ -149,7 +149,7 @@ package final class AdmissionControl {
 
     /// Returns the function that resumes the call; nil if too many wait, and the call was refused.
     private func suspend<F: Frontend>(_ call: F.Call, _ frontend: F) -> ((Progress, Refusal?) -> Void)? {
-        assert(!call.ticket.isSuspended, "a call waits for one thing at a time")
+        invariant(!call.ticket.isSuspended, "a call waits for one thing at a time")
         guard suspendedCount < Self.maxSuspended else {
             frontend.refuse(call, .tooManyWaiting)
             return nil
@@ -157,7 +157,7 @@ package final class AdmissionControl {
         suspendedCount += 1
         call.ticket.isSuspended = true
         return { [weak self, weak frontend] progress, refusal in
-            assert(call.ticket.isSuspended, "a call was resumed twice")
+            invariant(call.ticket.isSuspended, "a call was resumed twice")
             call.ticket.isSuspended = false
             self?.suspendedCount -= 1
             guard let self, let frontend, frontend.isOpen(call) else { return }

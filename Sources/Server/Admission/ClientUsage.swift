@@ -19,7 +19,7 @@ struct SlotCounts: Sendable {
     mutating func add(_ other: SlotCounts, times factor: Int) {
         watches += factor * other.watches
         waiters += factor * other.waiters
-        assert(watches >= 0 && waiters >= 0, "more slots were released than acquired")
+        invariant(watches >= 0 && waiters >= 0, "more slots were released than acquired")
     }
 }
 

@@ -87,7 +87,7 @@ open class Ticket {
     }
 
     package final func release(_ slot: Slot) {
-        assert(holds(slot), "a call released a slot that it does not hold")
+        invariant(holds(slot), "a call released a slot that it does not hold")
         slots[slot] -= 1
         usage?.release(slot)
     }

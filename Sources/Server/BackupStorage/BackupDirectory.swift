@@ -1,6 +1,7 @@
 import DiskIO
 import Glibc
 import Platform
+import Primitives
 import Synchronization
 import WAL
 
@@ -39,7 +40,7 @@ final class BackupDirectory: BackupDestination {
         }
 
         func append(_ chunk: [UInt8]) throws {
-            assert(incomplete != nil, "the file is complete")
+            invariant(incomplete != nil, "the file is complete")
             try disk.write(chunk, to: file, at: offset)
             try disk.startWriteback(file)
             offset += chunk.count

@@ -60,7 +60,7 @@ final class Dispatcher: Sendable {
             if let index = idle.firstIndex(where: { $0.thread === thread }) {
                 idle.remove(at: index)
             } else {
-                assert(isCalling, "a thread left the idle list without a call")
+                invariant(isCalling, "a thread left the idle list without a call")
                 isCalling = false
             }
         }

@@ -53,7 +53,7 @@ public final class WorkerHandle: Sendable {
     @usableFromInline func wake() { dispatcher.wake(self) }
 
     func step() -> Instant? {
-        assert(!isFinished, "a finished worker was scheduled")
+        invariant(!isFinished, "a finished worker was scheduled")
         if let deadline = body?() { return deadline }
         body = nil
         isReleased.store(true, ordering: .releasing)

@@ -17,7 +17,7 @@ struct RunQueue {
     var deadline: Instant { runnable.isEmpty ? timers.first?.deadline ?? .never : .zero }
 
     mutating func add(_ worker: WorkerHandle) {
-        assert(worker.phase == .idle, "a worker was started twice")
+        invariant(worker.phase == .idle, "a worker was started twice")
         workerCount += 1
         enqueue(worker)
     }
@@ -38,13 +38,13 @@ struct RunQueue {
         while let timer = timers.first, timer.deadline <= now() { enqueue(timers.removeFirst().worker) }
         guard !runnable.isEmpty else { return nil }
         let worker: WorkerHandle = runnable.removeFirst()
-        assert(worker.phase == .runnable, "a worker was queued twice")
+        invariant(worker.phase == .runnable, "a worker was queued twice")
         worker.phase = .running
         return worker
     }
 
     mutating func endStep(of worker: WorkerHandle, next deadline: Instant?) {
-        assert(worker.phase == .running || worker.phase == .runningWithInput, "the worker was not running")
+        invariant(worker.phase == .running || worker.phase == .runningWithInput, "the worker was not running")
         if let tenant = worker.tenant { release(worker, of: tenant) }
         guard let deadline else {
             worker.phase = .finished

@@ -270,6 +270,7 @@ extension Keyspace {
                 _ = unsafe write(key: put.key, value: put.value, type: put.type)
             }
         }
+        // Not shipped: a failure would stop every replica, and again whenever the log is replayed.
         assert(isChanged == (revision == next))
         return .batch(results, revision: revision)
     }

@@ -114,7 +114,7 @@ final class ReplicaLoops: EnvironmentAccess {
             throw error
         }
         loop.add(replica, as: id)
-        assert(byGroup[id.group] == nil, "a node runs at most one replica of a group")
+        invariant(byGroup[id.group] == nil, "a node runs at most one replica of a group")
         let open: OpenReplica = OpenReplica(replica, id: id, on: handle)
         all.append(open)
         byGroup[id.group] = open
@@ -189,7 +189,8 @@ final class ReplicaLoops: EnvironmentAccess {
     // MARK: The main event loop's turn
 
     var deadline: Instant {
-        assert(!started.contains { $0.isBorrowed }, "a borrowed event loop would stall while this one waits")
+        invariant(
+            !started.contains { $0.isBorrowed }, "a borrowed event loop would stall while this one waits")
         return local.hasReports ? .zero : local.deadline
     }
 

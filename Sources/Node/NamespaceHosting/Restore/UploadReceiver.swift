@@ -54,7 +54,7 @@ final class UploadReceiver: EnvironmentAccess {
     func receive(
         _ part: RestorePlan.UploadPart, of shard: RestoreJob.Shard, then completion: @escaping Completion
     ) {
-        assert(!isBusy, "two parts would be loaded at once")
+        invariant(!isBusy, "two parts would be loaded at once")
         let group: GroupID = shard.entry.group
         let bytes: [UInt8] = part.request.body
         let range: Range<Int> = part.offset..<(part.offset + bytes.count)

@@ -221,7 +221,7 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     private func serveElsewhere(_ pending: NamespaceRequest, _ namespace: Namespace) -> Bool {
-        assert(pending.relayedTo == nil, "a request is relayed at most once")
+        invariant(pending.relayedTo == nil, "a request is relayed at most once")
         if namespace.voters.allSatisfy({ $0.node == memberList.localID }) {
             if let failure = failure(of: namespace) {
                 let detail = "the only replica of '\(pending.name)' does not work: \(failure)"
@@ -291,7 +291,7 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     private func select(_ shard: Int, of sharding: Sharding, for pending: NamespaceRequest) {
-        assert((0..<sharding.count).contains(shard), "the namespace has no such shard")
+        invariant((0..<sharding.count).contains(shard), "the namespace has no such shard")
         pending.name = sharding.name(ofShard: shard, in: Namespace.split(pending.name).namespace)
         pending.hasShard = true
     }

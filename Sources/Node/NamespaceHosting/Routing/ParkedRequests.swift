@@ -55,7 +55,7 @@ struct ParkedRequests {
 
     /// Returns false if there is no room.
     mutating func add(_ pending: NamespaceRequest, at now: Instant) -> Bool {
-        assert(!requests.isEmpty || bytes == 0, "bytes are counted for no request")
+        invariant(!requests.isEmpty || bytes == 0, "bytes are counted for no request")
         guard requests.isEmpty || bytes + pending.request.body.count <= byteLimit else { return false }
         nextRetry = min(nextRetry, now + Self.retryInterval)
         requests.append(pending)

@@ -1,4 +1,5 @@
 package import Diagnostics
+import Primitives
 import Synchronization
 
 /// Adds up what a node's replicas use, so that each can apply the node's budgets. All event loops share it.
@@ -74,7 +75,8 @@ package final class ResourceLedger: Sendable {
             totals.all.replace(old, by: new)
             totals.namespaces[namespace, default: ResourceUsage()].replace(old, by: new)
             if totals.namespaces[namespace]?.replicas == 0 { totals.namespaces[namespace] = nil }
-            assert(totals.all.replicas >= 0 && totals.all.state >= 0, "an account returned more than it had")
+            invariant(
+                totals.all.replicas >= 0 && totals.all.state >= 0, "an account returned more than it had")
             totals.peakState = max(totals.peakState, totals.all.state)
         }
     }
@@ -126,7 +128,7 @@ package final class ResourceAccount {
     package let ledger: ResourceLedger
     package let namespace: String
     /// The replica's group gets one part in this many of each budget that is divided in advance.
-    package var divisor: Int = 1 { didSet { assert(divisor >= 1, "a share is at most the whole budget") } }
+    package var divisor: Int = 1 { didSet { invariant(divisor >= 1, "a share is at most the whole budget") } }
     package var usage: ResourceUsage = ResourceUsage() {
         didSet { if usage != oldValue { ledger.replace(oldValue, by: usage, in: namespace) } }
     }

@@ -1,3 +1,4 @@
+import Primitives
 import Synchronization
 
 /// Limits how many replicas run a costly job at once. The others wait in order of arrival, with at most one
@@ -13,7 +14,7 @@ package final class SlotQueue: Sendable {
         mutating func takeDue() -> [Start] {
             var due: [Start] = []
             while running.count < capacity, !waiting.isEmpty {
-                assert(!running.contains(waiting[0].owner), "a replica has at most one slot")
+                invariant(!running.contains(waiting[0].owner), "a replica has at most one slot")
                 running.insert(waiting[0].owner)
                 due.append(waiting.removeFirst().start)
             }

@@ -207,7 +207,7 @@ extension HTTPTransport: ClientTransport {
     }
 
     package func respond(to handle: RequestHandle, _ response: PendingResponse) {
-        assert(origins[handle] == nil, "a relayed response must be marked")
+        invariant(origins[handle] == nil, "a relayed response must be marked")
         guard let connection = handles.finish(handle) else { return }
         holders.release(connection.slot)
         server.respond(to: connection, response, at: now, into: &inbound)

@@ -89,7 +89,7 @@ private struct ProbeLoop {
     }
 
     private mutating func start(_ check: CheckDefinition, id: UInt64, in session: UInt64) {
-        assert(handlers[session] != nil, "the session is not open")
+        invariant(handlers[session] != nil, "the session is not open")
         lastProbe += 1
         running[lastProbe] = (session, id)
         var probe: Probe = Probe(check, id: lastProbe)

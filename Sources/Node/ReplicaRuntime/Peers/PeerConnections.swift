@@ -2,6 +2,7 @@ import HTTPServer
 import NodeCore
 import NodeServices
 import NodeSettings
+import Primitives
 
 /// Tracks the connections from each peer. When the last one closes, the peer's process may be gone.
 package final class PeerConnections: LoopComponent {
@@ -43,7 +44,7 @@ package final class PeerConnections: LoopComponent {
 
     func reorder(_ oldIndices: [Int?]) {
         byLink = oldIndices.map { $0.map { byLink[$0] } ?? [] }
-        assert(byLink.count == memberList.peers.count, "each peer has one set of connections")
+        invariant(byLink.count == memberList.peers.count, "each peer has one set of connections")
     }
 
     private func remove(_ handle: RequestHandle) {

@@ -101,7 +101,7 @@ final class SnapshotTransfer: EnvironmentAccess {
     /// the disk is keeping up.
     func adjustQueuedParts(_ change: Int) {
         queuedParts += change
-        assert(queuedParts >= 0, "the worker stored a chunk that was never queued")
+        invariant(queuedParts >= 0, "the worker stored a chunk that was never queued")
         var isBehind = queuedParts > 1
         if isPlanted(.fetchOutrunsDisk) { isBehind = false }
         guard let id = core.node.paceFetch(isDiskBehind: isBehind, at: now) else { return }

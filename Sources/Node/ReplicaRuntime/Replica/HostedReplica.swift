@@ -241,7 +241,7 @@ package final class HostedReplica: LoopComponent {
 
     /// Ends all waiting requests and streams at shutdown.
     func endLongRequests() {
-        assert(environment.isDraining, "new long requests would take their place")
+        invariant(environment.isDraining, "new long requests would take their place")
         waiters.endAll()
         longPolls.resumeDue()
         holds.endAll()

@@ -86,7 +86,7 @@ package final class ReplicaQueryHandler: EnvironmentAccess {
 
     /// Repeats a query for something that may be so new that this replica has not applied it yet.
     package func retryLinearizable(_ plan: LocalPlan, on handle: RequestHandle) {
-        assert(plan.freshness.level != .linearizable, "the query would be repeated without end")
+        invariant(plan.freshness.level != .linearizable, "the query would be repeated without end")
         var plan: LocalPlan = plan
         plan.freshness.level = .linearizable
         serve(plan, on: handle)
@@ -128,7 +128,7 @@ package final class ReplicaQueryHandler: EnvironmentAccess {
 
     /// Handles the log entries that the disk thread has read.
     func finishLogRead(_ token: UInt64, _ entries: [Entry]) {
-        assert(pendingLogReads > 0, "the worker returned entries that nobody requested")
+        invariant(pendingLogReads > 0, "the worker returned entries that nobody requested")
         pendingLogReads -= 1
         guard case .log(let handle, let plan) = core.pending.remove(token) else { return }
         respond(plan, with: entries, on: handle)

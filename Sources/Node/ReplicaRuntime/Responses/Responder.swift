@@ -125,7 +125,7 @@ package final class Responder: LoopComponent {
         let response: PendingResponse = PendingResponse(bodyBytes: bytes) {
             [api, context = context.withoutTimers] in
             let rendered: Response = api.render(write: plan, outcome: outcome, context: context)
-            assert(rendered.status == status, "the summary must predict the status")
+            invariant(rendered.status == status, "the summary must predict the status")
             return rendered
         }
         send(handle, status: status, response)

@@ -35,7 +35,7 @@ import Store
     /// The number of replicas in the process, which share its memory.
     package var replicaCount = 1
     @exclusivity(unchecked) var runState: RunState = .running {
-        didSet { assert(runState > oldValue, "a shutdown only advances") }
+        didSet { invariant(runState > oldValue, "a shutdown only advances") }
     }
     /// A fatal error. In the root replica it ends the event loop after the current iteration. A namespace's
     /// replica is closed and opened again.

@@ -4,6 +4,7 @@ import NodeCore
 import NodeServices
 import NodeSettings
 package import Platform
+import Primitives
 package import WAL
 package import Workers
 
@@ -57,7 +58,7 @@ package final class ReplicaWorkers {
 
     /// Discards the reports since ``requestStop()``, and returns whether ``stop()`` would return at once.
     package func haveEnded() -> Bool {
-        assert(isStopping, "the reports of a running replica would be lost")
+        invariant(isStopping, "the reports of a running replica would be lost")
         var reports: [ReplicaInput] = []
         queues.mailbox.drain(into: &reports)
         return handles.allSatisfy(\.isFinished)

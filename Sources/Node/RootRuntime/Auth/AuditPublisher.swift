@@ -1,4 +1,5 @@
 import NodeServices
+import Primitives
 import ReplicaRuntime
 
 /// Passes the audit records of all replicas to the audit streams and the audit file.
@@ -29,7 +30,7 @@ final class AuditPublisher: LoopComponent {
         auditTrail.flushBursts(at: wall)
         let position: UInt64 = auditTrail.lastPosition
         guard position != publishedPosition else { return }
-        assert(position > publishedPosition, "positions in the audit trail only increase")
+        invariant(position > publishedPosition, "positions in the audit trail only increase")
         publishedPosition = position
         streams.wake(.audit)
         guard let records = auditTrail.unwritten, !records.isEmpty else { return }

@@ -32,7 +32,7 @@ final class MemberBootstrapper: LoopComponent {
     }
 
     private func bootstrapMembers() {
-        assert(core.isLeader, "only the leader knows that all members support the list")
+        invariant(core.isLeader, "only the leader knows that all members support the list")
         // Retry in a second if this fails.
         nextBootstrap = now + .seconds(1)
         let members = memberList.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }

@@ -52,7 +52,7 @@ final class Share {
 
     func addBytes(_ count: Int) {
         bytes += count
-        assert(bytes >= 0, "a job left its queue twice")
+        invariant(bytes >= 0, "a job left its queue twice")
         parent?.addBytes(count)
     }
 
