@@ -74,27 +74,10 @@ private struct LogWriter: ~Copyable {
             queue.lines.wait(until: .never, into: &batch)
             for line in batch {
                 guard let line else { return }
-                write(line)
+                try? SharedOutput.write(line, to: descriptor)
                 queue.pending.subtract(1, ordering: .releasing)
             }
             batch.removeAll(keepingCapacity: true)
-        }
-    }
-
-    /// Writes a line with a single call if possible, so that the lines of different processes do not
-    /// interleave. Drops the line on an error.
-    private func write(_ line: [UInt8]) {
-        var rest = line[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            if count >= 0 {
-                rest = rest.dropFirst(count)
-            } else if errno == EAGAIN {
-                var wanted = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-                poll(&wanted, 1, -1)
-            } else if errno != EINTR {
-                return
-            }
         }
     }
 }

@@ -247,8 +247,8 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Option(
             help: ArgumentHelp(
-                "A file that records changes and rejected requests, one line of JSON each. (default: "
-                    + "none)", valueName: "file"))
+                "A file that records changes and rejected requests, one line of JSON each; /dev/stdout or - "
+                    + "for standard output. (default: none)", valueName: "file"))
         var auditLog: String?
 
         @Option(

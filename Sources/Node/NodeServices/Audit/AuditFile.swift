@@ -32,14 +32,20 @@ package final class AuditFile: Sendable {
         _ log: AuditLog, _ api: HTTPAPI, capacity: Int = 16_384,
         report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws(StartError) {
+        // The number of a closed stream may belong to one of the node's own files, which are close-on-exec.
+        if let stream = log.stream, fcntl(stream, F_GETFD) != 0 {
+            throw .usage("--audit-log \(log.path): that stream is closed")
+        }
         do throws(SystemError) {
-            let file = try OpenAuditFile(log.path)
+            let file: OpenAuditFile? = log.stream == nil ? try OpenAuditFile(log.path) : nil
             let queue = try Queue(capacity: capacity)
             self.queue = queue
             let writer = AuditWriter(log: log, api: api, queue: queue, report: report, file: file)
             _ = try startThread(named: "audit", owning: writer) { $0.run() }
         } catch {
-            throw .usage("--audit-log \(log.path): \(error.reason)")
+            let reason: String =
+                error.code == EINVAL ? "it must be a regular file, /dev/stdout or /dev/stderr" : error.reason
+            throw .usage("--audit-log \(log.path): \(reason)")
         }
     }
 
@@ -123,7 +129,8 @@ private struct OpenAuditFile: ~Copyable {
 
 /// The audit writer thread and its state.
 private struct AuditWriter: ~Copyable {
-    /// Lines are written in batches of about this many bytes.
+    /// A file is written in batches of about this many bytes. A stream gets single lines, because it may
+    /// share a pipe with the node's log.
     private static let batchBytes = 64 << 10
 
     let log: AuditLog
@@ -139,7 +146,7 @@ private struct AuditWriter: ~Copyable {
 
     init(
         log: AuditLog, api: HTTPAPI, queue: AuditFile.Queue,
-        report: @escaping @Sendable (NodeLogEvent) -> Void, file: consuming OpenAuditFile
+        report: @escaping @Sendable (NodeLogEvent) -> Void, file: consuming OpenAuditFile?
     ) {
         (self.log, self.api, self.queue, self.report) = (log, api, queue, report)
         self.file = consume file
@@ -155,7 +162,7 @@ private struct AuditWriter: ~Copyable {
                 case .write(let record):
                     lines += api.line(of: record, .lines)
                     lineCount += 1
-                    if lines.count >= Self.batchBytes { write() }
+                    if lines.count >= Self.batchBytes || log.stream != nil { write() }
                 case .reopen:
                     write()
                     reopen()
@@ -171,6 +178,7 @@ private struct AuditWriter: ~Copyable {
     }
 
     private mutating func reopen() {
+        guard log.stream == nil else { return }
         do throws(SystemError) {
             try reopenIfMoved()
             report(.notice("SIGHUP: reopened the audit log \(log.path)"))
@@ -213,6 +221,7 @@ private struct AuditWriter: ~Copyable {
     }
 
     private mutating func append() throws(SystemError) {
+        if let stream = log.stream { return try SharedOutput.write(lines, to: stream) }
         do throws(SystemError) {
             try reopenIfMoved()
         } catch {
