@@ -89,12 +89,11 @@ extension ClusterClient {
     /// Returns the member list from the leader, the only node that knows the replication progress; nil if the
     /// leader does not respond.
     public mutating func membersFromLeader(among members: [JSONValue]) -> [JSONValue]? {
-        let leader = members.first { $0.text("state") == "leader" }?.text("url").flatMap {
-            Endpoint($0)?.with(credentialsOf: endpoints[0])
-        }
+        let leader: [Endpoint] =
+            members.first { $0.text("state") == "leader" }.map { addresses(of: $0) } ?? []
         let request = ParleyRequest("GET", "/members", query: [("consistency", "stale")])
         // Try the configured endpoints too, because the leader's URL may be reachable only by its peers.
-        for endpoint in (leader.map { [$0] } ?? []) + endpoints {
+        for endpoint in leader + endpoints {
             guard case .answered(let response) = send(request, to: endpoint, within: .seconds(1)),
                 response.status == 200, let items = try? response.json().items("items"),
                 items.contains(where: { $0.number("match_index") != nil })
@@ -119,12 +118,13 @@ extension ClusterClient {
     /// ``ClientError/refused(_:)`` if the credentials are the cause.
     public mutating func status() throws(ClientError) -> [NodeStatus] {
         var nodes: [NodeStatus] = []
+        var fallbacks: [Int: Endpoint] = [:]
         var denial: ClientError?
         do throws(ClientError) {
             for member in try members(consistency: .stale).items {
-                guard let url = member.text("url"),
-                    let endpoint = Endpoint(url)?.with(credentialsOf: endpoints[0])
-                else { continue }
+                let addresses: [Endpoint] = addresses(of: member)
+                guard let endpoint = addresses.first else { continue }
+                fallbacks[nodes.count] = addresses.dropFirst().first
                 nodes.append(NodeStatus(name: member.text("name") ?? "", endpoint: endpoint))
             }
         } catch {
@@ -134,7 +134,7 @@ extension ClusterClient {
         let unlisted = endpoints.filter { endpoint in !nodes.contains { $0.endpoint == endpoint } }
         nodes += unlisted.map { NodeStatus(name: "", endpoint: $0) }
         let listed = nodes
-        let identities = nodes.indices.map { report(into: &nodes[$0]) }
+        let identities = nodes.indices.map { report(into: &nodes[$0], fallback: fallbacks[$0]) }
         let own = prevailing(identities.compactMap { $0 })
         for index in nodes.indices {
             guard let own, let identity = identities[index], !identity.matches(own) else { continue }
@@ -166,6 +166,31 @@ extension ClusterClient {
             identities.count { $0.id == identity.id && $0.history == identity.history }
         }
         return identities.max { count($0) < count($1) }
+    }
+
+    /// Returns a member's advertised URL, and then its peer URL if that differs. A published port of a
+    /// container, for example, is closed inside the containers.
+    private func addresses(of member: JSONValue) -> [Endpoint] {
+        guard let advertised = member.text("url") else { return [] }
+        var urls: [String] = [advertised]
+        // Credentials must not fall back to an unencrypted connection.
+        if let peer = member.text("peer_url"), peer != advertised,
+            peer.hasPrefix("https:") || !advertised.hasPrefix("https:")
+        {
+            urls.append(peer)
+        }
+        return urls.compactMap { Endpoint($0)?.with(credentialsOf: endpoints[0]) }
+    }
+
+    /// Queries a node, if necessary at its other address. If both fail, the first failure is kept.
+    private mutating func report(into node: inout NodeStatus, fallback: Endpoint?) -> ClusterIdentity? {
+        if let identity = report(into: &node) { return identity }
+        guard let fallback, !node.isReadyWithoutAccess else { return nil }
+        var other: NodeStatus = NodeStatus(name: node.name, endpoint: fallback)
+        let identity: ClusterIdentity? = report(into: &other)
+        guard identity != nil || other.isReadyWithoutAccess, other.name == node.name else { return nil }
+        node = other
+        return identity
     }
 
     /// Queries a node, and returns the identity of its cluster if it responds.
