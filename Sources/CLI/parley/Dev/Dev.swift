@@ -24,6 +24,9 @@ struct Dev: ParsableCommand {
     @Option(help: ArgumentHelp("The directory for the nodes' data and logs.", valueName: "directory"))
     var dataDir = ".parley-dev"
 
+    @Flag(help: "Listen on all network interfaces, as in a container. The cluster has no authentication.")
+    var allInterfaces: Bool = false
+
     @Flag(help: "Also answer DNS queries for services.")
     var dns = false
 
@@ -96,6 +99,7 @@ struct Dev: ParsableCommand {
         extra += checkNetworks.flatMap { ["--check-networks", $0] }
         if let logLevel { extra += ["--log-level", logLevel.rawValue] }
         var plan = try DevPlan(nodes: nodes, port: port, directory: dataDir, extraArguments: extra)
+        if allInterfaces { plan.listenHost = "0.0.0.0" }
         if etcd { try plan.assign(\.etcdPort, from: etcdPort, option: "--etcd-port") }
         if consul { try plan.assign(\.consulPort, from: consulPort, option: "--consul-port") }
         if dns { try plan.assign(\.dnsPort, from: dnsPort, option: "--dns-port") }

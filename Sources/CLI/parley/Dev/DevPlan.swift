@@ -20,6 +20,8 @@ struct DevPlan {
     var nodes: [Member]
     /// Additional arguments for every node.
     var extraArguments: [String]
+    /// The address that all ports are bound to.
+    var listenHost: String = "127.0.0.1"
 
     init(nodes count: Int, port: Int, directory: String, extraArguments: [String]) throws(CommandFailure) {
         guard (1...9).contains(count) else { throw .usage("--nodes \(count): it must be from 1 to 9") }
@@ -59,10 +61,10 @@ struct DevPlan {
     func arguments(of node: Member) -> [String] {
         let ports = [("etcd", node.etcdPort), ("consul", node.consulPort), ("dns", node.dnsPort)]
         let listeners = ports.flatMap { api, port in
-            port.map { ["--listen-\(api)", "127.0.0.1:\($0)"] } ?? []
+            port.map { ["--listen-\(api)", "\(listenHost):\($0)"] } ?? []
         }
         return [
-            "serve", "--name", node.name, "--listen", "127.0.0.1:\(node.port)", "--advertise", node.url,
+            "serve", "--name", node.name, "--listen", "\(listenHost):\(node.port)", "--advertise", node.url,
             "--data-dir", node.directory, "--cluster", cluster, "--log-format", "json", "--exit-with-stdin",
         ] + extraArguments + listeners
     }
@@ -111,7 +113,7 @@ struct DevPlan {
 
     private func check(_ port: UInt16, of node: Member, option: String) throws(CommandFailure) {
         do throws(ListenError) {
-            _ = try TCPListener(on: "127.0.0.1:\(port)")
+            _ = try TCPListener(on: "\(listenHost):\(port)")
         } catch {
             throw CommandFailure(
                 .failure,
