@@ -45,7 +45,7 @@ final class PlanDispatcher {
         case .write, .message, .messages, .messageRecord, .events, .audit, .broadcast, .fault, .secret,
             .restore:
             guard let delegate = delegates.requests else {
-                fatalError("RouteScope keeps these routes out of namespaces")
+                assertionFailure("RouteScope keeps these routes out of namespaces")
                 return responder.reject(handle, .noSuchRoute, responder.api.traits(of: request))
             }
             delegate.dispatch(plan, on: handle)
