@@ -75,10 +75,10 @@ missing_lines() {
     dump_secured | tr -d , >"$WORK/actual" && tr -d , <"$WORK/shown" >"$WORK/expected" || return
     diff --unchanged-line-format= --new-line-format= "$WORK/expected" "$WORK/actual" || [ $? = 1 ]
 }
-restore_all() { # restore_all FILE
+restore_all() { # restore_all SOURCE [FLAG...]
     local i
     for i in $NODES; do
-        "$PARLEY_BIN" restore "$1" --name "n$i" --data-dir "$WORK/n$i" --cluster-name restored --cluster "$(cluster)" >/dev/null
+        "$PARLEY_BIN" restore "$@" --name "n$i" --data-dir "$WORK/n$i" --cluster-name restored --cluster "$(cluster)" >/dev/null
     done
 }
 check_secured() { # check_secured RELEASE
@@ -113,21 +113,41 @@ dump_level3() {
     get "$consul/v1/kv/c/?recurse" | jq -c '[.[] | [.Key, .Flags, .Value, .Session, .LockIndex]]'
     get "$consul/v1/catalog/service/db" | jq -c '[.[] | [.ServiceID, .ServicePort]]'
 }
-expect_level3() { # expect_level3 NAME [FLAG...]
+expect_dump() { # expect_dump FUNCTION NAME [FLAG...]
     local i
     for i in $NODES; do
-        start "$i" --listen-etcd "127.0.0.1:$((PORT + i + 9))" --listen-consul "127.0.0.1:$((PORT + i + 19))" "${@:2}"
+        start "$i" --listen-etcd "127.0.0.1:$((PORT + i + 9))" --listen-consul "127.0.0.1:$((PORT + i + 19))" "${@:3}"
     done
     wait_ready
-    dump_level3 >"$WORK/actual"
-    check "$1" diff "$WORK/shown" "$WORK/actual"
+    "$1" >"$WORK/actual"
+    check "$2" diff "$WORK/shown" "$WORK/actual"
     reset
 }
 check_level3() { # check_level3 RELEASE
     tar -C "$WORK" -xJf "$fixtures/$1/level3.tar.xz"
-    expect_level3 "$1: its namespaces, services, and etcd and Consul data are kept"
+    expect_dump dump_level3 "$1: its namespaces, services, and etcd and Consul data are kept"
     restore_all "$WORK/backup.tar"
-    expect_level3 "$1: its backup archive is restored" --cluster-name restored
+    expect_dump dump_level3 "$1: its backup archive is restored" --cluster-name restored
+}
+
+# Prints what format level 4 added. The format is that of the file `shown` in level4.tar.xz.
+dump_level4() {
+    local name native
+    native=$(url 1)
+    get "$native/ns" | jq -c '[.items[] | [.name, .max_bytes]] | sort'
+    for name in early late; do
+        get "$native/ns/$name-copy/kv" | jq -c '[.items[] | [.key, .value]]'
+        get "$native/schedules/$name" | jq -c '[.cron, .paused]'
+        get "$native/kv?prefix=$name/&count" | jq .count
+    done
+    get "$native/tasks?kind=ship" | jq -c '[.items[] | [.id, .state, .time_limit_ms]]'
+    get "$(url 21)/v1/catalog/service/db.main" | jq -Sc '[.[] | [.ServiceID, .ServiceTaggedAddresses.wan]]'
+}
+check_level4() { # check_level4 RELEASE
+    tar -C "$WORK" -xJf "$fixtures/$1/level4.tar.xz"
+    expect_dump dump_level4 "$1: its limits, paused schedules and restored namespaces are kept"
+    restore_all "$WORK/backups" --at latest --identity "$WORK/fixture.key"
+    expect_dump dump_level4 "$1: its encrypted scheduled backups are restored" --cluster-name restored
 }
 
 serves() { # serves VALUE: every node accepts a write and returns the last one
@@ -178,5 +198,6 @@ for document in "$fixtures"/*/openapi.json.xz; do
     # The first release had no authentication and no backups.
     [ "$release" = 78509e5 ] || check_secured "$release"
     if has_namespaces "$release"; then check_level3 "$release"; fi
+    if [ -e "$fixtures/$release/level4.tar.xz" ]; then check_level4 "$release"; fi
     check_upgrade "$release"
 done

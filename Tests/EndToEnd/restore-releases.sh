@@ -14,12 +14,12 @@ restore() {
 has_keys() { restore "${@:2}" | grep "serve: $1 keys" >/dev/null; }
 
 # The first release had no backups.
-for release in 41f90cc c806835; do
+for release in 41f90cc c806835 74077b7; do
     install_release "$release" "$old"
     backups=$WORK/backups-$release
     PARLEY_BIN=$old start_all --backup-to "$backups" --backup-every 1m
     wait_ready
-    if [ "$release" = c806835 ]; then
+    if [ "$release" != 41f90cc ]; then
         within 20 "$old" ns create shop --shards 2 --endpoints "$(url 1)" >/dev/null
         write shop /ns/shop
     fi
@@ -32,10 +32,10 @@ for release in 41f90cc c806835; do
     write third
     check "$release: and its incremental files" within 30 has_keys 15
     end_all
-    # These releases write no markers, so their idle stores end early.
+    # Releases before 0.4.0 write no markers, so their idle stores end early.
     check "$release: also to an earlier time" has_keys 10 --at "$between" --assume-idle
     check "$release: they are listed" grep -q '^default .* current' <("$PARLEY_BIN" backup list "$backups")
-    if [ "$release" = c806835 ]; then
+    if [ "$release" != 41f90cc ]; then
         same "$release: with its shards" 5 "$(restore | awk '/^namespace shop/ { sum += $3 } END { print sum }')"
     fi
     rm -rf "$WORK"/n?
