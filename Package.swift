@@ -18,7 +18,7 @@ let warnings: [SwiftSetting] =
 
 /// Settings shared by all targets.
 let common: [SwiftSetting] =
-    (Context.environment["WHOLE_MODULE_BUILD"] == nil ? [] : wholeModule) + [
+    (Context.environment["INCREMENTAL_BUILD"] == nil ? wholeModule : []) + [
         .enableUpcomingFeature("ExistentialAny"),
         .enableUpcomingFeature("InternalImportsByDefault"),
         .enableUpcomingFeature("MemberImportVisibility"),
@@ -134,7 +134,7 @@ let package = Package(
         target("Server/PeerTransport", ["Primitives", "Platform", "Curl"]),
         target(
             "Server/BackupStorage",
-            ["Primitives", "HTTP", "Store", "WAL", "API", "Platform", "DiskIO", "Curl", "Cryptography"]),
+            ["Primitives", "HTTP", "Store", "WAL", "Platform", "DiskIO", "Curl", "Cryptography"]),
         target("Server/DNS", ["Primitives"], pure),
         target("Server/Admission", ["Primitives", "Store", "Cryptography"], pure + uncheckedExclusivity),
         target("Server/COpenAPI"),

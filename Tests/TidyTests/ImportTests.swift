@@ -91,7 +91,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     ],
     [
         "BackupStorage": (
-            ["Primitives", "HTTP", "Store", "WAL", "API", "Platform", "DiskIO", "Curl", "Cryptography"],
+            ["Primitives", "HTTP", "Store", "WAL", "Platform", "DiskIO", "Curl", "Cryptography"],
             ["Glibc", "Synchronization"]
         ),
         "NodeCore": (["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], []),

@@ -11,7 +11,7 @@ package let benchCommand: any ParsableCommand.Type = Bench.self
 
 struct Bench: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Benchmark a cluster or a datagram link.",
+        commandName: "bench", abstract: "Benchmark a cluster or a datagram link.",
         discussion: "Without a subcommand, benchmarks a cluster: see parley bench cluster --help.",
         subcommands: [BenchCommand.self, ReportCommand.self, LinksBench.self, MessagesBench.self],
         defaultSubcommand: BenchCommand.self)

@@ -100,11 +100,14 @@ enum CommandAliases {
         guard !reserved.contains(words[1]),
             closestMatch(to: words[1], among: command.allSubcommands.map { $0._commandName }) == nil
         else { return arguments }
-        if words[0] == "lock" { return connection + words[..<2] + ["--"] + words[2...] }
-        guard words.count == 3 else { return arguments }
-        return connection + words[..<2] + [
-            "--value", words[2], "--", "sh", "-c", "echo elected; exec sleep infinity",
-        ]
+        if words[0] == "lock" {
+            words.insert("--", at: 2)
+        } else {
+            guard words.count == 3 else { return arguments }
+            words.insert("--value", at: 2)
+            words += ["--", "sh", "-c", "echo elected; exec sleep infinity"]
+        }
+        return connection + words
     }
 
     private static func rename(_ names: [String: String], in words: inout [String]) {

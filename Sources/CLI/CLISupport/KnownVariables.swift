@@ -17,7 +17,7 @@ package enum KnownVariables {
         "PARLEY_LEASE", "PARLEY_EVENT", "PARLEY_KEY", "PARLEY_REVISION", "PARLEY_JOB", "PARLEY_PART",
         "PARLEY_TASK_ID", "PARLEY_TASK_KIND", "PARLEY_TASK_ATTEMPT", "PARLEY_TASK_MAX_ATTEMPTS",
         "PARLEY_TASK_TOKEN", "PARLEY_AUTH_INHERITED", "PARLEY_RUN", "PARLEY_BIN", "PARLEY_PLANT",
-        "PARLEY_SERVICE", "PARLEY_INSTANCE", "PARLEY_CONTEXT_LOGIN",
+        "PARLEY_SERVICE", "PARLEY_INSTANCE", "PARLEY_CONTEXT_LOGIN", "PARLEY_THREADS",
     ]
 
     private static let prefix = "PARLEY_"
@@ -71,9 +71,9 @@ package enum KnownVariables {
         if arguments.last == "PORT", ["tcp://", "udp://", "sctp://"].contains(where: value.hasPrefix) {
             return true
         }
-        return zip(arguments, arguments.dropFirst()).contains { first, second in
-            first == "SERVICE" && (second == "HOST" || second == "PORT")
-                || first == "PORT" && UInt16(second) != nil
+        return zip(arguments, arguments.dropFirst()).contains { (first: Substring, second: Substring) in
+            if first == "SERVICE" { return second == "HOST" || second == "PORT" }
+            return first == "PORT" && UInt16(second) != nil
         }
     }
 }

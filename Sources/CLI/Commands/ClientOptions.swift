@@ -6,7 +6,9 @@ import Primitives
 import Synchronization
 
 /// The options of every command that connects to a cluster.
-package struct ClientOptions: ParsableArguments {
+///
+/// It is a class, because the compiler would generate the code that copies a struct for each command.
+package final class ClientOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "The nodes to try, in order. Environment: PARLEY_ENDPOINTS. (default: "
@@ -63,6 +65,13 @@ package struct ClientOptions: ParsableArguments {
     /// that block on the server.
     func client(
         _ environment: Environment = .process, waiting: Instant.TimeAmount = .zero
+    ) throws(CommandFailure) -> ClusterClient<CurlTransport> {
+        try client(environment, tokenFile: tokenFile, waiting: waiting)
+    }
+
+    /// Creates a client that ignores `--token-file`, and uses this file instead.
+    func client(
+        _ environment: Environment, tokenFile: String?, waiting: Instant.TimeAmount = .zero
     ) throws(CommandFailure) -> ClusterClient<CurlTransport> {
         let nodes = try environment.endpoints(endpoints, namespace: namespace, tokenFile: tokenFile)
         let limit = try environment.value(timeout, "PARLEY_TIMEOUT")?.span ?? .seconds(5)

@@ -1,5 +1,4 @@
 // The names of scheduled backups and of their incremental files.
-import API
 package import Primitives
 
 /// A backup's file name: `TIME.TAG.INDEX-TERM.NODE.parley` (full) or `TIME.TAG.FIRST-LAST.NODE.changes`

@@ -14,10 +14,9 @@ public enum Processors {
             let files: [String] =
                 directory.isVersion2 ? ["cpu.max"] : ["cpu.cfs_quota_us", "cpu.cfs_period_us"]
             // Without a limit, the quota is "max" or -1.
-            let numbers: [Int] = files.flatMap {
-                read("\(directory.path)/\($0)")?.split { $0.isWhitespace } ?? []
-            }
-            .compactMap { Int($0) }.filter { $0 > 0 }
+            let text: String = files.compactMap { read("\(directory.path)/\($0)") }.joined(separator: " ")
+            let words: [Substring] = text.split(whereSeparator: \.isWhitespace)
+            let numbers: [Int] = words.compactMap { Int($0) }.filter { $0 > 0 }
             return numbers.count == 2 ? numbers[0] / numbers[1] : nil
         }.min()
     }

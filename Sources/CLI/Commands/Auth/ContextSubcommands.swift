@@ -23,7 +23,8 @@ struct ContextSubcommand: ParsableCommand {
     private static var store: ContextStore { ContextStore(.process) }
 
     struct List: ParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(abstract: "List the contexts.")
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "list", abstract: "List the contexts.")
         @Flag(help: "Print JSON.") var json: Bool = false
 
         func run() throws {
@@ -48,7 +49,8 @@ struct ContextSubcommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Show a context, and the token file that it uses.", aliases: ["current"])
+            commandName: "show", abstract: "Show a context, and the token file that it uses.",
+            aliases: ["current"])
         @Argument(help: "The context. (default: the current one)") var name: String?
         @Flag(help: .hidden) var json: Bool = false
 
@@ -98,7 +100,8 @@ struct ContextSubcommand: ParsableCommand {
     }
 
     struct Create: ParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(abstract: "Create a context.")
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "create", abstract: "Create a context.")
         @OptionGroup var settings: Settings
 
         func run() throws {
@@ -120,7 +123,7 @@ struct ContextSubcommand: ParsableCommand {
 
     struct Use: ParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Make a context the current one.")
+            commandName: "use", abstract: "Make a context the current one.")
         @Argument(help: "The context.") var name: String?
         @Flag(help: "Use no context.") var none: Bool = false
 
@@ -138,7 +141,7 @@ struct ContextSubcommand: ParsableCommand {
 
     struct Delete: ParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Delete a context and its login.")
+            commandName: "delete", abstract: "Delete a context and its login.")
         @Argument(help: "The context.") var name: String
 
         func run() throws {

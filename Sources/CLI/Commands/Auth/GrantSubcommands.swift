@@ -9,7 +9,7 @@ private let concurrencyNote: String = "Reads the list and writes it back, so run
 
 struct GrantRole: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        abstract: "Give a user one more role.", discussion: concurrencyNote)
+        commandName: "grant-role", abstract: "Give a user one more role.", discussion: concurrencyNote)
     @Argument(help: "The user.") var user: String
     @Argument(help: "The role.") var role: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -23,7 +23,7 @@ struct GrantRole: ParsableCommand {
 
 struct RevokeRole: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        abstract: "Remove one of a user's roles.", discussion: concurrencyNote)
+        commandName: "revoke-role", abstract: "Remove one of a user's roles.", discussion: concurrencyNote)
     @Argument(help: "The user.") var user: String
     @Argument(help: "The role.") var role: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -42,7 +42,8 @@ struct GrantPermission: ParsableCommand {
     enum Access: String, CaseIterable, ExpressibleByArgument { case read, write, readwrite }
 
     static let configuration: CommandConfiguration = CommandConfiguration(
-        abstract: "Set a role's access to a key or prefix.", discussion: concurrencyNote)
+        commandName: "grant-permission", abstract: "Set a role's access to a key or prefix.",
+        discussion: concurrencyNote)
     @Argument(help: "The role.") var role: String
     @Argument(help: "The access; reading includes watching.") var access: Access
     @Argument(help: "The key, in the default namespace.") var key: String

@@ -29,9 +29,7 @@ struct LoginSubcommand: ParsableCommand {
         let environment = Environment.process
         let file = connection.tokenFile ?? environment["PARLEY_TOKEN_FILE"]
         // Logging in needs no credential, and the token file may not exist yet.
-        var anonymous = connection
-        anonymous.tokenFile = nil
-        var client = try anonymous.client(environment.withoutCredentials)
+        var client = try connection.client(environment.withoutCredentials, tokenFile: nil)
         let password = try Terminal.readSecret("Password for \(user)")
         func logIn(_ password: String) throws(ClientError) -> ParleyResponse {
             let json = jsonObject { json in
@@ -93,13 +91,14 @@ struct AuthSubcommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show whether authentication is enabled, and the current user.")
+            commandName: "show", abstract: "Show whether authentication is enabled, and the current user.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try sendAndPrint(ParleyRequest("GET", "/auth/whoami"), connection) }
     }
 
     struct Bootstrap: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "bootstrap",
             abstract: "Create the first administrator. Its token is shown once and never expires.")
         @Option(help: ArgumentHelp("The administrator's name.", valueName: "name")) var user = "root"
         @Flag(help: "Also set a password, from a prompt or standard input.") var password = false
@@ -107,9 +106,7 @@ struct AuthSubcommand: ParsableCommand {
 
         func run() throws {
             let environment = Environment.process
-            var anonymous = connection
-            anonymous.tokenFile = nil
-            var client = try anonymous.client(environment.withoutCredentials)
+            var client = try connection.client(environment.withoutCredentials, tokenFile: nil)
             let secret = password ? try Terminal.readSecret("Password for \(user)") : nil
             let json = jsonObject { json in
                 json.field("user", user)
@@ -134,13 +131,15 @@ struct AuthSubcommand: ParsableCommand {
     }
 
     struct Enable: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Require authentication.")
+        static let configuration = CommandConfiguration(
+            commandName: "enable", abstract: "Require authentication.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try setAuthEnabled(true, connection) }
     }
 
     struct Disable: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "disable",
             abstract: "Disable authentication, except for managing users and permissions.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try setAuthEnabled(false, connection) }
@@ -148,7 +147,7 @@ struct AuthSubcommand: ParsableCommand {
 
     struct Check: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Check whether the current user has a permission.")
+            commandName: "check", abstract: "Check whether the current user has a permission.")
         @Argument(help: "read, write, watch, acquire or admin.") var action: String
         @Argument(help: "The resource, such as kv:app/db, locks:deploy* or queues.") var resource: String
         @OptionGroup(title: "Connection") var connection: ClientOptions

@@ -21,7 +21,7 @@ struct RateLimitSubcommand: ParsableCommand, ListedResource {
         defaultSubcommand: List.self)
 
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the limits.")
+        static let configuration = CommandConfiguration(commandName: "list", abstract: "List the limits.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -68,7 +68,8 @@ struct RateLimitSubcommand: ParsableCommand, ListedResource {
     }
 
     struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove a user's limits.")
+        static let configuration = CommandConfiguration(
+            commandName: "remove", abstract: "Remove a user's limits.")
         @Argument(help: "The user, or *.") var user: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -95,7 +96,7 @@ struct QuotaSubcommand: ParsableCommand, ListedResource {
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List the quotas and their usage.")
+            commandName: "list", abstract: "List the quotas and their usage.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -120,7 +121,7 @@ struct QuotaSubcommand: ParsableCommand, ListedResource {
     }
 
     struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove a quota.")
+        static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a quota.")
         @Argument(help: "The key prefix.") var prefix: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {

@@ -8,9 +8,7 @@ extension ClientOptions {
     package func recoverAdministrator(_ user: String, dataDirectory directory: String) throws(CommandFailure)
     {
         let environment = Environment.process
-        var options = self
-        options.tokenFile = directory + "/recovery-token"
-        var client = try options.client(environment.withoutCredentials)
+        var client = try client(environment.withoutCredentials, tokenFile: directory + "/recovery-token")
         let roles = jsonObject { $0.texts("roles", ["admin"]) }
         let token = jsonObject { json in
             json.field("user", user)

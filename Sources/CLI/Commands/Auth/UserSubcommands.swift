@@ -18,7 +18,7 @@ struct UserSubcommand: ParsableCommand {
         defaultSubcommand: List.self)
 
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the users.")
+        static let configuration = CommandConfiguration(commandName: "list", abstract: "List the users.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -28,7 +28,7 @@ struct UserSubcommand: ParsableCommand {
     }
 
     struct Show: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Show a user.")
+        static let configuration = CommandConfiguration(commandName: "show", abstract: "Show a user.")
         @Argument(help: "The user's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -68,7 +68,7 @@ struct UserSubcommand: ParsableCommand {
 
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Remove a user and revoke its tokens.", aliases: ["delete"])
+            commandName: "remove", abstract: "Remove a user and revoke its tokens.", aliases: ["delete"])
         @Argument(help: "The user's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -93,7 +93,7 @@ struct RoleSubcommand: ParsableCommand {
         defaultSubcommand: List.self)
 
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the roles.")
+        static let configuration = CommandConfiguration(commandName: "list", abstract: "List the roles.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -103,7 +103,7 @@ struct RoleSubcommand: ParsableCommand {
     }
 
     struct Show: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Show a role.")
+        static let configuration = CommandConfiguration(commandName: "show", abstract: "Show a role.")
         @Argument(help: "The role's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -148,7 +148,7 @@ struct RoleSubcommand: ParsableCommand {
 
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Remove a role that is not in use.", aliases: ["delete"])
+            commandName: "remove", abstract: "Remove a role that is not in use.", aliases: ["delete"])
         @Argument(help: "The role's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -174,6 +174,7 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "list",
             abstract: "List your tokens, or all tokens if you may read users. Secrets are never shown.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
@@ -185,7 +186,7 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Create a token and print it. The secret is shown only once.")
+            commandName: "create", abstract: "Create a token and print it. The secret is shown only once.")
         @OptionGroup var options: CreateOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try options.createToken(connection) }
@@ -220,7 +221,8 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
     }
 
     struct Revoke: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Revoke a token immediately.")
+        static let configuration = CommandConfiguration(
+            commandName: "revoke", abstract: "Revoke a token immediately.")
         @Argument(help: "The token's id: 16 hexadecimal digits, as shown by list.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try revokeToken(id, connection) }

@@ -17,14 +17,15 @@ struct ClockSubcommand: ParsableCommand {
         defaultSubcommand: Show.self)
 
     struct Show: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Show all clocks of a node.")
+        static let configuration = CommandConfiguration(
+            commandName: "show", abstract: "Show all clocks of a node.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try sendAndPrint(ParleyRequest("GET", "/clock"), connection) }
     }
 
     struct Now: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show a node's time and its uncertainty interval.")
+            commandName: "now", abstract: "Show a node's time and its uncertainty interval.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             try sendAndPrint(ParleyRequest("GET", "/clock/now", query: [("uncertainty", nil)]), connection)
@@ -33,13 +34,14 @@ struct ClockSubcommand: ParsableCommand {
 
     struct Skew: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show the clock skew between the nodes.")
+            commandName: "skew", abstract: "Show the clock skew between the nodes.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try sendAndPrint(ParleyRequest("GET", "/clock/skew"), connection) }
     }
 
     struct Tick: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "tick",
             abstract: "Advance the node's logical clocks for a local event, and show the clocks.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try sendAndPrint(ParleyRequest("POST", "/clock/tick"), connection) }
@@ -47,6 +49,7 @@ struct ClockSubcommand: ParsableCommand {
 
     struct Observe: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "observe",
             abstract: "Merge a received message's timestamp into the node's clocks, and show the clocks.")
         @Argument(help: "The timestamp: JSON with one or more of lamport, hlc and vector.")
         var stamp: String
@@ -59,6 +62,7 @@ struct ClockSubcommand: ParsableCommand {
 
     struct Compare: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "compare",
             abstract: "Show whether one timestamp is before, after, concurrent with or equal to another.")
         @Argument(help: "A timestamp.") var one: String
         @Argument(help: "Another timestamp.") var other: String

@@ -141,7 +141,7 @@ struct LeaderCommand: ParsableCommand {
 
 struct Transfer: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Transfer leadership to another member.",
+        commandName: "transfer", abstract: "Transfer leadership to another member.",
         discussion:
             """
             Without a name, picks the member with the most up-to-date log. Returns once that member is the \

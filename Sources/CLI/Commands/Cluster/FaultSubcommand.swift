@@ -144,7 +144,7 @@ struct FaultSubcommand: ParsableCommand {
     }
 
     struct Pause: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Pause a node.")
+        static let configuration = CommandConfiguration(commandName: "pause", abstract: "Pause a node.")
         @Argument(help: "The node.") var node: String
         @Option(help: ArgumentHelp("How long to pause the node, up to 60s.", valueName: "time")) var `for`:
             DurationArgument
@@ -184,7 +184,8 @@ struct FaultSubcommand: ParsableCommand {
     }
 
     struct Heal: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove one fault, or all of them.")
+        static let configuration = CommandConfiguration(
+            commandName: "heal", abstract: "Remove one fault, or all of them.")
         @Argument(help: "The fault's id. (default: all)") var id: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 

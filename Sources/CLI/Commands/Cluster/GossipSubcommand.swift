@@ -17,6 +17,7 @@ struct GossipSubcommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "show",
             abstract: "Show each member's gossip state, the nodes that suspect it, and counters.")
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -27,6 +28,7 @@ struct GossipSubcommand: ParsableCommand {
 
     struct Detector: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "detector",
             abstract:
                 """
                 Show the failure detector's diagnosis of each member: healthy, paused, broken link or silent.

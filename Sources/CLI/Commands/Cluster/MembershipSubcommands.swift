@@ -8,7 +8,7 @@ import Primitives
 struct Members: ParsableCommand, ListedResource {
     static let lookup: ResourceLookup = .listed("/members", field: "name")
     static let configuration = CommandConfiguration(
-        abstract: "Show or change the cluster's membership.",
+        commandName: "members", abstract: "Show or change the cluster's membership.",
         discussion: """
               parley members
               parley members check-stop n2 --wait 5m
@@ -34,6 +34,7 @@ struct Members: ParsableCommand, ListedResource {
 
     struct Add: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "add",
             abstract: "Add a member manually; parley serve --join does this automatically.")
         @Argument(help: "The member's name.") var name: String
         @Argument(help: "The member's peer URL.") var url: String
@@ -56,6 +57,7 @@ struct Members: ParsableCommand, ListedResource {
 
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "remove",
             abstract:
                 "Remove a member. Once this command exits with 0, the member's machine can be switched off.")
         @Argument(help: "The member's name.") var name: String
@@ -68,7 +70,8 @@ struct Members: ParsableCommand, ListedResource {
     }
 
     struct Promote: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Promote a learner to voter.")
+        static let configuration = CommandConfiguration(
+            commandName: "promote", abstract: "Promote a learner to voter.")
         @Argument(help: "The member's name.") var name: String
         @OptionGroup var options: MemberChangeOptions
 
@@ -79,7 +82,7 @@ struct Members: ParsableCommand, ListedResource {
 
     struct Demote: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Demote a voter to learner.")
+            commandName: "demote", abstract: "Demote a voter to learner.")
         @Argument(help: "The member's name.") var name: String
         @OptionGroup var options: MemberChangeOptions
 
@@ -90,7 +93,7 @@ struct Members: ParsableCommand, ListedResource {
 
     struct Move: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Change a member's peer URL.")
+            commandName: "move", abstract: "Change a member's peer URL.")
         @Argument(help: "The member's name.") var name: String
         @Argument(help: "The new URL.") var url: String
         @OptionGroup var options: MemberChangeOptions

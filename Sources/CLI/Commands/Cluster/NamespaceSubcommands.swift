@@ -51,7 +51,8 @@ package enum NamespaceSubcommands {
     }
 
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the namespaces and their nodes.")
+        static let configuration = CommandConfiguration(
+            commandName: "list", abstract: "List the namespaces and their nodes.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -61,7 +62,8 @@ package enum NamespaceSubcommands {
     }
 
     struct Show: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Show a namespace's state and nodes.")
+        static let configuration = CommandConfiguration(
+            commandName: "show", abstract: "Show a namespace's state and nodes.")
         @Argument(help: "The namespace.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -71,7 +73,7 @@ package enum NamespaceSubcommands {
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Create a namespace, by default with three replicas.")
+            commandName: "create", abstract: "Create a namespace, by default with three replicas.")
         @Argument(help: "The name: lowercase letters, digits, - and _.") var name: String
         @OptionGroup var settings: Settings
         @Option(
@@ -113,6 +115,7 @@ package enum NamespaceSubcommands {
 
     struct Recover: ParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "recover",
             abstract: "Continue a namespace that has lost its quorum for good, from its best replica.",
             discussion: """
                   parley ns recover orders --dry-run
@@ -130,7 +133,8 @@ package enum NamespaceSubcommands {
     }
 
     struct Delete: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Delete a namespace and all of its data.")
+        static let configuration = CommandConfiguration(
+            commandName: "delete", abstract: "Delete a namespace and all of its data.")
         @Argument(help: "The namespace.") var name: String
         @Option(help: ArgumentHelp("The namespace's name again.", valueName: "name")) var confirm: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions

@@ -20,7 +20,7 @@ struct PlacementSubcommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show the settings, the nodes and the moves.")
+            commandName: "show", abstract: "Show the settings, the nodes and the moves.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             try sendAndPrint(ParleyRequest("GET", "/placement", query: [("pretty", nil)]), connection)

@@ -19,7 +19,7 @@ struct BarrierSubcommand: ParsableCommand {
 
     struct Arrive: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Arrive at a barrier, and wait until all parties have arrived.")
+            commandName: "arrive", abstract: "Arrive at a barrier, and wait until all parties have arrived.")
         @Argument(help: "The barrier.") var barrier: String
         @Option(help: "The party's name.") var member: String
         @Option(help: "The number of parties; creates the barrier if needed.") var parties: Int?
@@ -43,7 +43,7 @@ struct BarrierSubcommand: ParsableCommand {
 
     struct Leave: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Leave a barrier, and wait until all parties have left.")
+            commandName: "leave", abstract: "Leave a barrier, and wait until all parties have left.")
         @Argument(help: "The barrier.") var barrier: String
         @Option(help: "The party's name.") var member: String
         @Option(help: ArgumentHelp("How long to wait.", valueName: "time")) var wait: DurationArgument?
@@ -58,7 +58,8 @@ struct BarrierSubcommand: ParsableCommand {
     }
 
     struct Show: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Show a barrier, or all of them.")
+        static let configuration = CommandConfiguration(
+            commandName: "show", abstract: "Show a barrier, or all of them.")
         @Argument(help: "The barrier.") var barrier: String?
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -94,6 +95,7 @@ struct BarrierSubcommand: ParsableCommand {
 
     struct Reset: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "reset",
             abstract: "Reset a barrier for a new round; parties that are waiting get a broken-barrier error.")
         @Argument(help: "The barrier.") var barrier: String
         @OptionGroup(title: "Connection") var connection: ClientOptions

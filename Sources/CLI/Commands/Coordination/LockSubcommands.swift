@@ -45,7 +45,7 @@ struct LockSubcommand: LockKindSubcommand {
 
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Run a command while holding the lock (the default subcommand).",
+            commandName: "run", abstract: "Run a command while holding the lock (the default subcommand).",
             discussion: runDiscussion)
         @Argument(help: "The lock.") var name: String
         @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
@@ -65,6 +65,7 @@ struct LockSubcommand: LockKindSubcommand {
 
     struct Acquire: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "acquire",
             abstract:
                 """
                 Acquire a lock and print its fencing token. The lock is held until it is released or expires.
@@ -90,6 +91,7 @@ struct LockSubcommand: LockKindSubcommand {
 
     struct Check: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "check",
             abstract: "Check a fencing token: exit with 4 unless it belongs to a current holder of the lock.")
         @OptionGroup var held: HeldLockArguments
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -100,7 +102,7 @@ struct LockSubcommand: LockKindSubcommand {
 
     struct Break: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Force the release of a lock.")
+            commandName: "break", abstract: "Force the release of a lock.")
         @Argument(help: "The lock.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -133,7 +135,8 @@ struct ElectSubcommand: LockKindSubcommand {
 
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Run a command as the leader (the default subcommand).", discussion: runDiscussion)
+            commandName: "run", abstract: "Run a command as the leader (the default subcommand).",
+            discussion: runDiscussion)
         @Argument(help: "The election.") var name: String
         @OptionGroup var candidacy: CandidateOptions
         @OptionGroup var options: LockedCommandOptions
@@ -148,6 +151,7 @@ struct ElectSubcommand: LockKindSubcommand {
 
     struct Campaign: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "campaign",
             abstract: "Campaign to become the election's leader, and print the fencing token.")
         @Argument(help: "The election.") var name: String
         @OptionGroup var candidacy: CandidateOptions
@@ -163,7 +167,8 @@ struct ElectSubcommand: LockKindSubcommand {
     }
 
     struct Proclaim: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Publish a new value as the leader.")
+        static let configuration = CommandConfiguration(
+            commandName: "proclaim", abstract: "Publish a new value as the leader.")
         @OptionGroup var held: HeldLockArguments
         @Argument(help: "The value.") var value: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -199,7 +204,7 @@ struct SemaphoreSubcommand: LockKindSubcommand {
 
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Run a command while holding permits (the default subcommand).",
+            commandName: "run", abstract: "Run a command while holding permits (the default subcommand).",
             discussion: runDiscussion)
         @Argument(help: "The semaphore.") var name: String
         @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
@@ -219,7 +224,7 @@ struct SemaphoreSubcommand: LockKindSubcommand {
 
     struct Acquire: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Acquire permits and print the fencing token.")
+            commandName: "acquire", abstract: "Acquire permits and print the fencing token.")
         @Argument(help: "The semaphore.") var name: String
         @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
         var owner: String?

@@ -23,7 +23,7 @@ struct QueueSubcommand: ParsableCommand {
 
     struct Send: ParsableCommand, AcceptsRawBytes {
         static let configuration = CommandConfiguration(
-            abstract: "Enqueue a message, creating the queue if needed.")
+            commandName: "send", abstract: "Enqueue a message, creating the queue if needed.")
         @Argument(help: "The queue.") var queue: String
         @Argument(help: "The message; - for standard input.") var message: String
         @Option(help: "The message's priority, from 0 to 255; a priority queue delivers higher values first.")
@@ -49,7 +49,7 @@ struct QueueSubcommand: ParsableCommand {
 
     struct Receive: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Receive a message.",
+            commandName: "receive", abstract: "Receive a message.",
             discussion: """
                 Prints the message unchanged, and `receipt …` to standard error. With --max or --json, \
                 prints the node's response. Exits with 3 if there is no message.
@@ -117,7 +117,8 @@ struct QueueSubcommand: ParsableCommand {
     }
 
     struct Extend: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Extend a message's visibility timeout.")
+        static let configuration = CommandConfiguration(
+            commandName: "extend", abstract: "Extend a message's visibility timeout.")
         @Argument(help: "The queue.") var queue: String
         @Argument(help: "The receipt that receive printed.") var receipt: String
         @Argument(help: ArgumentHelp("The new timeout, counted from now.", valueName: "time")) var visibility:
@@ -133,7 +134,8 @@ struct QueueSubcommand: ParsableCommand {
     }
 
     struct Show: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Show a queue, or all of them.")
+        static let configuration = CommandConfiguration(
+            commandName: "show", abstract: "Show a queue, or all of them.")
         @Argument(help: "The queue.") var queue: String?
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -149,7 +151,7 @@ struct QueueSubcommand: ParsableCommand {
 
     struct Peek: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show the next messages without receiving them.")
+            commandName: "peek", abstract: "Show the next messages without receiving them.")
         @Argument(help: "The queue.") var queue: String
         @Option(help: "The maximum number of messages.") var limit = 10
         @OptionGroup var output: TableOptions
@@ -200,7 +202,8 @@ struct QueueSubcommand: ParsableCommand {
     }
 
     struct Purge: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Delete all messages of a queue.")
+        static let configuration = CommandConfiguration(
+            commandName: "purge", abstract: "Delete all messages of a queue.")
         @Argument(help: "The queue.") var queue: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 

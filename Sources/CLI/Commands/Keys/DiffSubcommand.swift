@@ -6,7 +6,7 @@ import ParleyClient
 
 struct Diff: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Print what changed between two revisions.",
+        commandName: "diff", abstract: "Print what changed between two revisions.",
         discussion: """
             FROM and TO are revisions or times; TO defaults to now. Prints one line for each key: + \
             (added), ~ (changed) or - (deleted), then the key, a tab and the value (the last value of a \

@@ -9,6 +9,7 @@ import Primitives
 
 struct Export: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
+        commandName: "export",
         abstract: "Export keys and values to a file that import can read, or to an etcd cluster.",
         discussion: """
               parley export backup.ndjson

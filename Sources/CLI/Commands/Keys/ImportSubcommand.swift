@@ -8,7 +8,7 @@ import Primitives
 
 struct Import: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Import keys and values from a file, or from an etcd cluster.",
+        commandName: "import", abstract: "Import keys and values from a file, or from an etcd cluster.",
         discussion: """
               parley import backup.ndjson
               gunzip <backup.ndjson.gz | parley import -

@@ -8,7 +8,7 @@ import Primitives
 
 struct Put: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Store a value under a key.",
+        commandName: "put", abstract: "Store a value under a key.",
         discussion: """
             The value is an argument, a file's contents (--file) or standard input (-). It is stored byte \
             for byte.
@@ -84,7 +84,7 @@ struct Put: ParsableCommand, AcceptsRawBytes {
 
 struct Get: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Print the value of a key.",
+        commandName: "get", abstract: "Print the value of a key.",
         discussion: """
             The value is printed byte for byte; on a terminal a line feed is added if it has \
             none. Exits with 3 if there is no such key.
@@ -139,7 +139,7 @@ extension Consistency: ExpressibleByArgument {}
 
 struct Delete: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Delete a key, or all keys with a prefix.",
+        commandName: "delete", abstract: "Delete a key, or all keys with a prefix.",
         discussion: """
             Exits with 3 if there was no such key, and with 4 if the condition fails or a fencing token is \
             not current. With --prefix, prints the number of deleted keys, and exits with 0 even for none.
@@ -199,7 +199,7 @@ struct Delete: ParsableCommand, AcceptsRawBytes {
 
 struct List: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
-        abstract: "List keys and their values.",
+        commandName: "list", abstract: "List keys and their values.",
         discussion: """
             Prints one line for each key: the key, a tab and the value. Control characters and invalid \
             UTF-8 are escaped. With --json, prints one JSON object for each page. All pages show the same \

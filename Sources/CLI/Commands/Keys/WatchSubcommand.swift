@@ -7,7 +7,7 @@ import Primitives
 
 struct Watch: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Show changes as they happen, or run a command for each.",
+        commandName: "watch", abstract: "Show changes as they happen, or run a command for each.",
         discussion: """
             Prints one tab-separated line for each change: the revision, put or delete, the key and the \
             value. Control characters and invalid UTF-8 are escaped. With --json, prints the lines of GET \

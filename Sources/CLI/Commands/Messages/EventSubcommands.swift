@@ -21,7 +21,8 @@ struct EventsSubcommand: ParsableCommand {
         defaultSubcommand: List.self)
 
     struct Publish: ParsableCommand, AcceptsRawBytes {
-        static let configuration = CommandConfiguration(abstract: "Publish an event; prints its id.")
+        static let configuration = CommandConfiguration(
+            commandName: "publish", abstract: "Publish an event; prints its id.")
         @Argument(help: "The event's topic.") var topic: String
         @Argument(help: "The event's body, up to 4 KiB; - for standard input.") var body = "-"
         @Option(help: ArgumentHelp("How long the event is kept. (default: 1h)", valueName: "duration"))
@@ -38,7 +39,7 @@ struct EventsSubcommand: ParsableCommand {
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List the events that one node has received.")
+            commandName: "list", abstract: "List the events that one node has received.")
         @Option(help: "Only events of this topic.") var topic: String?
         @Option(help: ArgumentHelp("Only events after the one with this id.", valueName: "id")) var after:
             String?
@@ -50,7 +51,7 @@ struct EventsSubcommand: ParsableCommand {
 
     struct Follow: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print each event as it arrives, as a line of JSON.",
+            commandName: "follow", abstract: "Print each event as it arrives, as a line of JSON.",
             discussion: """
                 Without --after, starts with the events that the node has. If the node fails, the command \
                 continues at the next endpoint. Each node has its own order, so some events may then be \
@@ -93,6 +94,7 @@ struct EventsSubcommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "show",
             abstract:
                 """
                 Show which nodes have received an event. Send this command to the node that published the \

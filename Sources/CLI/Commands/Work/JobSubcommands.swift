@@ -36,7 +36,7 @@ struct JobSubcommand: ParsableCommand {
     }
 
     struct Create: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Create a job.")
+        static let configuration = CommandConfiguration(commandName: "create", abstract: "Create a job.")
         @Argument(help: "The job's parts (units of work), one per argument.") var parts: [String] = []
         @Option(
             help: ArgumentHelp(
@@ -114,7 +114,7 @@ struct JobSubcommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show a job's progress and result.")
+            commandName: "show", abstract: "Show a job's progress and result.")
         @Argument(help: "The job.") var job: String
         @Option(help: ArgumentHelp("How long to wait for the job to finish.", valueName: "time"))
         var wait: DurationArgument?
@@ -131,7 +131,7 @@ struct JobSubcommand: ParsableCommand {
 
     struct Claim: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Claim one part of a job to work on.",
+            commandName: "claim", abstract: "Claim one part of a job to work on.",
             discussion: "Exits with 3 if no part is available.")
         @Argument(help: "The job.") var job: String
         @Option(help: "The worker's name. (default: host:pid:random)") var worker: String?
@@ -169,7 +169,8 @@ struct JobSubcommand: ParsableCommand {
     }
 
     struct Done: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Complete a part with its result.")
+        static let configuration = CommandConfiguration(
+            commandName: "done", abstract: "Complete a part with its result.")
         @OptionGroup var held: ClaimedPartArguments
         @Argument(help: "The result; - for standard input.") var result: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -184,6 +185,7 @@ struct JobSubcommand: ParsableCommand {
 
     struct Fail: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "fail",
             abstract: "Report that a part failed; it is retried a limited number of times.")
         @OptionGroup var held: ClaimedPartArguments
         @Argument(help: "Why.") var reason = ""
@@ -198,7 +200,7 @@ struct JobSubcommand: ParsableCommand {
     }
 
     struct Cancel: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Cancel a job.")
+        static let configuration = CommandConfiguration(commandName: "cancel", abstract: "Cancel a job.")
         @Argument(help: "The job.") var job: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -209,6 +211,7 @@ struct JobSubcommand: ParsableCommand {
 
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "run",
             abstract: "Claim parts and run a command for each, until the job is finished.",
             discussion: """
                 The command gets the part on standard input: a string as plain text, anything else as \

@@ -52,7 +52,7 @@ struct ScheduleSubcommand: ParsableCommand {
     }
 
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the schedules.")
+        static let configuration = CommandConfiguration(commandName: "list", abstract: "List the schedules.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -63,7 +63,7 @@ struct ScheduleSubcommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show a schedule, its next run and its last task.")
+            commandName: "show", abstract: "Show a schedule, its next run and its last task.")
         @Argument(help: "The schedule.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -73,7 +73,7 @@ struct ScheduleSubcommand: ParsableCommand {
 
     struct Pause: ParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Add no tasks until the schedule is resumed.")
+            commandName: "pause", abstract: "Add no tasks until the schedule is resumed.")
         @Argument(help: "The schedule.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -84,7 +84,7 @@ struct ScheduleSubcommand: ParsableCommand {
 
     struct Resume: ParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Continue a paused schedule with its next run.")
+            commandName: "resume", abstract: "Continue a paused schedule with its next run.")
         @Argument(help: "The schedule.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -95,7 +95,7 @@ struct ScheduleSubcommand: ParsableCommand {
 
     struct Trigger: ParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Add a schedule's task now.")
+            commandName: "trigger", abstract: "Add a schedule's task now.")
         @Argument(help: "The schedule.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {

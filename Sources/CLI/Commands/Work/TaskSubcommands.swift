@@ -75,7 +75,7 @@ struct TaskSubcommand: ParsableCommand {
     }
 
     struct Add: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Add a task.")
+        static let configuration = CommandConfiguration(commandName: "add", abstract: "Add a task.")
         @OptionGroup var work: TaskArguments
         @OptionGroup var terms: TaskOptions
         @Option(help: ArgumentHelp("The tasks that must complete first.", valueName: "id,…")) var after:
@@ -100,6 +100,7 @@ struct TaskSubcommand: ParsableCommand {
 
     struct Batch: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "batch",
             abstract: "Add several tasks atomically; they may depend on each other by name.")
         @Argument(help: "{\"tasks\":[…]} as in POST /tasks, or its file; - for standard input.") var tasks:
             String
@@ -115,7 +116,8 @@ struct TaskSubcommand: ParsableCommand {
     }
 
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List tasks, the oldest first.")
+        static let configuration = CommandConfiguration(
+            commandName: "list", abstract: "List tasks, the oldest first.")
         @Option(help: "Only tasks in this state: waiting, ready, claimed, completed, failed or cancelled.")
         var state: String?
         @Option(help: "Only tasks of this kind.") var kind: String?
@@ -129,7 +131,8 @@ struct TaskSubcommand: ParsableCommand {
     }
 
     struct Counts: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Count the tasks by kind and state.")
+        static let configuration = CommandConfiguration(
+            commandName: "counts", abstract: "Count the tasks by kind and state.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -139,7 +142,7 @@ struct TaskSubcommand: ParsableCommand {
     }
 
     struct Show: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Show a task.")
+        static let configuration = CommandConfiguration(commandName: "show", abstract: "Show a task.")
         @Argument(help: "The task's id.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -149,7 +152,7 @@ struct TaskSubcommand: ParsableCommand {
 
     struct Wait: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Wait until a task is finished, and print its result.",
+            commandName: "wait", abstract: "Wait until a task is finished, and print its result.",
             discussion: "Exits with 1 if the task failed or was cancelled, and with 75 on a timeout.")
         @Argument(help: "The task's id.") var id: String
         @Option(help: ArgumentHelp("How long to wait. (default: until it finishes)", valueName: "time"))
@@ -184,7 +187,7 @@ struct TaskSubcommand: ParsableCommand {
 
     struct Cancel: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Cancel a task, even if it is claimed.")
+            commandName: "cancel", abstract: "Cancel a task, even if it is claimed.")
         @Argument(help: "The task's id.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -194,7 +197,8 @@ struct TaskSubcommand: ParsableCommand {
 
     struct Claim: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Claim one or more tasks.", discussion: "Exits with 3 if no task is available.")
+            commandName: "claim", abstract: "Claim one or more tasks.",
+            discussion: "Exits with 3 if no task is available.")
         @Option(help: "The worker's name. (default: host:pid:random)") var worker: String?
         @Option(help: ArgumentHelp("Claim only tasks of these kinds. (default: all)", valueName: "kind,…"))
         var kinds: String?
@@ -231,7 +235,7 @@ struct TaskSubcommand: ParsableCommand {
 
     struct Heartbeat: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Renew a claim, and optionally report progress.")
+            commandName: "heartbeat", abstract: "Renew a claim, and optionally report progress.")
         @OptionGroup var task: ClaimedTaskArguments
         @Argument(help: "The task's progress.") var progress: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -243,7 +247,7 @@ struct TaskSubcommand: ParsableCommand {
     }
 
     struct Complete: ParsableCommand, AcceptsRawBytes {
-        static let configuration = CommandConfiguration(abstract: "Complete a task.")
+        static let configuration = CommandConfiguration(commandName: "complete", abstract: "Complete a task.")
         @OptionGroup var task: ClaimedTaskArguments
         @Argument(help: "The result; - for standard input.") var result: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -256,7 +260,7 @@ struct TaskSubcommand: ParsableCommand {
 
     struct Fail: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Report that a task failed; it is retried later.")
+            commandName: "fail", abstract: "Report that a task failed; it is retried later.")
         @OptionGroup var task: ClaimedTaskArguments
         @Argument(help: "Why the task failed.") var reason: String?
         @Flag(help: "Do not retry the task.") var final = false
@@ -270,7 +274,7 @@ struct TaskSubcommand: ParsableCommand {
 
     struct Release: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Give up a claimed task, without counting this as an attempt.")
+            commandName: "release", abstract: "Give up a claimed task, without counting this as an attempt.")
         @OptionGroup var task: ClaimedTaskArguments
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try sendAndPrint(task.request("/release"), connection) }

@@ -19,7 +19,7 @@ struct WorkerSubcommand: ParsableCommand, ListedResource {
 
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Run a command for each task (the default subcommand).",
+            commandName: "run", abstract: "Run a command for each task (the default subcommand).",
             discussion: """
                 The command gets the task's JSON payload on standard input, and PARLEY_TASK_ID, _KIND, \
                 _ATTEMPT, _MAX_ATTEMPTS and _TOKEN in its environment. If it exits with 0, the task is \

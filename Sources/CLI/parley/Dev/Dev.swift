@@ -5,7 +5,7 @@ import Platform
 
 struct Dev: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Run a local development cluster and show its events.",
+        commandName: "dev", abstract: "Run a local development cluster and show its events.",
         discussion: """
             Starts the nodes n1, n2, … as separate processes on the loopback interface, waits until they \
             have elected a leader, prints example requests, and then shows elections and failures as they \

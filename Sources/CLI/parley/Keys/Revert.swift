@@ -9,7 +9,7 @@ import Store
 
 struct Revert: ParsableCommand, AcceptsRawBytes {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        abstract: "Return keys to an earlier state, from the history or a backup.",
+        commandName: "revert", abstract: "Return keys to an earlier state, from the history or a backup.",
         discussion: """
               parley revert --prefix config/ --to 2026-11-22T10:00:00Z
               parley revert --prefix config/ --to 42 --dry-run

@@ -10,7 +10,7 @@ import Primitives
 
 struct Backup: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Save a backup to a file, verify one, or list scheduled backups.",
+        commandName: "backup", abstract: "Save a backup to a file, verify one, or list scheduled backups.",
         discussion: """
               parley backup cluster.parley
               parley backup verify cluster.parley
@@ -27,6 +27,7 @@ struct Backup: ParsableCommand {
 
     struct Verify: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "verify",
             abstract: "Verify a backup file and summarize its contents. Needs no cluster.")
         @Argument(help: "The file; - for standard input.") var file: String
         @OptionGroup var keys: BackupKeyOptions
@@ -49,7 +50,7 @@ struct Backup: ParsableCommand {
 /// Creates a new cluster's data directory from a backup.
 struct Restore: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Create the data directory of a new cluster from backups.",
+        commandName: "restore", abstract: "Create the data directory of a new cluster from backups.",
         discussion: """
             A single node, from the location of --backup-to or from a file:
               parley restore s3://my-bucket/parley --name n1 --data-dir ./n1

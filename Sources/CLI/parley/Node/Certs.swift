@@ -7,7 +7,7 @@ import TLS
 
 struct Certs: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Create TLS certificates for nodes and clients.",
+        commandName: "certs", abstract: "Create TLS certificates for nodes and clients.",
         discussion: """
             Creates a certificate authority (ca.crt, ca.key) in the directory if there is none, and a \
             certificate and key for each --node and --client. Anyone with ca.key can issue certificates, \

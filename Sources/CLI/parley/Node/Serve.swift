@@ -13,7 +13,7 @@ public import Telemetry
 /// Runs one node until it receives a termination signal.
 struct Serve: ParsableCommand, LogsWarnings {
     static let configuration = CommandConfiguration(
-        abstract: "Run one node in the foreground.",
+        commandName: "serve", abstract: "Run one node in the foreground.",
         discussion: """
             Every option can also be set as an environment variable: PARLEY_ and its name in capitals \
             (--data-dir is PARLEY_DATA_DIR). Options take precedence. The variable of a flag is true or \

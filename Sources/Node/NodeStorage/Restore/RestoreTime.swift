@@ -1,4 +1,3 @@
-import API
 package import Primitives
 
 /// The point to which backups are restored.
