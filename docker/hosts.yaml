@@ -1,6 +1,7 @@
 # Three hosts for the cluster in compose.yaml. To add one, copy a service and its volume under a new name.
 # Run `parley members remove` before deleting one. Do not use --scale: a namespace may exist only on the hosts, so each
 # needs a name and a volume of its own that outlast `docker compose down`.
+name: parley
 x-host: &host
   image: parley:dev
   restart: unless-stopped

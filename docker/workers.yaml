@@ -1,4 +1,5 @@
 # Workers for the cluster in compose.yaml; --scale sets their number. Each runs worker.sh, which needs only curl.
+name: parley
 services:
   worker:
     image: parley:dev

@@ -48,6 +48,7 @@ if [ -z "$(container n1)" ]; then
     skip "killing the leader: $ENGINE has no containers of the project \"$PROJECT\""
     exit
 fi
+check "parley status works in a container" engine exec "$(container n1)" parley status
 old=${LEADER%% *}
 rest=$(others "${old#n}")
 began=$(date +%s%N)

@@ -2,7 +2,8 @@
 # The checks of containers.sh on a machine without a running engine or an image registry. A tool beside the repository
 # starts an engine in a network namespace of its own, and makes the base images. Needs root and about 6 GB.
 # Debian's packages of the engine stay installed.
-# ENGINE and COMPOSE_V2 are the tool's; with STATE=FOLDER KEEP_IMAGES=1 the next run finds the images there.
+# The image gets the programs beside PARLEY_BIN; without that variable, it compiles them.
+# ENGINE is the tool's; with STATE=FOLDER KEEP_IMAGES=1 the next run finds the images there.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd -P)
 repository=$(cd "$here/../.." && pwd -P)
@@ -31,10 +32,24 @@ finish() { # whatever the tool did not get to when it was cut short
 }
 trap finish EXIT
 mkdir -p "$state" "$work/tmp"
+project=$repository
+if [ -n "${PARLEY_BIN:-}" ]; then
+    project=$work/project
+    mkdir -p "$project"/{.ci,openapi,Sources,Tests}
+    cp -r "$repository"/{docker,Package.swift} "$project"
+    cp "$(dirname "$PARLEY_BIN")"/{parley,parley-lab,libparley-simulation.so} "$project/Sources"
+    cp "$repository/.ci/cache.sh" "$project/.ci"
+    echo 'mkdir .build-release && mv Sources .build-release/bin' >"$project/.ci/build"
+fi
+# Debian 12's Compose predates project names in files, and its Docker has no buildx.
+CURRENT_COMPOSE=$(bash "$repository/.ci/tool" compose)/bin/docker-compose
+docker-compose() { DOCKER_BUILDKIT=0 "$CURRENT_COMPOSE" "$@"; }
+export CURRENT_COMPOSE
+export -f docker-compose
 # In the background, so that a signal reaches the tool at once and leaves it time to clean up.
-checks="export TMPDIR=$(printf %q "$work/tmp"); cd $(printf %q "$here"); bash compose-check.sh && bash workers-check.sh && bash hosts-check.sh && bash secure-check.sh"
+checks="export TMPDIR=$(printf %q "$work/tmp"); cd $(printf %q "$here"); bash image-check.sh && bash compose-check.sh && bash workers-check.sh && bash hosts-check.sh && bash secure-check.sh"
 CHECK=$checks STATE=$state \
-    timeout --kill-after=120 "${LIMIT:-2700}" bash "$tool" "$repository" &
+    timeout --kill-after=120 "${LIMIT:-2700}" bash "$tool" "$project" &
 tool_pid=$!
 trap 'kill "$tool_pid"; wait "$tool_pid"; exit 143' TERM INT
 wait "$tool_pid"

@@ -23,6 +23,7 @@ trap 'exit 143' TERM INT
 compose build n1
 compose up -d --no-build
 for i in $NODES; do check "n$i passes the image's health check" within 60 is_healthy "n$i"; done
+check "the image" bash "$here/image-check.sh"
 check "three nodes" bash "$here/compose-check.sh"
 check "workers" bash "$here/workers-check.sh"
 check "hosts" bash "$here/hosts-check.sh"
