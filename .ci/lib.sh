@@ -1,6 +1,8 @@
 # shellcheck shell=bash
 # The test runner behind .ci/test, .ci/integration and .ci/extended, which source it from the top of the repository.
 # Failures and skips are collected in files, because scripts run in background shells. `report` lists them.
+# shellcheck source=cache.sh
+source .ci/cache.sh
 
 # .ci/run passes one directory to both of its stages, so that the last report covers the whole run.
 results=${TEST_RESULTS:-}
@@ -9,13 +11,18 @@ scratch=$(mktemp -d "${TMPDIR:-/tmp}/parley-ci.XXXXXX")
 results=${results:-$scratch}
 touch "$results"/{failures,details,skips}
 next_port=${PORT:-17071}
+# suites.sh replaces these two.
+logs=$scratch
+starter=start_script
+# shellcheck disable=SC2034 # used by .ci/integration and suites.sh
+common_packages=(etcd-client gcc iproute2 openssl procps python3-hpack python3-venv xz-utils)
 
 stop_jobs() { jobs -p | xargs -r kill 2>/dev/null || true; wait; }
 trap 'stop_jobs; rm -rf "$scratch"' EXIT
 trap 'exit 130' INT TERM
 
 # The same flags as in the README's first command, so that the two share one debug build.
-debug_flags=(-debug-info-format none)
+debug_flags=(-debug-info-format none --disable-index-store)
 # Unit tests that .ci/test leaves to later stages: those of the verification tools, and those that consist of long
 # randomised runs (links, gossip, Raft, and the store's models).
 slow_test_targets='SimulatorTests LinearizabilityTests LinksTests GossipTests'
@@ -43,7 +50,7 @@ time_limit_of() { awk -v name="$1" '!/^#/ && $2 == name { print 60 * ($3 ? $3 : 
 check_stages() {
     local name code=0
     diff <(find Tests/EndToEnd -name '*.sh' -printf '%P\n' | sed 's/\.sh$//' | sort) \
-        <(scripts_of smoke alone parallel simulation extended helper | sort) >"$scratch/stages" || code=1
+        <(scripts_of smoke alone parallel simulation extended exclusive benchmark helper | sort) >"$scratch/stages" || code=1
     sed -n 's/^< \(.*\)/\1.sh is in no stage: add it to .ci\/stages/p
         s/^> \(.*\)/\1 is in .ci\/stages twice, or has no script/p' "$scratch/stages"
     for name in $(scripts_of helper); do
@@ -65,6 +72,11 @@ use_program() { # use_program PATH: exports it as PARLEY_BIN
     PARLEY_BIN=$(realpath "$1")
     export PARLEY_BIN
 }
+# Starting jq 1.6 would take a third of the scripts' CPU time.
+use_fast_jq() {
+    [ "$(jq --version)" != jq-1.6 ] || PATH=$(bash .ci/tool debian-13)/bin:$PATH
+}
+log_of() { echo "$logs/${1//\//-}.log"; } # log_of SCRIPT
 
 # unit_tests ARGUMENT...: runs `swift test` on the debug build. A filter that matches no test is a failure.
 unit_tests() {
@@ -96,27 +108,31 @@ judge() {
 # start_script live|buffered NAME [LAUNCHER...]: starts a script in the background, with 100 ports of its own.
 # Buffered output is printed when the script ends, so that concurrent scripts don't interleave.
 start_script() {
-    local mode=$1 name=$2 port=$next_port log=$scratch/${2//\//-}.log
+    local mode=$1 name=$2 port=$next_port log
+    log=$(log_of "$name")
     next_port=$((next_port + 100))
-    rm -f "$log.judged"
+    rm -f "$log.result"
     (
         trap 'stop_jobs; exit 143' TERM
         start=$SECONDS code=0 limit=$(time_limit_of "$name")
         [ "$name" != soak ] || limit=$((limit + ${SOAK_SECONDS:-1200}))
         : >"$log"
-        PORT=$port "${@:3}" timeout --kill-after=2m "$limit" bash "Tests/EndToEnd/$name.sh" </dev/null >>"$log" 2>&1 &
+        PORT=$port "${@:3}" timeout --kill-after=2m "$limit" bash "Tests/EndToEnd/$name.sh" </dev/null >>"$log" 2>&1 8<&- &
         script=$!
         [ "$mode" != live ] || tail --pid="$script" -s 0.1 -n +1 -f "$log" &
         wait "$script" || code=$?
         wait
         [ "$mode" = live ] || cat "$log"
         reason=$(judge "$name" "$code" "$log")
+        outcome=passed
+        ! grep -aqE '^[^ :]+: SKIPPED: ' "$log" || outcome=skipped
         if [ -n "$reason" ]; then
+            outcome=failed
             record_failure "$name: $reason"
             { printf '\n== %s failed:\n' "$name"; grep -a FAILED "$log" || true; tail -n 30 "$log"; } >>"$results/details"
         fi
         echo "-- $name ${reason:+FAILED: }${reason:-ended} after $((SECONDS - start)) s"
-        : >"$log.judged"
+        echo "$outcome $((SECONDS - start))" >"$log.result"
     ) &
 }
 
@@ -125,13 +141,13 @@ start_script() {
 await() { # await PID NAME
     local code=0
     wait "$1" || code=$?
-    [ "$code" = 0 ] || [ -e "$scratch/${2//\//-}.log.judged" ] || record_failure "$2: its runner exited with $code"
+    [ "$code" = 0 ] || [ -e "$(log_of "$2").result" ] || record_failure "$2: its runner exited with $code"
 }
 
 run_alone() { # run_alone NAME...
     local name
     for name; do
-        start_script live "$name"
+        "$starter" live "$name"
         await $! "$name"
     done
 }
@@ -148,7 +164,7 @@ run_parallel() { # run_parallel NAME...: three at a time, because they mostly wa
                 unset "running[$pid]"
             done
         done
-        start_script buffered "$name"
+        "$starter" buffered "$name"
         running[$!]=$name
     done
     for pid in "${!running[@]}"; do await "$pid" "${running[$pid]}"; done

@@ -16,7 +16,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     container:
       image: swift:6.3-bookworm
       # The tests mount small file systems and create network namespaces. --init reaps the processes that they orphan.
@@ -25,7 +25,13 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: ./.github/actions/build-cache
       - run: bash .ci/run
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: node-logs
+          path: /tmp/parley-*/**/*.log
 
   client-interfaces:
     runs-on: ubuntu-latest

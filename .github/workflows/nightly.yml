@@ -29,11 +29,11 @@ jobs:
         with:
           persist-credentials: false
       - run: bash .ci/setup && bash .ci/test
-      - run: swift build -c release -debug-info-format none
+      - run: bash .ci/build
 
   build:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 90
     container: swift:6.3-bookworm
     outputs:
       suites: ${{ steps.list.outputs.suites }}
@@ -41,9 +41,10 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: bash .ci/setup && swift build -c release -debug-info-format none
+      - uses: ./.github/actions/build-cache
+      - run: bash .ci/setup && bash .ci/build && bash .ci/build planted
       # An artifact does not keep file modes.
-      - run: tar -C .build/release -cf programs.tar parley parley-lab libparley-simulation.so
+      - run: tar -cf programs.tar .build-cache/builds
       - uses: actions/upload-artifact@v4
         with:
           name: programs
@@ -74,7 +75,7 @@ jobs:
           fetch-depth: 0 # earlier releases are built from the history
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: bash .ci/setup gcc iproute2 openssl procps python3-hpack python3-venv xz-utils
+      - run: bash .ci/setup
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -83,11 +84,16 @@ jobs:
         with:
           name: programs
           path: .build-nightly
-      - run: tar -C .build-nightly -xf .build-nightly/programs.tar
+      - run: tar -xf .build-nightly/programs.tar
       - run: bash .ci/extended "$SUITE"
         env:
-          PARLEY_BIN: .build-nightly/parley
+          CI_CACHE: .build-cache
           SUITE: ${{ matrix.suite }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: node-logs-${{ strategy.job-index }}
+          path: /tmp/parley-*/**/*.log
 
   # Outside a container, for the runner's Docker engine, and as root, to kill a container's process.
   containers:

@@ -30,8 +30,13 @@ jobs:
           if-no-files-found: error
 
   packages:
-    runs-on: ubuntu-latest
-    timeout-minutes: 120
+    strategy:
+      matrix:
+        include:
+          - {architecture: amd64, runner: ubuntu-24.04}
+          - {architecture: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 180
     container: swift:6.3-bookworm
     steps:
       - uses: actions/checkout@v4
@@ -39,18 +44,40 @@ jobs:
           fetch-depth: 0 # earlier releases are built from the history
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/build-cache
       - run: bash .ci/setup dpkg-dev python3 && bash .ci/package dist
-      - run: PARLEY_BIN=.build/release/parley bash .ci/extended upgrades
+      - run: bash .ci/extended upgrades
       - uses: actions/upload-artifact@v4
         with:
-          name: packages
+          name: packages-${{ matrix.architecture }}
           path: dist
           if-no-files-found: error
 
-  publish:
-    needs: [test, chart-and-wheel, packages]
-    runs-on: ubuntu-latest
+  images:
+    strategy:
+      matrix:
+        include:
+          - {architecture: amd64, runner: ubuntu-24.04}
+          - {architecture: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 75
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Build and test the image
+        run: sudo env CI=true PARLEY_BIN=/bin/false bash .ci/extended containers
+      - run: docker save --output image-${{ matrix.architecture }}.tar parley:dev
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-${{ matrix.architecture }}
+          path: image-*.tar
+          if-no-files-found: error
+
+  publish:
+    needs: [test, chart-and-wheel, packages, images]
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
     permissions:
       contents: write
       packages: write
@@ -58,8 +85,6 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - name: Build and test the image
-        run: sudo env CI=true PARLEY_BIN=/bin/false bash .ci/extended containers
       - uses: actions/download-artifact@v4
         with:
           path: dist
@@ -70,8 +95,12 @@ jobs:
         run: |
           image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          docker tag parley:dev "$image"
-          docker push "$image"
+          for architecture in amd64 arm64; do
+            docker load --input "dist/image-$architecture.tar"
+            docker tag parley:dev "$image-$architecture"
+            docker push "$image-$architecture"
+          done
+          docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
       - name: Draft the release
         working-directory: dist
         env:

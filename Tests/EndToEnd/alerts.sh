@@ -20,16 +20,7 @@ names "$WORK/alerts.yaml" "$WORK/panels" >"$WORK/named"
 check "series are named" [ "$(wc -l <"$WORK/named")" -gt 50 ]
 no_output "each of them is there before anybody has asked for anything" comm -23 "$WORK/named" "$WORK/there"
 
-# Debian's package has a server and its web pages, too: the one program is taken out of it.
-promtool=$(command -v promtool) || {
-    promtool=$WORK/promtool
-    (cd "$WORK" && apt-get download prometheus && dpkg-deb --fsys-tarfile prometheus_*.deb | tar -xO ./usr/bin/promtool >promtool \
-        && chmod +x promtool) >"$WORK/download" 2>&1 || promtool=
-}
-if [ -z "$promtool" ]; then
-    skip "promtool is not installed, and Debian's package prometheus can't be downloaded: $(tail -n 1 "$WORK/download")"
-    exit
-fi
+promtool=$(tool promtool)/usr/bin/promtool
 clean() { "$promtool" check metrics <"$1" >"$WORK/told" 2>&1 || { cat "$WORK/told"; return 1; }; }
 check "promtool has nothing against the metrics" clean "$WORK/m1.first"
 valid() { "$promtool" check rules "$1" >"$WORK/told" 2>&1 || { cat "$WORK/told"; return 1; }; }

@@ -6,12 +6,7 @@
 # shellcheck source=Tests/EndToEnd/consul-lib.sh
 . "$(dirname "$0")/consul-lib.sh"
 suites=$(dirname "$0")/../Acceptance
-tools=${CONSUL_TOOLS:-$WORK/tools}
-if [ ! -d "$tools" ]; then
-    micromamba create -qy -p "$tools" -c conda-forge consul traefik prometheus vault opentofu
-    python3 -m venv "$tools/venv"
-    "$tools/venv/bin/pip" install -q 'patroni[consul,psycopg2-binary]==4.1.5'
-fi
+tools=${CONSUL_TOOLS:-$(tool clients)}
 
 for i in $NODES; do start_consul "$i" --check-networks 127.0.0.1/32; done
 wait_ready

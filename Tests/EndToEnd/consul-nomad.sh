@@ -1,15 +1,7 @@
 #!/usr/bin/env bash
 # Nomad deploys, checks and removes a service and renders a template, while Parley's leaders are killed. It runs in a private
 # network, and without the fingerprinters that contact cloud metadata addresses. CONSUL_TOOLS names a directory with bin/nomad.
-if [ -z "${CONSUL_TOOLS:-}" ]; then
-    set -e
-    CONSUL_TOOLS=$(mktemp -d)/tools
-    export CONSUL_TOOLS
-    trap 'rm -rf "${CONSUL_TOOLS%/tools}"' EXIT
-    micromamba create -qy -p "$CONSUL_TOOLS" -c conda-forge nomad=1.11.3
-    bash "$0"
-    exit
-fi
+CONSUL_TOOLS=${CONSUL_TOOLS:-$(bash "$(dirname "$0")/../../.ci/tool" nomad)} || exit
 # shellcheck source=Tests/EndToEnd/regressions/namespace.sh
 . "$(dirname "$0")/regressions/namespace.sh"
 # shellcheck source=Tests/EndToEnd/consul-lib.sh

@@ -1,18 +1,7 @@
 #!/usr/bin/env bash
 # py-consul's own tests of the supported endpoints, against Consul and Parley, in a private network.
 # CONSUL_TOOLS names a directory with bin/consul, venv and py-consul's source archive.
-if [ -z "${CONSUL_TOOLS:-}" ]; then
-    set -e
-    CONSUL_TOOLS=$(mktemp -d)/tools
-    export CONSUL_TOOLS
-    trap 'rm -rf "${CONSUL_TOOLS%/tools}"' EXIT
-    micromamba create -qy -p "$CONSUL_TOOLS" -c conda-forge consul=1.7.3
-    python3 -m venv "$CONSUL_TOOLS/venv"
-    "$CONSUL_TOOLS/venv/bin/pip" install -q pytest pytest-asyncio aiohttp requests packaging
-    "$CONSUL_TOOLS/venv/bin/pip" download -q -d "$CONSUL_TOOLS" --no-deps --no-binary py-consul py-consul==1.8.0
-    bash "$0"
-    exit
-fi
+CONSUL_TOOLS=${CONSUL_TOOLS:-$(bash "$(dirname "$0")/../../.ci/tool" py-consul)} || exit
 # shellcheck source=Tests/EndToEnd/regressions/namespace.sh
 . "$(dirname "$0")/regressions/namespace.sh"
 export no_proxy='*' LC_ALL=C

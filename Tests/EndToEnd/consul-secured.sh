@@ -7,12 +7,7 @@
 . "$(dirname "$0")/consul-lib.sh"
 # shellcheck source=Tests/EndToEnd/secured.sh
 . "$(dirname "$0")/secured.sh"
-tools=${CONSUL_TOOLS:-$WORK/tools}
-if [ ! -d "$tools" ]; then
-    micromamba create -qy -p "$tools" -c conda-forge consul traefik prometheus vault
-    python3 -m venv "$tools/venv"
-    "$tools/venv/bin/pip" install -q 'patroni[consul,psycopg2-binary]==4.1.5'
-fi
+tools=${CONSUL_TOOLS:-$(tool clients)}
 # A database driver within Vault would otherwise look for a cloud's metadata service and a session bus.
 export CHECKPOINT_DISABLE=1 SNOWFLAKE_DISABLE_PLATFORM_DETECTION=true AWS_EC2_METADATA_DISABLED=true DBUS_SESSION_BUS_ADDRESS=/dev/null
 CONSUL_SCHEME=https web_port=$((PORT + 60)) proxy=127.0.0.1:$((PORT + 61)) prometheus=127.0.0.1:$((PORT + 62))

@@ -7,10 +7,7 @@
 . "$(dirname "$0")/etcd-lib.sh"
 suites=$(dirname "$0")/../Acceptance
 check "20,000 random requests" env REQUESTS=20000 SEED=2 bash "$(dirname "$0")/etcd-differential.sh"
-if [ -z "${KUBERNETES:-}" ]; then
-    micromamba create -qy -p "$WORK/kubernetes" -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3
-    KUBERNETES=$WORK/kubernetes/bin
-fi
+KUBERNETES=${KUBERNETES:-$(tool kubernetes)/bin}
 
 is_down() { [ "$(status "$(url "$1")/livez")" = 000 ]; }
 run_suites() { # run_suites NAME [FLAG...]; NODE in a flag is the node's name

@@ -7,15 +7,8 @@
 . "$(dirname "$0")/etcd-lib.sh"
 # shellcheck source=Tests/EndToEnd/secured.sh
 . "$(dirname "$0")/secured.sh"
-if [ -z "${PROGRAMS:-}" ]; then
-    micromamba create -qy -p "$WORK/programs" -c conda-forge traefik=3.7.1
-    PROGRAMS=$WORK/programs/bin
-fi
-if [ -z "${PYTHON:-}" ]; then
-    python3 -m venv "$WORK/venv"
-    "$WORK/venv/bin/pip" install -q aetcd==1.0.0
-    PYTHON=$WORK/venv/bin/python
-fi
+PROGRAMS=${PROGRAMS:-$(tool clients)/bin}
+PYTHON=${PYTHON:-$(tool aetcd)/venv/bin/python}
 
 for option in max-txn-ops=0 max-txn-ops=10001 max-request-bytes=11MiB max-request-bytes=3MiB progress-interval=0 token-ttl=1s; do
     check "--etcd-$option is refused" fails_with "--etcd-${option%=*}" timeout 20 "$PARLEY_BIN" serve --name n1 \

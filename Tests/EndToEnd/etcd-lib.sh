@@ -18,11 +18,7 @@ fails_with() {
 start_real_etcd() {
     local client peer
     client=$(etcd_url "$1") peer=http://$(etcd_address $(($1 + 1)))
-    if [ -z "${ETCD:-}" ]; then
-        # The package is only unpacked, because installing it would start a service.
-        (cd "$WORK" && apt-get -qq download etcd-server 2>/dev/null && dpkg -x etcd-server_*.deb oracle)
-        ETCD=$WORK/oracle/usr/bin/etcd
-    fi
+    ETCD=${ETCD:-$(tool etcd)/usr/bin/etcd}
     "$ETCD" --data-dir "$WORK/etcd$1" --listen-client-urls "$client" --advertise-client-urls "$client" --listen-peer-urls "$peer" \
         --initial-advertise-peer-urls "$peer" --initial-cluster "default=$peer" "${@:2}" </dev/null >>"$WORK/etcd$1.log" 2>&1 &
     # shellcheck disable=SC2034 # lib.sh ends these processes

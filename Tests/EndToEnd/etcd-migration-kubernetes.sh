@@ -4,10 +4,7 @@
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=Tests/EndToEnd/etcd-lib.sh
 . "$(dirname "$0")/etcd-lib.sh"
-if [ -z "${KUBERNETES:-}" ]; then
-    micromamba create -qy -p "$WORK/kubernetes" -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3
-    KUBERNETES=$WORK/kubernetes/bin
-fi
+KUBERNETES=${KUBERNETES:-$(tool kubernetes)/bin}
 export PATH=$KUBERNETES:$PATH KUBECONFIG=$WORK/kubeconfig KUBECACHEDIR=$WORK/cache PARLEY_ENDPOINTS
 PARLEY_ENDPOINTS=$(endpoints) server=https://127.0.0.1:$((PORT + 80)) token=$(openssl rand -hex 16)
 "$PARLEY_BIN" certs "$WORK/certs" --node api=127.0.0.1 >/dev/null

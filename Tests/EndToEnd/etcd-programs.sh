@@ -7,10 +7,7 @@
 . "$(dirname "$0")/etcd-lib.sh"
 # shellcheck source=Tests/EndToEnd/secured.sh
 . "$(dirname "$0")/secured.sh"
-if [ -z "${PROGRAMS:-}" ]; then
-    micromamba create -qy -p "$WORK/programs" -c conda-forge coredns=1.8.4 traefik=3.7.1 vault=2.0.1
-    PROGRAMS=$WORK/programs/bin
-fi
+PROGRAMS=${PROGRAMS:-$(tool clients)/bin}
 # A database driver within Vault would otherwise look for a cloud's metadata service and a session bus.
 export SNOWFLAKE_DISABLE_PLATFORM_DETECTION=true AWS_EC2_METADATA_DISABLED=true DBUS_SESSION_BUS_ADDRESS=/dev/null
 dns_port=$((PORT + 60)) proxy=127.0.0.1:$((PORT + 61))

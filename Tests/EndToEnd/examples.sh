@@ -79,5 +79,6 @@ run_example() { # run_example NODE: the one whose parts are set
 [ "$SECURED" != auth ] || act_as root
 l=$(leader)
 node=$((l % 3 + 1))
-while IFS= read -r -d $'\x01' example; do eval "$example"; run_example "$node"; done < <(examples)
-ok "$count examples on follower n$node"
+examples >"$WORK/examples"
+while IFS= read -r -d $'\x01' example; do eval "$example"; run_example "$node"; done <"$WORK/examples"
+check "$count examples on follower n$node" [ "$count" -ge 100 ]

@@ -5,14 +5,16 @@
 source "$(dirname "$0")/lib.sh"
 root=$(cd "$(dirname "$0")/../.." && pwd)
 copy=$WORK/repository
-mkdir -p "$copy"/{.ci,Tests/EndToEnd,.build/debug,.build-programs/release} "$WORK/bin"
-cp "$root"/.ci/{lib.sh,run,test,integration,extended} "$copy/.ci"
+mkdir -p "$copy"/{.ci,Tests/EndToEnd,.build/debug,.build-release/bin} "$WORK/bin"
+cp "$root"/.ci/{cache.sh,lib.sh,suites.sh,run,test,integration,extended,benchmarks} "$copy/.ci"
 cp "$root"/Tests/EndToEnd/{lib,checks}.sh "$copy/Tests/EndToEnd"
 cp "$root/README.md" "$copy"
 cd "$copy"
 touch .ci/{setup,lint,expected-skips}
+echo 'swift build >&2 && echo .build-release/bin' >.ci/build
+echo '[ "$1" != missing ] && echo "$PWD"' >.ci/tool
 install /dev/null .build/debug/parley
-install /dev/null .build-programs/release/parley
+install /dev/null .build-release/bin/parley
 install /dev/stdin "$WORK/bin/swift" <<'SWIFT'
 #!/bin/sh
 [ "$1" != test ] || echo "${UNIT_OUTPUT-✔ Test run with 3 tests in 1 suite passed after 0.1 seconds.}"
@@ -99,7 +101,27 @@ expect "the whole run passes" 0 "== 0 failed" bash .ci/run
 same "with no warnings in any build" "warnings as errors: 1" "$(grep '^warnings' "$WORK/output" | sort -u)"
 check "it builds every test target" grep -qx "omitted targets: none" "$WORK/output"
 same "and timed scripts run alone" "first first second second later later later later later" "$(xargs <order)"
-expect "so does the extended stage" 0 "-- long ended" env PARLEY_BIN=.build/debug/parley bash .ci/extended
+
+script extended flaky 'check x [ -e repaired ]'
+script exclusive timed 'readlink /proc/self/ns/net >network; ok x'
+script benchmark speed 'ok x'
+started() { sed -nE 's/^-- ([a-z]+) (ended|FAILED).*/\1/p' "$WORK/output" | sort | xargs; }
+expect "the complete run lists its outcomes" 1 "failed   flaky" bash .ci/extended
+same "it has no benchmark" "flaky long timed" "$(started)"
+check "and keeps the logs" grep -q FAILED .build-extended/flaky.log
+if unshare --net ip link set lo up 2>/dev/null; then isolation=differs; else isolation=equals; fi
+check "a suite has its own network if that is permitted" "$isolation" "$(readlink /proc/self/ns/net)" "$(<network)"
+script exclusive timed 'ok changed'
+expect "the next run resumes" 1 "long has already passed" bash .ci/extended
+same "with the failed and the changed suites" "flaky timed" "$(started)"
+expect "but not with --restart" 1 "-- long ended" bash .ci/extended --restart
+echo changed >.build-release/bin/parley
+touch repaired
+expect "nor with another program" 0 "-- long ended" bash .ci/extended
+expect "nor after a run that passed" 0 "-- long ended" bash .ci/extended
+expect "benchmarks have their own command" 0 "passed   speed" bash .ci/benchmarks
+sed -i 's/^extended long$/& 1 tool:missing/' .ci/stages
+expect "a missing tool is a failure" 1 "long: its packages or tools" bash .ci/extended long
 
 script smoke quick 'bad x'
 script alone first 'echo attempt >>attempts; bad x'

@@ -4,11 +4,8 @@
 # kubectl, kube-apiserver and kube-controller-manager; without it, micromamba installs them.
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 CHART=$here/../../docker/helm
-if [ -z "${KUBERNETES:-}" ]; then
-    export KUBERNETES=$here/../../.build-kubernetes/bin
-    [ -x "$KUBERNETES/helm" ] || micromamba create -qy -p "${KUBERNETES%/bin}" -c conda-forge \
-        kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 || exit
-fi
+KUBERNETES=${KUBERNETES:-$(bash "$here/../../.ci/tool" kubernetes)/bin} || exit
+export KUBERNETES
 # shellcheck source=regressions/namespace.sh
 . "$here/regressions/namespace.sh"
 # shellcheck source=etcd-lib.sh

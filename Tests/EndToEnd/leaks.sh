@@ -4,8 +4,7 @@
 # shellcheck source=lib.sh
 . "$(dirname "$0")/lib.sh"
 scripts=$(dirname "$0")
-python3 -m venv "$WORK/venv"
-"$WORK/venv/bin/pip" -q --disable-pip-version-check install jsonschema==4.26.0
+venv=$(tool jsonschema)/venv
 
 # Swift stores the pointer to an object's side table shifted, so memcheck does not see it.
 cat >"$WORK/suppressions" <<'END'
@@ -34,6 +33,6 @@ has_no_invalid_access() { no_match -A 20 -E 'Invalid (read|write|free)' "$WORK/m
 
 check "the cluster has agreed on its format level" within 60 has_newest_level
 check "mixed traffic is served" python3 -B "$scripts/soak.py" traffic 15 $((PORT + 2))
-check "every operation is served" "$WORK/venv/bin/python" -B "$scripts/openapi_scenario.py" "$PORT"
+check "every operation is served" "$venv/bin/python" -B "$scripts/openapi_scenario.py" "$PORT"
 check "no memory is lost" has_no_leaks
 check "no freed memory is used" has_no_invalid_access

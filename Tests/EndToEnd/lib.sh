@@ -2,7 +2,10 @@
 # PARLEY_BIN names the program; a test takes the ports from PORT on and works in a folder of its own.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/checks.sh"
-PARLEY_BIN=${PARLEY_BIN:-$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)/.build/release/parley}
+CHECKOUT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+PARLEY_BIN=${PARLEY_BIN:-$CHECKOUT/.build-release/bin/parley}
+# The default of a server, which a test machine with two cores would not get.
+export PARLEY_THREADS=${PARLEY_THREADS:-4}
 PORT=${PORT:-17071}
 WORK=$(mktemp -d "${TMPDIR:-/tmp}/parley-e2e.XXXXXX")
 # The developer's current context must not send commands to a real cluster.
@@ -10,6 +13,7 @@ export XDG_CONFIG_HOME=$WORK/config
 NODES="1 2 3"
 declare -A PID=()
 
+tool() { bash "$CHECKOUT/.ci/tool" "$1"; } # prints its directory
 url() { echo "http://127.0.0.1:$((PORT + $1 - 1))"; }
 cluster() { local i list=; for i in $NODES; do list="$list,n$i=$(url "$i")"; done; echo "${list#,}"; }
 endpoints() { local i list=; for i in $NODES; do list="$list,$(url "$i")"; done; echo "${list#,}"; }

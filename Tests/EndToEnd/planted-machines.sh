@@ -34,11 +34,11 @@ declare -A finder=(
     [stopResetsClients]='by_script regressions/stop-resets-clients'
     [repeatsPutUnkeyed]='by_suite FailoverTests'
 )
-swift build -c release -Xswiftc -DPARLEY_PLANTED --scratch-path .build-planted -debug-info-format none --product parley
+programs=$(bash .ci/build planted)
 swift build --build-tests -Xswiftc -DPARLEY_PLANTED --scratch-path .build-planted-tests -debug-info-format none
 work=$(mktemp -d "${TMPDIR:-/tmp}/parley-planted.XXXXXX")
 trap 'rm -rf "$work"' EXIT
-export PARLEY_BIN=$PWD/.build-planted/release/parley TMPDIR=$work
+export PARLEY_BIN=$programs/parley TMPDIR=$work
 
 by_script() { timeout 600 bash "Tests/EndToEnd/$1.sh"; }
 # A filter that matches no test must not pass.

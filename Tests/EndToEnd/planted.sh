@@ -10,8 +10,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 SEEDS=${SEEDS:-2000} FROM=${FROM:-1} JOBS=${JOBS:-2} PROFILE=${PROFILE:-std}
 if [ -z "${PARLEY_PLANTED_BIN:-}" ]; then
-    swift build -c release -Xswiftc -DPARLEY_PLANTED --scratch-path .build-planted -debug-info-format none --product parley-lab
-    PARLEY_PLANTED_BIN=.build-planted/release/parley-lab
+    PARLEY_PLANTED_BIN=$(bash .ci/build planted)/parley-lab
 fi
 work=$(mktemp -d "${TMPDIR:-/tmp}/parley-planted.XXXXXX")
 trap 'rm -rf "$work"' EXIT

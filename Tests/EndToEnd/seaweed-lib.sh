@@ -6,10 +6,7 @@ s3() { get --cacert "$AWS_CA_BUNDLE" --aws-sigv4 aws:amz:us-east-1:s3 --user "$A
 
 start_seaweed() { # sets the AWS_ variables, and PID[9]
     local certs=$WORK/s3-certs
-    if [ -z "${WEED:-}" ]; then
-        micromamba create -qy -p "$WORK/tools" -c conda-forge seaweedfs
-        WEED=$WORK/tools/bin/weed
-    fi
+    WEED=${WEED:-$(tool seaweedfs)/bin/weed}
     "$PARLEY_BIN" certs "$certs" --node s3=127.0.0.1 >/dev/null
     unset "${!AWS_@}"
     export AWS_CA_BUNDLE=$certs/ca.crt AWS_ENDPOINT_URL=https://127.0.0.1:$((PORT + 16))

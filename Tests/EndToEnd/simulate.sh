@@ -4,7 +4,7 @@
 set -euo pipefail
 . "$(dirname "$0")/checks.sh"
 cd "$(dirname "$0")/../.."
-parley=${PARLEY_BIN:-.build/release/parley}
+parley=${PARLEY_BIN:-.build-release/bin/parley}
 check "all faults, and 1 % of the seeds twice" "$parley" simulate --profile std --from 1 --seeds 150 --twice
 check "members that change" "$parley" simulate --profile members --from 1 --seeds 75
 check "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 50

@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 code=0
 output=$(SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=$(nproc) \
-    swift test -debug-info-format none --filter '^SimulatorTests\.' 2>&1) || code=$?
+    swift test -debug-info-format none --disable-index-store --filter '^SimulatorTests\.' 2>&1) || code=$?
 echo "$output"
 same "the tests pass" 0 "$code"
 check "the filter matches tests" grep -aqE 'Test run with [1-9][0-9]* tests? ' <<<"$output"

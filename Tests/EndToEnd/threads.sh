@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
 # `--threads`: its default follows the CPUs, clients and shards are spread over the I/O threads, and each API behaves as with one thread.
-# `PARLEY_THREADS=4 bash .ci/integration` runs all scripts that way.
 # shellcheck source=lib.sh
 source "$(dirname "$0")/lib.sh"
 unset PARLEY_THREADS
@@ -72,6 +71,3 @@ same "the node stops cleanly" 0 "$STATUS"
 
 export PARLEY_BIN PORT PARLEY_THREADS=4
 check "I/O threads give the same responses and audit records" python3 -B "$(dirname "$0")/overload/thread_parity.py"
-for script in etcd consul slow-clients limits admission namespace-limits; do
-    check "$script passes with 4 threads" bash "$(dirname "$0")/$script.sh"
-done

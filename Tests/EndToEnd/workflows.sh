@@ -5,8 +5,7 @@ source "$(dirname "$0")/lib.sh"
 version=$("$PARLEY_BIN" --version)
 image=registry.example/parley
 cd "$(dirname "$0")/../.."
-[ -n "${TOOLS:-}" ] || micromamba create -qy -p "$WORK/tools" -c conda-forge actionlint kubernetes-helm=4.2.0
-PATH=$PATH:${TOOLS:-$WORK/tools/bin}
+PATH=$PATH:${TOOLS:-$(tool actionlint)/bin:$(tool kubernetes)/bin}
 
 check "the workflows pass actionlint" actionlint .github/workflows/*.yml
 check "the nightly run uses the oldest Swift that the manifest accepts" \
