@@ -414,7 +414,8 @@ public enum PlantedBug: UInt8, CaseIterable, Sendable {
 #if PARLEY_PLANTED
     extension PlantedBug {
         /// The bug enabled in this process. Safe, because it is set once, before anything else runs.
-        public nonisolated(unsafe) static var planted: PlantedBug?
+        /// A node gets it from `PARLEY_PLANT`.
+        public nonisolated(unsafe) static var planted: PlantedBug? = allCases.first { "\($0)" == plantedName }
     }
 
     /// Whether `bug` is enabled in this process.
