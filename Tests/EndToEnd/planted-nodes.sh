@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The simulator's node profile must find each bug of PlantedNodeBug.swift, or the named ones, with a seed that passes
-# without the bug. PLANTED_BIN saves the build.
+# The profiles that run whole nodes must find each of their bugs, or the named ones, with a seed that passes without
+# the bug. PLANTED_BIN saves the build.
 set -euo pipefail
 # shellcheck source=Tests/EndToEnd/checks.sh
 . "$(dirname "$0")/checks.sh"
@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.."
 export PARLEY_BIN=${PLANTED_BIN:-.build-planted/release/parley}
 max_seeds=300
 
-verdict() { { "$PARLEY_BIN" simulate --profile node "$@" || true; } | tail -1; }
+verdict() { { "$PARLEY_BIN" simulate --profile "$profile" "$@" || true; } | tail -1; }
 finds() { # finds BUG
     local seed result
     for ((seed = 1; seed <= max_seeds; seed++)); do
@@ -22,7 +22,18 @@ finds() { # finds BUG
     return 1
 }
 
-bugs=("$@")
-[ $# -gt 0 ] || mapfile -t bugs < <(sed -n 's/^    case //p' Sources/Core/Primitives/PlantedNodeBug.swift)
-for bug in "${bugs[@]}"; do check "$bug is found" finds "$bug"; done
+category() { sed -n "\|^    /// $1[0-9]*: |,/^    case /s/^    case //p" Sources/Core/Primitives/PlantedBug.swift; }
+bugs_of() { # bugs_of PROFILE
+    case $1 in
+        node) sed -n 's/^    case //p' Sources/Core/Primitives/PlantedNodeBug.swift ;;
+        lifecycle) category H && echo doesNotSync ;;
+        placement) category P ;;
+    esac
+}
+
+for profile in node lifecycle placement; do
+    for bug in $(bugs_of "$profile"); do
+        if [[ $# = 0 || " $* " == *" $bug "* ]]; then check "$bug is found" finds "$bug"; fi
+    done
+done
 summary

@@ -61,8 +61,8 @@ while IFS=$'\t' read -r name id text; do
     # Members change in no other runs.
     [[ $id != M* ]] || profile=members
     [[ $id != T* ]] || profile=scarce
-    [[ $id != H* ]] || profile=lifecycle
-    [[ $id != P* ]] || profile=placement
+    # These need whole nodes: see planted-nodes.sh.
+    [[ $id != [HP]* ]] || continue
     find_bug "$name" </dev/null
     count=$((count + 1))
     if [ -n "$found" ]; then
@@ -75,7 +75,7 @@ while IFS=$'\t' read -r name id text; do
     echo "$row" | tee -a "$work/table"
 done < <(catalogue)
 median=$(printf '%s\n' "${numbers[@]:-0}" | sort -n | awk '{ n[NR] = $1 } END { print n[int((NR + 1) / 2)] }')
-summary="${#numbers[@]} of $count planted bugs found within $SEEDS seeds from $FROM on (profile members for kind M, scarce for T, lifecycle for H, placement for P, else $PROFILE); in the median after $median."
+summary="${#numbers[@]} of $count planted bugs found within $SEEDS seeds from $FROM on (profile members for kind M, scarce for T, else $PROFILE); in the median after $median."
 echo "$summary"
 if [ -n "${TABLE:-}" ]; then
     awk '/<!-- table -->/ { exit } { print }' "$TABLE" >"$work/page" 2>/dev/null || true

@@ -1,5 +1,6 @@
 // Gives the directory in SIMULATION_VOLUME a capacity, makes syncs take virtual time, and reports the heap's
-// size as the process's memory. The files are real, but sparse and never synced.
+// size as the process's memory. The files are real, but sparse and never synced. Changes and syncs are
+// reported to the simulator, which undoes unsynced changes in a power failure.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -48,6 +49,37 @@ static bool is_on_volume(const char *path) {
     return strstr(path, volume()) || (readlink(path, target, sizeof target - 1) > 0 && strstr(target, volume()));
 }
 
+static void report_file(int file, struct simulation_request request) {
+    struct stat status;
+    if (fstat(file, &status) != 0) return;
+    request.inode = status.st_ino;
+    send_request(request, NULL, 0);
+    receive_reply();
+}
+
+/// A write of no bytes can still change the file's size.
+static void report_write(int file, off_t offset, size_t count) {
+    struct simulation_request request = {.call = simulation_write, .offset = offset, .count = (int64_t)count};
+    report_file(file, request);
+}
+
+/// Reports a directory operation if it has succeeded, and returns its result.
+static int report_paths(int result, enum simulation_call call, const char *path, const char *target) {
+    if (result < 0) return result;
+    char paths[2 * PATH_MAX];
+    char *end = stpcpy(stpcpy(paths, path) + 1, target) + 1;
+    send_request((struct simulation_request){.call = call}, paths, (size_t)(end - paths));
+    receive_reply();
+    return result;
+}
+
+static bool has_data_from(int file, off_t offset) {
+    off_t position = lseek(file, 0, SEEK_CUR);
+    bool has_data = lseek(file, offset, SEEK_DATA) >= 0 || errno != ENXIO;
+    lseek(file, position, SEEK_SET);
+    return has_data;
+}
+
 /// Returns whether there is space for a file to have this size.
 static bool reserve(int file, off_t size) {
     struct stat status;
@@ -71,15 +103,20 @@ int statvfs(const char *path, struct statvfs *result) {
     return 0;
 }
 
-int posix_fallocate(int file, off_t offset, off_t count) { return reserve(file, offset + count) ? 0 : ENOSPC; }
+int posix_fallocate(int file, off_t offset, off_t count) {
+    report_write(file, offset, 0);
+    return reserve(file, offset + count) ? 0 : ENOSPC;
+}
 
 ssize_t pwrite(int file, const void *buffer, size_t count, off_t offset) {
+    const char *bytes = buffer;
+    bool is_zero = count > block_bytes && bytes[0] == 0 && memcmp(bytes, bytes + 1, count - 1) == 0;
+    // Filling a new log segment with zeros replaces nothing that is worth saving.
+    report_write(file, offset, is_zero && !has_data_from(file, offset) ? 0 : count);
     if (!reserve(file, offset + (off_t)count)) {
         errno = ENOSPC;
         return -1;
     }
-    const char *bytes = buffer;
-    bool is_zero = count > block_bytes && bytes[0] == 0 && memcmp(bytes, bytes + 1, count - 1) == 0;
     if (is_zero && fallocate(file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, offset, (off_t)count) == 0) {
         return (ssize_t)count;
     }
@@ -88,21 +125,31 @@ ssize_t pwrite(int file, const void *buffer, size_t count, off_t offset) {
 
 int ftruncate(int file, off_t size) {
     is_disk_measured = false;
+    report_file(file, (struct simulation_request){.call = simulation_truncate, .offset = size});
     return REAL(ftruncate)(file, size);
 }
 
 int unlink(const char *path) {
     is_disk_measured = false;
-    return REAL(unlink)(path);
+    return report_paths(REAL(unlink)(path), simulation_remove, path, "");
+}
+
+int rmdir(const char *path) { return report_paths(REAL(rmdir)(path), simulation_remove, path, ""); }
+
+int mkdir(const char *path, mode_t mode) {
+    return report_paths(REAL(mkdir)(path, mode), simulation_create, path, "");
 }
 
 int rename(const char *path, const char *target) {
     if (is_on_volume(target)) is_disk_measured = false;
-    return REAL(rename)(path, target);
+    return report_paths(REAL(rename)(path, target), simulation_rename, path, target);
 }
 
 int fsync(int file) {
+    report_file(file, (struct simulation_request){.call = simulation_begin_sync});
+    int64_t version = machine.disk_version;
     sleep_for(machine.sync_latency / 2 + (int64_t)(next_random() % (uint64_t)machine.sync_latency));
+    report_file(file, (struct simulation_request){.call = simulation_end_sync, .disk_version = version});
     return 0;
 }
 
@@ -121,10 +168,13 @@ int open(const char *path, int flags, ...) {
     if (strcmp(path, "/proc/self/schedstat") == 0) return open_scheduler_statistics();
     // The statistics of the host's cgroups vary in length, which would change the heap.
     if (strcmp(path, "/proc/self/cgroup") == 0) path = "/dev/null";
+    bool is_new = flags & O_CREAT && access(path, F_OK) != 0;
     va_list list;
     va_start(list, flags);
-    int file = REAL(open)(path, flags, flags & O_CREAT ? va_arg(list, int) : 0);
+    int file = REAL(open)(path, flags & ~O_TRUNC, flags & O_CREAT ? va_arg(list, int) : 0);
     va_end(list);
+    if (is_new) report_paths(file, simulation_create, path, "");
+    if (!is_new && file >= 0 && flags & O_TRUNC) ftruncate(file, 0);
     if (file >= 0) REAL(posix_fadvise)(file, 0, 0, POSIX_FADV_RANDOM);  // No read-ahead into holes.
     if (strcmp(path, "/proc/self/statm") == 0) statm = file;
     return file;

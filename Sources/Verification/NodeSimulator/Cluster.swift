@@ -1,4 +1,6 @@
+import CSimulation
 import Glibc
+import Platform
 import Primitives
 import Simulator
 
@@ -14,15 +16,18 @@ final class Cluster {
     private static let schedulingPeriods: [Int] = [0, 5, 10, 15, 20, 20, 25, 25]
     private static let threadCounts: [Int] = [1, 2, 4]
     private static let voterCount: Int = 3
+    private static let workstationNumber: Int = 200
     static let recoveryTimeout: Instant.TimeAmount = .seconds(90)
     private static let commandRetryDelay: Instant.TimeAmount = .seconds(5)
+    /// An interrupted node is killed after this time even if its disk is idle.
+    private static let interruptTimeout: Instant.TimeAmount = .seconds(5)
     /// Kubernetes' default.
     private static let stopTimeout: Instant.TimeAmount = .seconds(30)
 
     let scheduler: Scheduler
     let network: Network
     /// Runs the clients and the operator's commands.
-    let workstation: Machine = Machine(number: 200)
+    let workstation: Machine
     let takesBackups: Bool
     /// The nodes that clients use.
     var members: [Machine] = []
@@ -33,7 +38,8 @@ final class Cluster {
     var healedAt: Instant = .zero
     /// The same for the faults that can keep a running node from learning of a change.
     var reconnectedAt: Instant = .zero
-    private let programs: NodeSimulation.Programs
+    let programs: NodeSimulation.Programs
+    private let hasZones: Bool
     private let snapshotLogSize: String
     private let schedulingPeriod: Instant.TimeAmount
     private var processes: [SimulatedProcess] = []
@@ -42,10 +48,12 @@ final class Cluster {
         self.scheduler = scheduler
         self.programs = programs
         network = try Network(scheduler: scheduler, directory: directory)
+        workstation = try Machine(number: Self.workstationNumber, in: directory)
         takesBackups = scheduler.random.coinFlip()
         snapshotLogSize = scheduler.pick(["1MiB", "64MiB"])
         schedulingPeriod = .milliseconds(scheduler.pick(Self.schedulingPeriods))
-        members = (0..<Self.voterCount).map { _ in addMachine() }
+        hasZones = scheduler.random.coinFlip()
+        members = try (0..<Self.voterCount).map { _ in try addMachine() }
     }
 
     var voters: [Machine] { Array(network.machines.prefix(Self.voterCount)) }
@@ -54,8 +62,9 @@ final class Cluster {
         WallTime(milliseconds: (scheduler.now - .zero + SimulatedProcess.epoch).milliseconds)
     }
 
-    func addMachine() -> Machine {
-        let machine: Machine = Machine(number: network.machines.count + 1, schedulingPeriod: schedulingPeriod)
+    func addMachine() throws -> Machine {
+        let machine: Machine = try Machine(
+            number: network.machines.count + 1, in: network.directory, schedulingPeriod: schedulingPeriod)
         machine.clockError = scheduler.random.duration(.zero, .milliseconds(50))
         network.machines.append(machine)
         return machine
@@ -64,6 +73,16 @@ final class Cluster {
     /// Returns by when something that began at `start` must have succeeded, unless more faults occur.
     func recoveryDeadline(since start: Instant) -> Instant {
         healedAt == .never ? .never : max(start, healedAt) + Self.recoveryTimeout
+    }
+
+    /// The hosts share the zone of the last voter, so even replica counts conflict with distinct zones.
+    func zone(of machine: Machine) -> String? {
+        hasZones ? "zone-\(min(machine.number, Self.voterCount))" : nil
+    }
+
+    /// Returns the names of a machine's replica directories.
+    func replicas(on machine: Machine) -> Set<String> {
+        Set((try? Files.list("\(network.directory)/\(machine.dataDirectory)/groups")) ?? [])
     }
 
     private func url(of machine: Machine) -> String { "http://\(machine.host):\(API.native.rawValue)" }
@@ -88,6 +107,7 @@ final class Cluster {
             "--max-connections", "500", "--check-networks", "127.77.0.0/24", "--audit-log",
             "audit-\(machine.name)", "--threads", "\(scheduler.pick(Self.threadCounts))",
         ]
+        if let zone = zone(of: machine) { options += ["--zone", zone] }
         if takesBackups { options += ["--backup-to", Self.backupDirectory, "--backup-every", "5m"] }
         let server: SimulatedProcess = try launch(["serve"] + identity(of: machine) + options, on: machine)
         machine.server = server
@@ -101,6 +121,22 @@ final class Cluster {
     func kill(_ machine: Machine) {
         scheduler.trace("operator: kill \(machine.name)")
         machine.server.take()?.signal(SIGKILL)
+    }
+
+    /// Kills a node in one of its next matching disk calls, and returns before any other process has run.
+    func interrupt(
+        _ machine: Machine, afterUpTo maxCalls: Int, matching isMatch: @escaping (simulation_request) -> Bool
+    ) async throws {
+        var remaining: Int = scheduler.plan.number(in: 1...maxCalls)
+        guard let server = machine.server else { return }
+        server.failsAtDiskCall = { request in
+            if isMatch(request) { remaining -= 1 }
+            // The exit is expected.
+            if remaining == 0 { machine.server = nil }
+            return remaining == 0
+        }
+        _ = try await server.waitForExit(within: Self.interruptTimeout)
+        kill(machine)
     }
 
     func stop(_ machine: Machine) async throws {
@@ -158,5 +194,6 @@ final class Cluster {
         for machine in network.machines { machine.server = nil }
         for process in processes { process.signal(SIGKILL) }
         network.sockets.closeAll()
+        for machine in network.machines + [workstation] { machine.disk.unmount() }
     }
 }

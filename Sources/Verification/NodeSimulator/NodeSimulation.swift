@@ -4,26 +4,39 @@ import Platform
 package import Primitives
 package import Simulator
 
-/// The profile `node`: unmodified `parley` processes in virtual time.
+/// The profiles `node`, `lifecycle` and `placement`: unmodified `parley` processes in virtual time.
 package enum NodeSimulation {
+    package enum Profile: String {
+        case node, lifecycle, placement
+    }
+
+    private enum LifecycleScenario: CaseIterable {
+        case recovery, powerFailure, repeatedRestore
+    }
+
     package struct Programs {
         let server: String
         let library: String
         let environment: [String]
+        let ignoresSyncs: Bool
 
         /// `environment` has further `NAME=VALUE` entries for the simulated processes.
-        package init(server: String, library: String, environment: [String]) {
+        package init(server: String, library: String, environment: [String], ignoresSyncs: Bool) {
             self.server = server
             self.library = library
             self.environment = environment
+            self.ignoresSyncs = ignoresSyncs
         }
     }
+
+    /// The bug that any build can plant: syncs of files have no effect shortly before a power failure.
+    package static let ignoredSyncsBug: String = "ignoresSyncs"
 
     private static let descriptors: Int = 8_192
 
     package static func run(
-        seed: UInt64, programs: Programs, trace: ((Instant, String) -> Void)?
-    ) -> ProcessSimulation.Result {
+        _ profile: Profile, seed: UInt64, programs: Programs, trace: ((Instant, String) -> Void)?
+    ) -> RunResult {
         let scheduler: Scheduler = Scheduler(seed: seed, trace: trace)
         // TMPDIR may be too long for the path of a Unix socket.
         let directory: String = "\(P_tmpdir)/parley-simulation-" + hexadecimal(Entropy.seed(), digits: 16)
@@ -39,19 +52,36 @@ package enum NodeSimulation {
             try Files.createDirectory(directory)
             let created: Cluster = try Cluster(scheduler: scheduler, programs: programs, directory: directory)
             cluster = created
-            try await scenario(created)
+            try await perform(profile, seed: seed, on: created)
         }
         scheduler.statistics.runs = 1
         scheduler.statistics.virtualTime = scheduler.now.nanoseconds
-        return ProcessSimulation.Result(
+        return RunResult(
             violation: scheduler.violation, at: scheduler.now, hash: scheduler.hash,
             statistics: scheduler.statistics)
     }
 
-    private static func scenario(_ cluster: Cluster) async throws {
-        let scheduler: Scheduler = cluster.scheduler
+    private static func perform(_ profile: Profile, seed: UInt64, on cluster: Cluster) async throws {
+        // Scenarios take turns, so that a few consecutive seeds cover all of them.
+        func select<Scenario>(_ all: [Scenario]) -> Scenario { all[Int(seed % UInt64(all.count))] }
         let procedures: Procedures = Procedures(cluster)
         try await procedures.install()
+        switch profile {
+        case .node: return try await runWorkloads(on: cluster, procedures: procedures)
+        case .placement:
+            try await PlacementScenarios(cluster).perform(select(PlacementScenarios.Kind.allCases))
+        case .lifecycle:
+            switch select(LifecycleScenario.allCases) {
+            case .recovery: try await procedures.perform(.recovery)
+            case .powerFailure: try await PowerFailure(cluster).inject()
+            case .repeatedRestore: return try await RepeatedRestore(cluster).perform()
+            }
+        }
+        try await procedures.awaitHealth()
+    }
+
+    private static func runWorkloads(on cluster: Cluster, procedures: Procedures) async throws {
+        let scheduler: Scheduler = cluster.scheduler
         let journal: JournalWorkload = JournalWorkload(cluster)
         let optional: [Workload] = [
             RegisterWorkload(cluster), WatchWorkload(cluster, journal: journal), LockWorkload(cluster),
@@ -66,9 +96,11 @@ package enum NodeSimulation {
             if scheduler.plan.coinFlip() {
                 try await Faults(cluster).injectOne()
             } else {
-                try await procedures.performOne()
+                try await procedures.perform(scheduler.pickForPlan(Procedures.Kind.allCases))
             }
         }
+        // Not in every run, because a restart also clears the evidence of some bugs, such as a leaked lock.
+        if scheduler.plan.coinFlip() { try await PowerFailure(cluster).inject() }
         try await procedures.awaitHealth()
         for workload in workloads.reversed() { workload.requestStop() }
         for workload in workloads { try await workload.finish() }

@@ -9,9 +9,23 @@
 /// The Unix socket, in the working directory, at which the simulator accepts all connections.
 #define SIMULATION_NETWORK "network"
 
-enum simulation_call { simulation_wait, simulation_preempted, simulation_connect, simulation_datagram };
+enum simulation_call {
+    simulation_wait,
+    simulation_preempted,
+    simulation_connect,
+    simulation_datagram,
+    // Sent before the change, so that the simulator can save the old contents.
+    simulation_write,
+    simulation_truncate,
+    // Sent after the change. The payload has the paths, each with a terminating zero.
+    simulation_create,
+    simulation_rename,
+    simulation_remove,
+    simulation_begin_sync,
+    simulation_end_sync,
+};
 
-/// From a process. The payload of a datagram follows it; the other calls get a reply.
+/// From a process. A payload may follow it. All calls but a datagram get a reply.
 struct simulation_request {
     enum simulation_call call;
     /// The destination, in host byte order.
@@ -19,11 +33,19 @@ struct simulation_request {
     /// When a waiting process must run again, even without input.
     int64_t deadline;
     int64_t memory_bytes, disk_bytes;
+    /// The file of a write, truncation or sync.
+    uint64_t inode;
+    /// The range of a write. The offset of a truncation is the new size.
+    int64_t offset, count;
+    /// The disk's version when the sync began. Later changes do not become durable.
+    int64_t disk_version;
 };
 
 /// From the simulator: the state of the machine. Times are in nanoseconds.
 struct simulation_reply {
     int64_t now, wall_offset, sync_latency, disk_capacity;
+    /// Increases with each change on the disk.
+    int64_t disk_version;
     uint64_t seed;
     uint32_t address;
     /// The errno of a connection attempt.

@@ -60,4 +60,6 @@ extension JSONValue {
     var decodedBase64: String? { string.flatMap { Base64.decode($0.utf8) }.map(text) }
     /// etcd's gateway puts numbers in strings.
     var wholeNumber: Int64? { integer ?? string.flatMap { Int64($0) } }
+
+    func strings(_ field: String) -> [String] { self[field]?.elements?.compactMap(\.string) ?? [] }
 }

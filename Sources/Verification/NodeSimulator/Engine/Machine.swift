@@ -8,9 +8,12 @@ final class Machine {
     let number: Int
     /// The node's process; nil while it is stopped.
     var server: SimulatedProcess?
+    let disk: Volume
     var dataDirectory: String
     var diskCapacity: Int = 4 << 30
     var syncLatency: Instant.TimeAmount
+    /// Replaces `syncLatency` for the log of `default`, so that the syncs of other files can overtake it.
+    var rootLogLatency: Instant.TimeAmount?
     /// Unless it is zero, processes run only at multiples of this period, as under a CPU quota.
     private let schedulingPeriod: Instant.TimeAmount
     var clockError: Instant.TimeAmount = .zero
@@ -18,12 +21,13 @@ final class Machine {
     /// The numbers of the machines with which this one can't communicate.
     var unreachable: Set<Int> = []
 
-    init(number: Int, schedulingPeriod: Instant.TimeAmount = .zero) {
+    init(number: Int, in directory: String, schedulingPeriod: Instant.TimeAmount = .zero) throws {
         self.schedulingPeriod = schedulingPeriod
         // Otherwise every sync would take a whole period.
         syncLatency = schedulingPeriod == .zero ? .milliseconds(1) : Instant.TimeAmount(nanoseconds: 1)
         self.number = number
-        dataDirectory = "volume-\(number)"
+        disk = try Volume("volume-\(number)", in: directory)
+        dataDirectory = disk.name + "/data"
     }
 
     var name: String { "n\(number)" }
@@ -36,6 +40,15 @@ final class Machine {
         let period: Int64 = schedulingPeriod.nanoseconds
         guard earliest != .never, period > 0 else { return earliest }
         return Instant(nanoseconds: (earliest.nanoseconds + period - 1) / period * period)
+    }
+
+    func isRootLog(_ inode: UInt64) -> Bool {
+        disk.name(of: inode, in: dataDirectory + "/log")?.hasSuffix(".log") == true
+    }
+
+    func syncLatency(of inode: UInt64?) -> Instant.TimeAmount {
+        guard let rootLogLatency, let inode, isRootLog(inode) else { return syncLatency }
+        return rootLogLatency
     }
 
     func reaches(_ other: Machine) -> Bool {

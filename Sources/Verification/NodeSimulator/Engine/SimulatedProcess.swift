@@ -22,6 +22,8 @@ final class SimulatedProcess {
     private(set) var diskBytes: Int = 0
     private(set) var lastLines: [String] = []
     var onExit: (SimulatedProcess) -> Void = { _ in }
+    /// Returns whether to kill the process in the middle of this call.
+    var failsAtDiskCall: (simulation_request) -> Bool = { _ in false }
 
     private unowned let network: Network
     private let pid: pid_t
@@ -93,12 +95,14 @@ final class SimulatedProcess {
         if let deadline { wake(at: deadline) }
     }
 
-    private func reply(error: Int32) {
+    private func reply(error: Int32, inode: UInt64? = nil) {
         let reply: simulation_reply = simulation_reply(
             now: (scheduler.now + Self.uptime).nanoseconds,
             wall_offset: (Self.epoch - Self.uptime + machine.clockError).nanoseconds,
-            sync_latency: machine.syncLatency.nanoseconds, disk_capacity: Int64(machine.diskCapacity),
-            seed: scheduler.random.next(), address: machine.address, error: error)
+            sync_latency: machine.syncLatency(of: inode).nanoseconds,
+            disk_capacity: Int64(machine.diskCapacity),
+            disk_version: machine.disk.version, seed: scheduler.random.next(), address: machine.address,
+            error: error)
         withUnsafeBytes(of: reply) { _ = Descriptor.send($0, to: control) }
     }
 
@@ -126,15 +130,27 @@ final class SimulatedProcess {
                 network.send(
                     datagram: Array(buffer[size..<count]), from: machine, to: request.address,
                     port: Int(request.port))
-            default:
+            case simulation_wait, simulation_preempted:
                 preemptions = request.call == simulation_preempted ? preemptions + 1 : 0
                 if preemptions > Self.maxPreemptions {
                     scheduler.fail(Invariant.busyLoop.violation("a process on \(machine.name) never blocks"))
                 }
                 return request.deadline == .max
                     ? .never : Instant(nanoseconds: request.deadline - Self.uptime.nanoseconds)
+            default: serveDisk(request, payload: buffer[size..<count])
             }
         }
+    }
+
+    private func serveDisk(_ request: simulation_request, payload: ArraySlice<UInt8>) {
+        let fails: Bool = failsAtDiskCall(request)
+        // An interrupted sync has no effect, but a directory operation has already taken place.
+        if !fails || request.call != simulation_end_sync {
+            do {
+                try machine.disk.record(request, paths: payload.split(separator: 0).map(text))
+            } catch { scheduler.fail(error) }
+        }
+        if fails { kill(pid, SIGKILL) } else { reply(error: 0, inode: request.inode) }
     }
 
     private func readOutput() {

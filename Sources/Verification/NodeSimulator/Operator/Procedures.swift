@@ -1,11 +1,10 @@
 import JSON
-import Platform
 import Primitives
 import Simulator
 
 /// An operator who follows the manual, and waits for nothing that it does not mention.
 final class Procedures {
-    private enum Kind: String, CaseIterable {
+    enum Kind: String, CaseIterable {
         case rollingRestart, diskReplacement, hostReplacement, drain, move, leaderTransfer, backup, recovery
     }
 
@@ -46,8 +45,7 @@ final class Procedures {
         try await awaitPlacement()
     }
 
-    func performOne() async throws {
-        let kind: Kind = scheduler.pickForPlan(Kind.allCases)
+    func perform(_ kind: Kind) async throws {
         let machine: Machine = scheduler.pickForPlan(cluster.members)
         scheduler.statistics.count(kind.rawValue)
         scheduler.trace("operator: \(kind)")
@@ -106,9 +104,9 @@ final class Procedures {
         defer { for (machine, latency) in zip(order, latencies) { machine.syncLatency = latency } }
         for machine in order {
             try await cluster.stop(machine)
-            let hosted: Set<String> = replicas(on: machine)
+            let hosted: Set<String> = cluster.replicas(on: machine)
             if replacesDisks {
-                try Files.removeRecursively("\(cluster.network.directory)/\(machine.dataDirectory)")
+                try machine.disk.remove(machine.dataDirectory)
                 machine.syncLatency = scheduler.plan.duration(.milliseconds(1), Self.newDiskLatency)
             }
             try await scheduler.sleep(upTo: .seconds(1))
@@ -118,17 +116,13 @@ final class Procedures {
         }
     }
 
-    private func replicas(on machine: Machine) -> Set<String> {
-        Set((try? Files.list("\(cluster.network.directory)/\(machine.dataDirectory)/groups")) ?? [])
-    }
-
     /// A node that has become ready must not be the reason why another one can't be stopped.
     private func requireVotes(of machine: Machine, hosting hosted: Set<String>) async throws {
         let other: Machine = scheduler.pick(cluster.members.filter { $0 !== machine })
         let response: Response = try await admin.send(
             Request("GET /members/\(other.name)/check-stop"), to: machine)
         // A replica that has begun to move here since can't have caught up.
-        guard replicas(on: machine).isSubset(of: hosted) else { return }
+        guard cluster.replicas(on: machine).isSubset(of: hosted) else { return }
         for group in response.json["at_risk"]?.elements ?? [] {
             // These namespaces may have been created or restored since.
             let name: String = group["name"]?.string ?? ""
@@ -141,7 +135,7 @@ final class Procedures {
     }
 
     private func addHost() async throws {
-        let host: Machine = cluster.addMachine()
+        let host: Machine = try cluster.addMachine()
         try cluster.start(host)
         try await awaitReady(host)
         cluster.members.append(host)

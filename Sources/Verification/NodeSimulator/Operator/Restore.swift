@@ -23,11 +23,13 @@ struct Restore {
         cluster.name = "restored"
         cluster.members = cluster.voters
         for machine in cluster.members {
-            machine.dataDirectory = "restored-\(machine.number)"
+            machine.dataDirectory = machine.disk.name + "/restored"
             let failure: String? = try await cluster.run(
                 arguments + cluster.identity(of: machine), on: machine)
             try Invariant.backup.require(failure == nil, failure ?? "")
         }
+        // A restore that has reported its success must be durable.
+        try PowerFailure(cluster).cutPower(of: cluster.members)
         for machine in cluster.members { try cluster.start(machine) }
         for machine in cluster.members { try await procedures.awaitReady(machine) }
         try await journal.requireAllEntries(.backup)

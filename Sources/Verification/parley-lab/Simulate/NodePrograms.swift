@@ -17,7 +17,8 @@ extension NodeSimulation.Programs {
         }
         return Self(
             server: try resolve(server, product: "parley"), library: library,
-            environment: variables.compactMap { name, value in value.map { "\(name)=\($0)" } })
+            environment: variables.compactMap { name, value in value.map { "\(name)=\($0)" } },
+            ignoresSyncs: plant == NodeSimulation.ignoredSyncsBug)
     }
 
     private static func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
@@ -26,7 +27,7 @@ extension NodeSimulation.Programs {
         guard let resolved = realpath(path, nil) else {
             throw CommandFailure(
                 .failure,
-                "the node profile needs \(path): build it with `swift build -c release --product \(product)`")
+                "this profile needs \(path): build it with `swift build -c release --product \(product)`")
         }
         defer { free(resolved) }
         return String(cString: resolved)

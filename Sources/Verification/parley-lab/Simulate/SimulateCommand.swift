@@ -15,6 +15,7 @@ struct SimulateCommand: ParsableCommand {
     private var runs: SimulateOptions.Runs { options.runs }
     private var clusters: SimulateOptions.Clusters { options.clusters }
     private var failures: SimulateOptions.Failures { options.failures }
+    private var runsNodes: Bool { NodeSimulation.Profile(rawValue: clusters.profile.rawValue) != nil }
 
     func run() throws {
         for (option, count) in [("--seeds", runs.seeds), ("--jobs", runs.jobs), ("--minutes", runs.minutes)]
@@ -31,7 +32,7 @@ struct SimulateCommand: ParsableCommand {
         let trial = SimulateTrial(
             name: clusters.profile, nodes: clusters.nodes, reduction: reduction,
             plant: clusters.plant,
-            programs: clusters.profile == .node ? try .find(plant: clusters.plant) : nil)
+            programs: runsNodes ? try .find(plant: clusters.plant) : nil)
         if failures.worker {
             return SimulateWorker(trial: trial, countsMarks: failures.marks).run(
                 from: runs.from?.number ?? 0, count: runs.seeds ?? 1)
@@ -57,8 +58,9 @@ struct SimulateCommand: ParsableCommand {
 
     private func plant() throws(CommandFailure) {
         guard let name = clusters.plant else { return }
+        if runsNodes, name == NodeSimulation.ignoredSyncsBug { return }
         #if PARLEY_PLANTED
-            if clusters.profile == .node, PlantedNodeBug(rawValue: name) != nil { return }
+            if runsNodes, PlantedNodeBug(rawValue: name) != nil { return }
             guard let bug = PlantedBug.allCases.first(where: { "\($0)" == name }) else {
                 throw .usage("--plant: there is no bug named \(name)")
             }
@@ -90,7 +92,7 @@ struct SimulateTrial {
     var nodes: Int?
     var reduction: Reduction
     var plant: String?
-    /// Set for the profile `node`.
+    /// Set for the profiles that run whole nodes.
     var programs: NodeSimulation.Programs?
 
     /// The simulation profile; nil for those that have no plan.
@@ -101,19 +103,13 @@ struct SimulateTrial {
     }
 
     /// Runs a profile that has no plan.
-    func runProcesses(_ seed: UInt64, trace: ((String) -> Void)? = nil) -> ProcessSimulation.Result {
-        guard let programs else { return processSimulation(seed, trace: trace).run() }
-        return NodeSimulation.run(
-            seed: seed, programs: programs,
-            trace: trace.map { print in { print("\(secondsText($0)) \($1)") } })
-    }
-
-    private func processSimulation(_ seed: UInt64, trace: ((String) -> Void)?) -> ProcessSimulation {
-        switch name {
-        case .placement: PlacementSimulation(seed: seed, trace: trace)
-        case .planner: PlannerSimulation(seed: seed, trace: trace)
-        default: LifecycleSimulation(seed: seed, trace: trace)
+    func runProcesses(_ seed: UInt64, trace: ((String) -> Void)? = nil) -> RunResult {
+        guard let programs, let profile = NodeSimulation.Profile(rawValue: name.rawValue) else {
+            return PlannerSimulation(seed: seed, trace: trace).run()
         }
+        return NodeSimulation.run(
+            profile, seed: seed, programs: programs,
+            trace: trace.map { print in { print("\(secondsText($0)) \($1)") } })
     }
 
     /// The command-line arguments for this trial.

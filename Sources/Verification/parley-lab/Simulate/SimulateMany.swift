@@ -216,7 +216,7 @@ struct SimulateMany: ~Copyable {
     }
 
     private func summarize() {
-        let seesInsideNodes: Bool = trial.name != .node
+        let seesInsideNodes: Bool = trial.programs == nil
         let hours = total.virtualTime / 1_000_000_000
         Terminal.line(
             "\(total.runs) seeds, \(failures.count) failed, \(rate) a minute; \(hours / 3600) h "
@@ -240,19 +240,7 @@ struct SimulateMany: ~Copyable {
 
     /// Returns false if the runs missed a coverage target, a rare situation that enough runs should reach.
     private func meetsCoverage() -> Bool {
-        guard let profile = trial.profile else {
-            let missing =
-                switch trial.name {
-                case .placement: PlacementSimulation.missingSituations(in: total)
-                case .lifecycle: LifecycleSituation.missing(in: total).map(\.rawValue)
-                default: [String]()
-                }
-            for situation in missing {
-                Terminal.line("failed: \(situation) never occurred in \(total.runs) runs")
-            }
-            return missing.isEmpty
-        }
-        guard showsMarks else { return true }
+        guard showsMarks, let profile = trial.profile else { return true }
         let rare = marks.shortfall(in: profile)
         for mark in rare {
             Terminal.line("failed: rare state \(mark) seen only \(marks[mark]) times in \(marks.total) runs")

@@ -5,13 +5,8 @@ import Store
 struct SimulatedCatalogue {
     struct Version {
         let namespaces: [Namespace]
-        let lastGroup: GroupID
 
-        init(_ keyspace: Keyspace) {
-            (namespaces, lastGroup) = (
-                keyspace.namespaces().sorted { $0.group < $1.group }, keyspace.lastGroupID
-            )
-        }
+        init(_ keyspace: Keyspace) { namespaces = keyspace.namespaces().sorted { $0.group < $1.group } }
 
         subscript(group: GroupID) -> Namespace? { namespaces.first { $0.group == group } }
     }
@@ -26,12 +21,5 @@ struct SimulatedCatalogue {
             requestID: RequestID(high: 1, low: index), time: WallTime(milliseconds: 1_000),
             operation: .act(action))
         _ = keyspace.apply(command, index: LogIndex(index), term: Term(1))
-    }
-}
-
-extension ProcessSimulation {
-    func record(_ move: MoveReplica) {
-        statistics.count("\(move.reason)Move")
-        trace("\(move.name): moving a replica from n\(move.source) to n\(move.target) (\(move.reason))")
     }
 }

@@ -4,9 +4,15 @@ import Store
 /// One run of the `planner` profile: the real catalogue and planner with 500 machines in three zones and
 /// 5,000 modelled groups. A group finishes a move after a random delay, if it has a quorum and its new
 /// replicas work.
-public final class PlannerSimulation: ProcessSimulation {
+public final class PlannerSimulation {
     private static let step = Instant.TimeAmount.seconds(60)
 
+    private let trace: ((String) -> Void)?
+    private var random: SeededRandom
+    private var now: Instant = .zero
+    private var hash: TraceHash = TraceHash()
+    private var statistics: Statistics = Statistics()
+    private var violation: Violation?
     private var catalogue = SimulatedCatalogue()
     private var machineCount = 500
     private var silence: [NodeID: Instant.TimeAmount] = [:]
@@ -14,10 +20,12 @@ public final class PlannerSimulation: ProcessSimulation {
 
     /// Prepares the run of a seed. `trace` receives a line for each move.
     public init(seed: UInt64, trace: ((String) -> Void)? = nil) {
-        super.init(random: SeededRandom(seed: seed), trace: trace)
+        random = SeededRandom(seed: seed)
+        self.trace = trace
     }
 
-    override func begin() {
+    /// Injects faults, and runs until placement has settled.
+    public func run() -> RunResult {
         let members = nodes.map { ClusterMember(id: $0, name: "n\($0)", url: "http://n\($0):1") }
         catalogue.apply(BootstrapMembers { $0.members = members })
         for node in nodes { reportZone(of: node) }
@@ -34,6 +42,9 @@ public final class PlannerSimulation: ProcessSimulation {
         (silence, failing) = ([:], [])
         runUntilSettled()
         checkResult()
+        statistics.runs = 1
+        statistics.virtualTime = now.nanoseconds
+        return RunResult(violation: violation, at: now, hash: hash, statistics: statistics)
     }
 
     private var nodes: [NodeID] { (1...machineCount).map { NodeID(UInt64($0)) } }
@@ -82,12 +93,29 @@ public final class PlannerSimulation: ProcessSimulation {
         for move in moves {
             record(move)
             hash.add(move.group.rawValue << 32 | move.target.rawValue)
-            fail(PlacementChecker.check(move, in: state, zone: zone))
+            checkZones(after: move, in: state)
             require(isUsable(move.target) && !draining.contains(move.target), "a move has an unusable target")
             catalogue.apply(move)
         }
         for group in progressing where random.below(4) > 0 { settle(group) }
         return !moves.isEmpty || !progressing.isEmpty
+    }
+
+    private func record(_ move: MoveReplica) {
+        statistics.count("\(move.reason)Move")
+        trace?(
+            "\((now - .zero).milliseconds) ms  \(move.name): moving a replica from n\(move.source) "
+                + "to n\(move.target) (\(move.reason))")
+    }
+
+    private func checkZones(after move: MoveReplica, in state: SimulatedCatalogue.Version) {
+        guard move.reason != .repair, move.reason != .drain,
+            let before = state[move.group]?.desiredReplicas.map(\.node)
+        else { return }
+        let after: [NodeID] = before.map { $0 == move.source ? move.target : $0 }
+        require(
+            Set(after.map(zone)).count >= Set(before.map(zone)).count,
+            "a move for \(move.reason) leaves \(move.name) in fewer zones", invariant: "P3")
     }
 
     private func runUntilSettled() {
@@ -112,7 +140,7 @@ public final class PlannerSimulation: ProcessSimulation {
         }
     }
 
-    private func require(_ condition: Bool, _ details: @autoclosure () -> String) {
-        if !condition { fail(Violation(invariant: "P4", details: details())) }
+    private func require(_ condition: Bool, _ details: @autoclosure () -> String, invariant: String = "P4") {
+        if !condition, violation == nil { violation = Violation(invariant: invariant, details: details()) }
     }
 }
