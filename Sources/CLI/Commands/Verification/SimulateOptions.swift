@@ -17,10 +17,9 @@ package struct SimulateOptions: ParsableArguments {
 
             Profiles: lite (3 nodes, 15 s, crashes), std (5 nodes, 60 s, all faults), members (membership \
             changes), scarce (low bandwidth, little memory), wide (50 voters), long (5 nodes, 24 h, few \
-            faults), lifecycle (bootstraps, joins, replacements, lost disks and restores, so that several \
-            histories meet), placement (12 machines whose namespaces move while they fail), planner (500 \
-            machines with 5,000 modelled groups), node (real parley processes with all APIs and an \
-            operator; its runs depend on the build).
+            faults), planner (500 machines with 5,000 modelled groups). Three profiles run real parley \
+            processes, so their runs depend on the build: node (all APIs, faults and an operator), \
+            lifecycle (power failures, recoveries and restores), placement (namespaces that move or fail).
 
             Exits with 1 if any run fails. Each failure is reported with the command that reproduces it, \
             its last steps, and a smaller run that fails in the same way.
