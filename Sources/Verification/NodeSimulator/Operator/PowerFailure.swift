@@ -17,6 +17,7 @@ final class PowerFailure {
     private static let directoryCalls: [simulation_call] = [
         simulation_create, simulation_rename, simulation_remove,
     ]
+    private static let firstSyncLatency: Instant.TimeAmount = .milliseconds(1)
     private static let writeInterval: Instant.TimeAmount = .milliseconds(100)
     /// Spans many sectors, so that its write can be torn.
     private static let value: String = String(repeating: "x", count: 8_000)
@@ -59,7 +60,10 @@ final class PowerFailure {
             return true
         }
         hasFailed = true
+        // With instant syncs, the node would finish its startup before it can be interrupted again.
+        let latency: Instant.TimeAmount = exchange(&victim.syncLatency, with: Self.firstSyncLatency)
         try await powerCycle(machines)
+        victim.syncLatency = latency
         if scheduler.plan.coinFlip() {
             try await cluster.interrupt(victim, afterUpTo: Self.maxStartupCalls) { _ in true }
             try await powerCycle([victim])
