@@ -107,6 +107,7 @@ same "deb: no node is started by itself" inactive "$(inside systemctl is-active 
 no_output "deb: systemd has nothing against the unit" inside sh -c 'systemd-analyze verify parley.service 2>&1'
 inside systemctl --quiet enable --now parley
 serves deb
+check "deb: the simulator finds its library" quietly inside parley simulate --profile placement --seed 1
 same "deb: the node listens to its own machine only" 127.0.0.1:7071 \
     "$(nsenter -t "$init" --net -- ss -Hnltu | awk '{ print $5 }' | sort -u)"
 no_output "deb: man has no warnings about the pages" \

@@ -5,8 +5,8 @@ set -euo pipefail
 # shellcheck source=Tests/EndToEnd/checks.sh
 . "$(dirname "$0")/checks.sh"
 cd "$(dirname "$0")/../.."
-[ -n "${PLANTED_BIN:-}" ] || swift build -c release -Xswiftc -DPARLEY_PLANTED --scratch-path .build-planted -debug-info-format none
-export PARLEY_BIN=${PLANTED_BIN:-.build-planted/release/parley}
+PARLEY_BIN=${PLANTED_BIN:-$(bash .ci/build planted)/parley}
+export PARLEY_BIN
 max_seeds=300
 
 verdict() { { "$PARLEY_BIN" simulate --profile "$profile" "$@" || true; } | tail -1; }
