@@ -100,7 +100,7 @@ let package = Package(
         target("Core/Consensus", ["Primitives"], pure),
         target("Core/Diagnostics", ["Primitives", "JSON"], pure),
         target("Core/Store", ["Primitives", "CMemory"], pure),
-        target("Core/WAL", ["Primitives", "Consensus"], pure),
+        target("Core/WAL", ["Primitives", "Consensus", "CMemory"], pure),
 
         // A node's replicated state and the peer wire format
         target("Core/Replication", ["Primitives", "Consensus", "Store"], pure),

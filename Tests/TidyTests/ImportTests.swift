@@ -38,7 +38,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "TLS": (["Primitives", "Platform", "COpenSSL"], ["Glibc", "Synchronization"]),
     ],
     [
-        "WAL": (["Primitives", "Consensus"], []),
+        "WAL": (["Primitives", "Consensus", "CMemory"], []),
         "Replication": (["Primitives", "Consensus", "Store"], []),
         "HTTPServer": (["Primitives", "HTTP", "Platform", "TLS"], ["Glibc", "Synchronization"]),
         "PeerTransport": (["Primitives", "Platform", "Curl"], ["Synchronization"]),

@@ -1,2 +1,2 @@
 #include "CMemory.h"
-// The function stands in the header, to be inlined; a target must have a source.
+// The functions are in the header, to be inlined; a target must have a source.

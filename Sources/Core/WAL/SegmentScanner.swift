@@ -1,6 +1,7 @@
 // Reads log records: from segment files during recovery, and from files or unsynced write buffers for slow
 // followers.
 
+import CMemory
 import Primitives
 
 /// A sliding read buffer over a file.
@@ -146,6 +147,10 @@ struct SegmentScanner {
                 return nil
             }
             var step = 0
+            // Most of a new segment is preallocated zeros. Only the last candidate is left to the loop.
+            if unsafe parley_is_zero(window.bytes, first + span) {
+                step = (span - RecordHeader.byteCount) & ~7
+            }
             while step + RecordHeader.byteCount <= span {
                 let durable: UInt32 = load(window.bytes, at: first + step + 16)
                 if Int(durable) > end, Int(durable) <= position + step,
