@@ -93,8 +93,8 @@ background() { # background NAME ARGUMENT...
     PARLEY_TOKEN_FILE=rotating parley "${@:2}" >"$1.out" 2>&1 &
     running[$1]=$! PID[$1]=$!
 }
-background lock lock held --ttl 3s -- sh -c "$await" lock
-background lease lease hold --ttl 3s -- sh -c "$await" lease
+background lock lock held --ttl 7s -- sh -c "$await" lock
+background lease lease hold --ttl 7s -- sh -c "$await" lease
 background job job run "$job" -- sh -c "$await" job
 for name in lock lease job; do within 10 test -e "$name.started"; done
 background waiter lock held -- who-am-i
@@ -106,7 +106,7 @@ within 10 has partitions group.out
 sleep 1
 old=$(<rotating) old=${old#parley-}
 admin token end "${old%-*}" >/dev/null
-sleep 1.5
+sleep 2.5 # longer than the interval of the renewals
 new_token
 touch rotated
 task=$(parley task add late 1 --token-file alice | jq -r .id)
