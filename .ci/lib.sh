@@ -15,7 +15,7 @@ next_port=${PORT:-17071}
 logs=$scratch
 starter=start_script
 # shellcheck disable=SC2034 # used by .ci/integration and suites.sh
-common_packages=(etcd-client gcc iproute2 openssl procps python3-hpack python3-venv xz-utils)
+common_packages=(etcd-client gcc iproute2 openssl procps python3-hpack python3-pytest python3-venv xz-utils)
 
 stop_jobs() { jobs -p | xargs -r kill 2>/dev/null || true; wait; }
 trap 'stop_jobs; rm -rf "$scratch"' EXIT
@@ -23,11 +23,12 @@ trap 'exit 130' INT TERM
 
 # The same flags as in the README's first command, so that the two share one debug build.
 debug_flags=(-debug-info-format none --disable-index-store)
-# Unit tests that .ci/test leaves to later stages: those of the verification tools, and those that consist of long
-# randomised runs (links, gossip, Raft, and the store's models).
+# Test targets that only .ci/extended builds: those of the verification tools, and long randomised runs.
+# shellcheck disable=SC2034 # used by the scripts that source this file
 slow_test_targets='SimulatorTests LinearizabilityTests LinksTests GossipTests'
-# shellcheck disable=SC2034 # used by .ci/test and .ci/integration
-slow_unit_tests="^(${slow_test_targets// /|})\\.|Tests\\.(Random|[A-Za-z]+Model)Tests/"
+# Unit tests that .ci/test leaves to .ci/integration: randomised runs of Raft and of the store's models.
+# shellcheck disable=SC2034
+slow_unit_tests='Tests\.(Random|[A-Za-z]+Model)Tests/'
 
 debug_build() { swift build --build-tests --explicit-target-dependency-import-check error "${debug_flags[@]}"; }
 record_failure() { echo "$1" >>"$results/failures"; }

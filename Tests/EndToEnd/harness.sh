@@ -99,8 +99,10 @@ script simulation simulate 'echo later >>order; ok x'
 script extended long 'ok x'
 expect "the whole run passes" 0 "== 0 failed" bash .ci/run
 same "with no warnings in any build" "warnings as errors: 1" "$(grep '^warnings' "$WORK/output" | sort -u)"
-check "it builds every test target" grep -qx "omitted targets: none" "$WORK/output"
 same "and timed scripts run alone" "first first second second later later later later later" "$(xargs <order)"
+cp "$root/Tests/EndToEnd/slow-unit-tests.sh" Tests/EndToEnd
+expect "an extended suite builds every test target" 0 "omitted targets: none" bash Tests/EndToEnd/slow-unit-tests.sh
+rm Tests/EndToEnd/slow-unit-tests.sh
 
 script extended flaky 'check x [ -e repaired ]'
 script exclusive timed 'readlink /proc/self/ns/net >network; ok x'
