@@ -39,6 +39,7 @@ permit() {
         [PD]*' /kv'*) grants+=(read=kv) ;;
         'PUT /schedules/'*) grants+=(write=tasks) ;;
         *' /requests/'*) grants+=(read,write=requests) ;;
+        *' /ns/'*/restore* | *' /ns/'*/recover*) grants+=("admin=$(cut -d/ -f3 <<<"$target")/cluster") ;;
         'POST /participants/'*/step) grants+=(write=participants) ;;
     esac
     local request="$target ${headers[*]} ${body:-}"
