@@ -31,8 +31,14 @@ let pure: [SwiftSetting] = common + [.strictMemorySafety()]
 /// long to build.
 let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 
+/// SwiftPM's test discovery needs an index of the test targets, even with `--disable-index-store`.
+let testIndex: [SwiftSetting] =
+    Context.environment["TEST_INDEX_STORE"].map {
+        [.unsafeFlags(["-index-store-path", $0, "-index-ignore-system-modules"])]
+    } ?? []
+
 /// Settings for test targets. Nothing depends on them, so they are always compiled as a whole.
-let testSettings: [SwiftSetting] = common + unoptimized + wholeModule
+let testSettings: [SwiftSetting] = common + unoptimized + wholeModule + testIndex
 
 /// Settings for single-threaded targets that would spend much of their time on exclusivity checks (7% in
 /// the simulator). Debug builds keep the checks.

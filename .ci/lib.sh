@@ -30,7 +30,12 @@ slow_test_targets='SimulatorTests LinearizabilityTests LinksTests GossipTests'
 # shellcheck disable=SC2034
 slow_unit_tests='Tests\.(Random|[A-Za-z]+Model)Tests/'
 
-debug_build() { swift build --build-tests --explicit-target-dependency-import-check error "${debug_flags[@]}"; }
+debug_build() {
+    # Package.swift reads this variable.
+    TEST_INDEX_STORE=$(swift build --show-bin-path)/index/store || return
+    export TEST_INDEX_STORE
+    swift build --build-tests --explicit-target-dependency-import-check error "${debug_flags[@]}"
+}
 record_failure() { echo "$1" >>"$results/failures"; }
 
 # step NAME COMMAND...: runs the command and records a failure. Returns 0 either way, so that the next step runs.
