@@ -8,7 +8,7 @@ gateway() { curl -s -m 15 "$(etcd_url "$1")/v3$2" -d "$3" "${@:4}"; }
 b64() { printf %s "$1" | base64; }
 shows() { grep -qF -- "$2" "$WORK/$1"; }
 follow() { # follow NAME ARGUMENT...: etcdctl in the background
-    etcdctl --endpoints "${AT:-$(etcd_endpoints)}" "${@:2}" >"$WORK/$1" 2>&1 </dev/null &
+    etcdctl --endpoints "${AT:-$(etcd_endpoints)}" --dial-timeout 10s "${@:2}" >"$WORK/$1" 2>&1 </dev/null &
     PID[$1]=$!
 }
 watchers() { [ "$(get "$(etcd_url "$1")/metrics" | awk '/^etcd_debugging_mvcc_watcher_total/ {print $2}')" = "$2" ]; }
