@@ -91,7 +91,7 @@ if [[ $RUNS == *upgrade* ]]; then
         install_release "$PREVIOUS_RELEASE" "$OLD_BIN"
     fi
     PARLEY_BIN=$OLD_BIN start_cluster_and_load
-    check "upgrade: every group starts at level 3" all_groups '.level == 3'
+    check "upgrade: every group starts at level 4" all_groups '.level == 4'
     roll upgrade
     verify upgrade
 fi
