@@ -89,8 +89,8 @@ check "and free when its time is over" soon free orphan
 
 # Taken away, the command is stopped.
 begun=$SECONDS
-"$PARLEY_BIN" lock taken --ttl 3s -- sh -c 'trap "echo stopped >stopped; exit 0" TERM; sleep 30 & wait' 2>told & HOLDER=$!
-soon held taken
+"$PARLEY_BIN" lock taken --ttl 3s -- sh -c 'trap "echo stopped >stopped; exit 0" TERM; touch taken.started; sleep 30 & wait' 2>told & HOLDER=$!
+soon test -e taken.started
 curl -s -o /dev/null -X DELETE "$(url 1)/locks/taken"
 ended "$HOLDER"
 same "who loses the lock is told by the exit code" 76 "$CODE"
@@ -99,8 +99,8 @@ check "within a second or two" [ $((SECONDS - begun)) -lt 6 ]
 check "and it is said" grep -q 'taken was lost' told
 
 # No node left: nobody knows for how long it is held, so the command is stopped before it ends.
-"$PARLEY_BIN" lock alone --ttl 3s --grace 500ms -- sh -c 'trap "" TERM; sleep 30 & wait' 2>told & HOLDER=$!
-soon held alone
+"$PARLEY_BIN" lock alone --ttl 3s --grace 500ms -- sh -c 'trap "" TERM; touch alone.started; sleep 30 & wait' 2>told & HOLDER=$!
+soon test -e alone.started
 for i in $NODES; do signal STOP "$i"; done
 begun=$SECONDS
 ended "$HOLDER"
