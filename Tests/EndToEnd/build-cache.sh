@@ -14,6 +14,7 @@ echo compiled
 for product in parley parley-lab libparley-simulation.so; do install -D /bin/true "$3/release/$product"; done
 ${MEANWHILE:-}
 SWIFT
+install /bin/true "$WORK/bin/clang"
 export PATH=$WORK/bin:$PATH CI_CACHE=$WORK/cache
 build() {
     local programs
