@@ -20,7 +20,7 @@ import Testing
 
     @Test func `no generic value type has a deinit`() {
         expectNone(
-            Repository.sources.filter(\.isSwift).flatMap { file in
+            Repository.sources.filter { $0.isSwift && $0.mentions("deinit") }.flatMap { file in
                 unreliableDeinitializers(in: file.lines).map { "\(file.path):\($0): use a class" }
             })
     }

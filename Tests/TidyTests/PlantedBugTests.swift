@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test func `every planted bug is a standalone if statement`() {
-        let files = Repository.sources.filter(\.isSwift)
+        let files = Repository.sources.filter { $0.isSwift && $0.mentions("isPlanted") }
         #expect(files.contains { $0.text.contains("if isPlanted(") })
         expectNone(
             files.flatMap { file in

@@ -17,7 +17,7 @@ import Testing
         let existing = Set(Self.variables(in: table))
         #expect(existing.contains("PARLEY_ENDPOINTS"))
         expectNone(
-            Self.swift.filter { $0.target != "parley" }.flatMap { file in
+            Self.swift.filter { $0.target != "parley" && $0.mentions("PARLEY_") }.flatMap { file in
                 Self.variables(in: file).filter { !existing.contains($0) }.map {
                     "\(file.path): add \($0) to \(table.name)"
                 }
@@ -26,7 +26,7 @@ import Testing
 
     @Test func `no file mode gives permissions to other users`() {
         // It copies the mode of the log file that the operator has created.
-        let files = Self.swift.filter { $0.name != "RedirectedOutput.swift" && $0.text.contains("0o") }
+        let files = Self.swift.filter { $0.name != "RedirectedOutput.swift" && $0.mentions("0o") }
         #expect(files.contains { $0.name == "FilePermissions.swift" })
         expectNone(
             files.flatMap { file in

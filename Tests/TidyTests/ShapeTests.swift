@@ -105,12 +105,13 @@ import Testing
 
     @Test func `the repository has no to-do markers or unimplemented stubs`() {
         let marks: Set<String> = ["TO" + "DO", "FIX" + "ME", "XX" + "X", "HA" + "CK"]
+        let files = Self.everything.filter { !$0.path.hasPrefix("openapi") }
         expectNone(
-            Self.find(in: Self.everything.filter { !$0.path.hasPrefix("openapi") }) { line in
-                marks.contains { line.contains($0) } ? line.arguments.first(where: marks.contains) : nil
+            Self.find(in: files.filter { marks.contains(where: $0.mentions) }) { line in
+                line.arguments.first(where: marks.contains)
             })
         expectNone(
-            Self.find(in: Self.swift) { line in
+            Self.find(in: Self.swift.filter { $0.mentions("fatalError") }) { line in
                 guard line.contains("fatalError") else { return nil }
                 let request = line.filter { $0 != " " }.lowercased()
                 let stubs = ["fatalerror(\"notimplemented", "fatalerror(\"unimplemented", "fatalerror()"]
@@ -126,7 +127,7 @@ import Testing
     ])
     func `every construct that the compiler cannot check has an explanatory comment`(mark: String) {
         var violations: [String] = []
-        for file in Self.swift {
+        for file in Self.swift where file.mentions(mark) {
             let lines = file.lines
             for (index, line) in lines.enumerated() where line.contains(mark) && line.code.contains(mark) {
                 // Consecutive uses share the first one's comment.
@@ -156,11 +157,11 @@ import Testing
     @Test func `no file contains a machine-specific directory path`() {
         let directories = ["/wo" + "rk/", "/home" + "/", "/Users" + "/", "/root" + "/"]
         expectNone(
-            Self.find(in: Self.everything) { line in
+            Self.find(in: Self.everything.filter { directories.contains(where: $0.mentions) }) { line in
                 directories.first { line.contains($0) }.map { "'\($0)'" }
             })
         expectNone(
-            Self.find(in: Repository.sources) { line in
+            Self.find(in: Repository.sources.filter { $0.mentions("/tmp") }) { line in
                 line.contains("/tmp" + "/") ? "a temporary folder" : nil
             })
     }

@@ -8,9 +8,19 @@ struct SourceFile: Sendable {
     /// The path relative to the repository root.
     let path: String
     let text: String
-
     /// The lines without line feeds. Reports number them from 1.
-    var lines: [Substring] { text.split(separator: "\n", omittingEmptySubsequences: false) }
+    let lines: [Substring]
+
+    init(path: String, text: String) {
+        self.path = path
+        self.text = text
+        self.lines = text.utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+            .map { Substring($0) }
+    }
+
+    /// Searches bytes, which is much faster than the search for characters in `String.contains`.
+    func mentions(_ part: String) -> Bool { strstr(text, part) != nil }
+
     var name: String { String(path.split(separator: "/").last ?? "") }
     /// The file's target, if it is below `Sources`: the directory inside a layer's directory.
     var target: String { String(path.split(separator: "/").dropFirst(2).first ?? "") }

@@ -134,6 +134,8 @@ final class ComponentHarness {
             name: "n1", listen: "127.0.0.1:0", dataDirectory: directory.path + "/data",
             members: (1...members).map { ("n\($0)", "http://127.0.0.1:\(21_900 + $0)") })
         configuration.memoryLimit = 1 << 30
+        // Filling a segment of the default size would take most of a test's time.
+        configuration.logLimits = WAL.Limits(segmentBytes: 1 << 20, spareSliceBytes: 1 << 20)
         try configure(&configuration)
         let events = try Mailbox<NodeLogEvent>(capacity: 256)
         self.events = events
