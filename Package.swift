@@ -273,12 +273,12 @@ let package = Package(
 
         // Verification: the same state machines in virtual time, and checkers of client histories
         target("Verification/Linearizability", ["Primitives", "JSON"], pure),
+        target("Verification/DiskSimulator", ["Primitives", "WAL"], pure + uncheckedExclusivity),
         target(
             "Verification/Simulator",
             [
                 "Primitives", "Consensus", "Store", "WAL", "Replication", "Wire", "NodeCore",
-                "Linearizability",
-                "WatchProtocol", "Watches",
+                "DiskSimulator", "Linearizability", "WatchProtocol", "Watches",
             ], pure + uncheckedExclusivity),
         target("Verification/CSimulation"),
         target("Verification/CSimulationPreload", ["CSimulation"]),
@@ -306,7 +306,7 @@ let package = Package(
         tests("DNS"),
         tests("Consensus", exclude: ["Scenarios"]),
         tests("Store"),
-        tests("WAL", ["Simulator", "Consensus", "Primitives"]),
+        tests("WAL", ["DiskSimulator", "Consensus", "Primitives"]),
         tests("Replication", ["Consensus", "Store", "Primitives"]),
         tests("Wire", ["Clocks", "Replication", "Consensus", "JSON", "Primitives"]),
         tests("NodeCore", ["WAL", "Wire", "Replication", "Store", "Consensus", "Primitives"]),
@@ -354,13 +354,13 @@ let package = Package(
             "Simulator",
             [
                 "Linearizability", "NodeCore", "DiskIO", "Replication", "Wire", "WAL", "Store",
-                "Consensus",
-                "Primitives",
+                "Consensus", "DiskSimulator", "Primitives",
             ], exclude: ["RecordedLog.txt"]),
         .testTarget(name: "TidyTests", swiftSettings: testSettings),
     ]
 )
 
-// SwiftPM builds every test target, whatever the filter, so .ci/test names those that it does not run.
-let omittedTests: [Substring] = Context.environment["OMITTED_TEST_TARGETS"]?.split(separator: " ") ?? []
-package.targets.removeAll { $0.isTest && omittedTests.contains($0.name[...]) }
+// SwiftPM builds every target for the tests, so the scripts name those that they do not need.
+let omittedTargets: [Substring] = Context.environment["OMITTED_TARGETS"]?.split(separator: " ") ?? []
+package.targets.removeAll { omittedTargets.contains($0.name[...]) }
+package.products.removeAll { omittedTargets.contains($0.name[...]) }

@@ -24,11 +24,13 @@ trap 'exit 130' INT TERM
 # The same flags as in the README's first command, so that the two share one debug build.
 debug_flags=(-debug-info-format none --disable-index-store)
 # Test targets that only .ci/extended builds: those of the verification tools, and long randomised runs.
+slow_test_targets='SimulatorTests LinearizabilityTests parley-labTests LinksTests GossipTests'
 # shellcheck disable=SC2034 # used by the scripts that source this file
-slow_test_targets='SimulatorTests LinearizabilityTests LinksTests GossipTests'
+omitted_from_debug_build="$slow_test_targets parley-lab NodeSimulator Simulator Linearizability"
 # Unit tests that .ci/test leaves to .ci/integration: randomised runs of Raft and of the store's models.
 # shellcheck disable=SC2034
 slow_unit_tests='Tests\.(Random|[A-Za-z]+Model)Tests/'
+unit_test_runner=(swift test --skip-build "${debug_flags[@]}")
 
 debug_build() {
     # Package.swift reads this variable.
@@ -84,12 +86,12 @@ use_fast_jq() {
 }
 log_of() { echo "$logs/${1//\//-}.log"; } # log_of SCRIPT
 
-# unit_tests ARGUMENT...: runs `swift test` on the debug build. A filter that matches no test is a failure.
+# unit_tests ARGUMENT...: runs them with unit_test_runner. A filter that matches no test is a failure.
 unit_tests() {
     local code=0 log=$scratch/unit-tests
     # A test's time limit includes its wait for a thread, so no more tests start than there are threads.
     SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=$(nproc) \
-        timeout --foreground 900 swift test --skip-build "${debug_flags[@]}" "$@" 2>&1 | tee "$log" || code=1
+        timeout --foreground 900 "${unit_test_runner[@]}" "$@" 2>&1 | tee "$log" || code=1
     sed -nE 's/^[^ ]+ +Test ((".*"|[^ ]+) skipped(: ".*"|\.))$/unit tests: \1/p' "$log" >>"$results/skips"
     grep -a '✘' "$log" | head -n 30 >>"$results/details" || true
     grep -aqE 'Test run with [1-9][0-9]* tests? ' "$log" || { echo "no test run was completed"; code=1; }

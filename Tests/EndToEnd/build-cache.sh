@@ -2,7 +2,7 @@
 # .ci/build reuses a build exactly if its inputs are the same. Runs on a tiny package with a fake `swift`.
 # shellcheck source=lib.sh
 source "$(dirname "$0")/lib.sh"
-mkdir -p "$WORK"/{bin,first/{.ci,openapi,Sources/Manual}}
+mkdir -p "$WORK"/{bin,first/{.ci,openapi,Sources/Manual,Tests/UnitTests}}
 cd "$WORK/first"
 cp "$CHECKOUT"/.ci/{build,cache.sh} .ci
 touch Package.swift openapi/openapi.json Sources/{main.swift,Manual/README.md}
@@ -11,7 +11,9 @@ install /dev/stdin "$WORK/bin/swift" <<'SWIFT'
 #!/bin/sh -e
 [ "$1" = build ] || exec echo "Swift ${TOOLCHAIN:-6}"
 echo compiled
-for product in parley parley-lab libparley-simulation.so; do install -D /bin/true "$3/release/$product"; done
+for product in parley parley-lab libparley-simulation.so parleyPackageTests.xctest; do
+    install -D /bin/true "$3/release/$product"
+done
 ${MEANWHILE:-}
 SWIFT
 install /bin/true "$WORK/bin/clang"
@@ -28,7 +30,9 @@ rm -r .build-release
 echo text >Sources/Manual/README.md
 same "another checkout with another manual reuses the build" reusing "$(build)"
 same "the planted build is separate" compiled "$(build planted)"
-same "so is that of another toolchain" compiled "$(TOOLCHAIN=7 build)"
+touch Tests/UnitTests/New.swift
+same "only that one contains unit tests" "compiled reusing" "$(build planted) $(build)"
+same "another toolchain builds again" compiled "$(TOOLCHAIN=7 build)"
 for file in Sources/main.swift Sources/new.js openapi/openapi.json Package.swift Package.resolved .ci/build; do
     echo '# "revision"' >>"$file"
     same "$file is an input" compiled "$(build)"

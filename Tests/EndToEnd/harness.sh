@@ -19,11 +19,10 @@ install /dev/stdin "$WORK/bin/swift" <<'SWIFT'
 #!/bin/sh
 [ "$1" != test ] || echo "${UNIT_OUTPUT-✔ Test run with 3 tests in 1 suite passed after 0.1 seconds.}"
 [ "$1" != build ] || echo "warnings as errors: ${WARNINGS_AS_ERRORS:-0}"
-[ "$2" != --build-tests ] || echo "omitted targets: ${OMITTED_TEST_TARGETS:-none}"
 [ "$1" != "${FAILING:-}" ]
 SWIFT
 export PATH=$WORK/bin:$PATH TMPDIR=$WORK
-unset CI GITHUB_ACTIONS PARLEY_BIN WARNINGS_AS_ERRORS OMITTED_TEST_TARGETS
+unset CI GITHUB_ACTIONS PARLEY_BIN WARNINGS_AS_ERRORS
 
 printf 'helper %s\n' lib checks >.ci/stages
 script() { # script STAGE NAME BODY
@@ -100,9 +99,6 @@ script extended long 'ok x'
 expect "the whole run passes" 0 "== 0 failed" bash .ci/run
 same "with no warnings in any build" "warnings as errors: 1" "$(grep '^warnings' "$WORK/output" | sort -u)"
 same "and timed scripts run alone" "first first second second later later later later later" "$(xargs <order)"
-cp "$root/Tests/EndToEnd/slow-unit-tests.sh" Tests/EndToEnd
-expect "an extended suite builds every test target" 0 "omitted targets: none" bash Tests/EndToEnd/slow-unit-tests.sh
-rm Tests/EndToEnd/slow-unit-tests.sh
 
 script extended flaky 'check x [ -e repaired ]'
 script exclusive timed 'readlink /proc/self/ns/net >network; ok x'

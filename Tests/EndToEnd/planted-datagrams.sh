@@ -5,18 +5,13 @@
 #   Tests/EndToEnd/planted-datagrams.sh [NAME...]     all bugs, or these
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-build=.build-planted-tests
+programs=$(bash .ci/build planted)
 work=$(mktemp -d "${TMPDIR:-/tmp}/parley-planted.XXXXXX")
 trap 'rm -rf "$work"' EXIT
-swift build --build-tests -Xswiftc -DPARLEY_PLANTED --scratch-path $build -debug-info-format none >"$work/build" 2>&1 ||
-    { tail -n 20 "$work/build"; exit 2; }
-# A test that does not end within so many seconds has failed, too.
+# A test that does not end within so many seconds has failed, too. The closed pipe ends the run after its first failure.
 try() {
-    local status=0
-    PARLEY_PLANT=$1 timeout "${LIMIT:-180}" swift test --skip-build --scratch-path $build --filter '^(Links|Gossip|Clocks)Tests\.' >"$work/out" 2>&1 || status=$?
-    # The tests outlive who ran them.
-    pkill -f "$PWD/$build/" || true
-    return $status
+    PARLEY_PLANT=$1 timeout "${LIMIT:-300}" "$programs/parleyPackageTests.xctest" --testing-library swift-testing \
+        --filter '^(Links|Gossip|Clocks)Tests\.' 2>&1 | sed '/^✘/q' >"$work/out" && grep -aq '^✔ Test run with [1-9]' "$work/out"
 }
 try none || { echo "the tests fail without any planted bug, too:"; grep -m 10 '✘' "$work/out"; exit 2; }
 found=0 missed=()
@@ -28,8 +23,7 @@ for name in $(sed -n 's/^    case \([a-zA-Z]*\)$/\1/p' Sources/Core/Primitives/P
         echo "$name: not found ($((SECONDS - start)) s)"
     else
         found=$((found + 1))
-        tests=$(grep -a '^✘ Test "' "$work/out" | sed 's/^✘ Test "\([^"]*\)".*/\1/' | sort -u || true)
-        echo "$name: found by $(grep -c . <<<"$tests" || true) tests, as by \"$(head -n 1 <<<"$tests")\" ($((SECONDS - start)) s)"
+        echo "$name: found after $((SECONDS - start)) s: $(tail -n 1 "$work/out" | cut -c1-200)"
     fi
 done
 echo "$found planted bugs found, ${#missed[@]} not: ${missed[*]:-}"

@@ -35,7 +35,6 @@ declare -A finder=(
     [repeatsPutUnkeyed]='by_suite FailoverTests'
 )
 programs=$(bash .ci/build planted)
-swift build --build-tests -Xswiftc -DPARLEY_PLANTED --scratch-path .build-planted-tests -debug-info-format none
 work=$(mktemp -d "${TMPDIR:-/tmp}/parley-planted.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 export PARLEY_BIN=$programs/parley TMPDIR=$work
@@ -43,8 +42,8 @@ export PARLEY_BIN=$programs/parley TMPDIR=$work
 by_script() { timeout 600 bash "Tests/EndToEnd/$1.sh"; }
 # A filter that matches no test must not pass.
 by_suite() {
-    timeout 600 swift test --skip-build --scratch-path .build-planted-tests --filter "\.$1/" 2>&1 | tee "$work/suite" &&
-        grep -aq 'Test run with [1-9]' "$work/suite"
+    timeout 600 "$programs/parleyPackageTests.xctest" --testing-library swift-testing --no-parallel --filter "\.$1/" 2>&1 |
+        tee "$work/suite" && grep -aq 'Test run with [1-9]' "$work/suite"
 }
 passes() { PARLEY_PLANT=$1 $2 </dev/null >"$work/said" 2>&1; } # passes BUG FINDER
 complaint() { grep -a -m1 'FAILED\|✘\|ended with' "$work/said" | cut -c1-200; }

@@ -8,8 +8,9 @@ source Tests/EndToEnd/checks.sh
 source .ci/lib.sh
 timed='^LinearizabilityTests\.(Speed|Corpus)Tests/'
 
-debug_build
-for target in $slow_test_targets; do check "$target" unit_tests --filter "^$target\\." --skip "$timed"; done
+programs=$(bash .ci/build planted)
+unit_test_runner=("$programs/parleyPackageTests.xctest" --testing-library swift-testing)
+for target in $slow_test_targets; do check "$target" unit_tests --filter "^${target//-/_}\\." --skip "$timed"; done
 check "those that depend on timing" unit_tests --filter "$timed"
 while IFS= read -r reason; do skip "$reason"; done <"$results/skips"
 summary

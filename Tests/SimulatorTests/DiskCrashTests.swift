@@ -1,5 +1,5 @@
+import DiskSimulator
 import Primitives
-import Simulator
 import Testing
 import WAL
 

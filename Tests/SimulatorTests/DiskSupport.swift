@@ -1,5 +1,5 @@
+import DiskSimulator
 import Primitives
-import Simulator
 import WAL
 
 /// `count` bytes, different for each `number`; none of them zero.

@@ -1,3 +1,4 @@
+import DiskSimulator
 import Primitives
 import Replication
 import Testing

@@ -1,6 +1,7 @@
 // A scripted cluster, which lets tests violate each invariant deliberately.
 
 import Consensus
+import DiskSimulator
 import NodeCore
 import Primitives
 import Replication

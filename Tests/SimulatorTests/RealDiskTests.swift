@@ -1,5 +1,6 @@
 import Consensus
 import DiskIO
+import DiskSimulator
 import Glibc
 import NodeCore
 import Primitives

@@ -97,12 +97,12 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "NodeCore": (["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], []),
         "Linearizability": (["Primitives", "JSON"], []),
     ],
+    ["DiskSimulator": (["Primitives", "WAL"], [])],
     [
         "Simulator": (
             [
                 "Primitives", "Consensus", "Store", "WAL", "Replication", "Wire", "NodeCore",
-                "Linearizability",
-                "WatchProtocol", "Watches",
+                "DiskSimulator", "Linearizability", "WatchProtocol", "Watches",
             ], []
         )
     ],

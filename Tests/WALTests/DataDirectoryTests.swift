@@ -1,6 +1,6 @@
 import Consensus
+import DiskSimulator
 import Primitives
-import Simulator
 import Testing
 import WAL
 

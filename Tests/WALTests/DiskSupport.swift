@@ -1,5 +1,5 @@
+import DiskSimulator
 import Primitives
-import Simulator
 import WAL
 
 extension SimulatedDisk {

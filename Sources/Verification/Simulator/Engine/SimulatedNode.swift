@@ -1,4 +1,5 @@
 import Consensus
+public import DiskSimulator
 public import NodeCore
 public import Primitives
 import Replication

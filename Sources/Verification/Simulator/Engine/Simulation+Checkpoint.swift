@@ -1,6 +1,7 @@
 // The simulated checkpoint thread. It executes commands in small batches. A batch takes some simulated time,
 // and its disk operations all happen at either the start or the end of that time.
 
+import DiskSimulator
 import NodeCore
 import Primitives
 

@@ -5,6 +5,7 @@
 // that time. If the process crashes before a batch has been executed, a part of the batch is executed first.
 
 import Consensus
+import DiskSimulator
 import NodeCore
 import Primitives
 import WAL

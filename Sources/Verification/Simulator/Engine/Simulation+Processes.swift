@@ -1,6 +1,7 @@
 // Starting, ending, pausing and resuming processes.
 
 import Consensus
+import DiskSimulator
 import NodeCore
 import Primitives
 import Replication

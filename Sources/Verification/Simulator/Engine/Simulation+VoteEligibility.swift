@@ -1,6 +1,7 @@
 // Nodes whose disk was lost or restored from an older copy rejoin under the same rules as in production.
 
 import Consensus
+import DiskSimulator
 import NodeCore
 import Primitives
 import Replication

@@ -2,6 +2,7 @@
 // ``Plan`` (faults, clients and limits), which is generated from a seed, determines the entire run.
 
 import Consensus
+import DiskSimulator
 import NodeCore
 public import Primitives
 import Replication

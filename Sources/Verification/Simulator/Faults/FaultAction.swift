@@ -1,6 +1,7 @@
 // The faults that can be injected into a simulated cluster. A run's faults are generated before it begins, so
 // that they can be printed and removed one at a time.
 
+public import DiskSimulator
 public import Primitives
 
 /// The nodes that a fault affects.

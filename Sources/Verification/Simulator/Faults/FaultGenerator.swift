@@ -1,3 +1,4 @@
+import DiskSimulator
 import Primitives
 
 /// Generates the schedule of faults.

@@ -1,6 +1,7 @@
 // Begins and ends planned faults.
 
 import Consensus
+import DiskSimulator
 import NodeCore
 import Primitives
 import Replication

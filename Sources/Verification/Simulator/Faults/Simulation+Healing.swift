@@ -1,6 +1,7 @@
 // The liveness phase: the faults have ended for a majority, which must make progress.
 
 import Consensus
+import DiskSimulator
 import NodeCore
 import Primitives
 import Replication

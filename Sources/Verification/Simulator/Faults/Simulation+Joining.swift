@@ -2,6 +2,7 @@
 // node fetches a backup of the state, and then it starts like any other.
 
 import Consensus
+import DiskSimulator
 import NodeCore
 import Primitives
 import Replication

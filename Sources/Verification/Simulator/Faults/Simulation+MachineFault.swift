@@ -1,6 +1,7 @@
 // Checks that a fault on one machine does not affect the others (invariant V8). After the cluster has
 // recovered, one machine gets a fault while clients write through the other nodes.
 
+import DiskSimulator
 import Primitives
 import Store
 

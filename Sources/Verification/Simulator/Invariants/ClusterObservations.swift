@@ -2,6 +2,7 @@
 // committed log and the resulting store. Changes are published as events.
 
 import Consensus
+import DiskSimulator
 import NodeCore
 import Primitives
 import Replication

@@ -1,6 +1,7 @@
 // Converts simulation steps into events for the invariants.
 
 import Consensus
+import DiskSimulator
 import NodeCore
 import Primitives
 import Replication

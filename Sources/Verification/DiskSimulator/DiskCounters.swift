@@ -64,6 +64,9 @@ public struct DiskLosses: Sendable, Equatable {
     /// Unsynced creations, renames and removals that were lost.
     public internal(set) var namesLost = 0
 
+    /// No losses.
+    public init() {}
+
     static func += (a: inout DiskLosses, b: DiskLosses) {
         a.sectorsKept += b.sectorsKept
         a.sectorsLost += b.sectorsLost
