@@ -17,9 +17,14 @@ starter=start_script
 # shellcheck disable=SC2034 # used by .ci/integration and suites.sh
 common_packages=(etcd-client gcc iproute2 openssl procps python3-hpack python3-pytest python3-venv xz-utils)
 
+# A launcher for scripts that take only the CPU time that others leave. The kernel divides time among sessions first
+# (sched(7), autogroup), so it needs a session of its own with the lowest priority.
+# shellcheck disable=SC2034 # used by .ci/integration and suites.sh
+at_idle_priority=(setsid bash -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec chrt --idle 0 "$@"' idle)
+
 stop_jobs() { jobs -p | xargs -r kill 2>/dev/null || true; wait; }
 trap 'stop_jobs; rm -rf "$scratch"' EXIT
-trap 'exit 130' INT TERM
+trap 'exit 130' HUP INT TERM
 
 # The same flags as in the README's first command, so that the two share one debug build.
 debug_flags=(-debug-info-format none --disable-index-store)
@@ -58,7 +63,7 @@ time_limit_of() { awk -v name="$1" '!/^#/ && $2 == name { print 60 * ($3 ? $3 : 
 check_stages() {
     local name code=0
     diff <(find Tests/EndToEnd -name '*.sh' -printf '%P\n' | sed 's/\.sh$//' | sort) \
-        <(scripts_of smoke alone parallel simulation extended exclusive benchmark helper | sort) >"$scratch/stages" || code=1
+        <(scripts_of smoke alone parallel simulation extended exclusive background benchmark helper | sort) >"$scratch/stages" || code=1
     sed -n 's/^< \(.*\)/\1.sh is in no stage: add it to .ci\/stages/p
         s/^> \(.*\)/\1 is in .ci\/stages twice, or has no script/p' "$scratch/stages"
     for name in $(scripts_of helper); do
@@ -121,11 +126,13 @@ start_script() {
     next_port=$((next_port + 100))
     rm -f "$log.result"
     (
-        trap 'stop_jobs; exit 143' TERM
+        trap 'stop_jobs; exit 143' HUP TERM
         start=$SECONDS code=0 limit=$(time_limit_of "$name")
         [ "$name" != soak ] || limit=$((limit + ${SOAK_SECONDS:-1200}))
         : >"$log"
-        PORT=$port "${@:3}" timeout --kill-after=2m "$limit" bash "Tests/EndToEnd/$name.sh" </dev/null >>"$log" 2>&1 8<&- &
+        # timeout leaves the process group, so it would outlive a killed run.
+        PORT=$port "${@:3}" setpriv --pdeathsig TERM timeout --kill-after=2m "$limit" \
+            bash "Tests/EndToEnd/$name.sh" </dev/null >>"$log" 2>&1 8<&- &
         script=$!
         [ "$mode" != live ] || tail --pid="$script" -s 0.1 -n +1 -f "$log" &
         wait "$script" || code=$?

@@ -11,7 +11,8 @@ install_needs() { # install_needs SUITE
     for need in $(needs_of "$1" | sed -n 's/^tool://p'); do bash .ci/tool "$need" >/dev/null || return; done
 }
 
-# start_suite live|buffered SUITE: in a network namespace of its own, unless it is `online` or that is not permitted.
+# start_suite live|buffered SUITE [LAUNCHER...]: in a network namespace of its own, unless it is `online` or that is
+# not permitted.
 start_suite() {
     if grep -qx online <<<"$(needs_of "$2")" || ! unshare --net ip link set lo up 2>/dev/null; then
         start_script "$@"
@@ -21,14 +22,24 @@ start_suite() {
 }
 starter=start_suite
 
+start_background() { # start_background SUITE...: runs them one after another, in one background job
+    (
+        trap 'stop_jobs; exit 143' HUP TERM
+        for name; do
+            start_suite buffered "$name" "${at_idle_priority[@]}"
+            await $! "$name"
+        done
+    ) &
+}
+
 # A result holds while the programs and the tests' files are the same. Another suite's script is not among them, so that
 # fixing one suite does not repeat all the others.
 shared_inputs() {
     cat "$PARLEY_BIN"
     [ ! -e "$PARLEY_BIN-lab" ] || cat "$PARLEY_BIN-lab"
     echo "${PARLEY_THREADS:-}"
-    find . \( -name .git -o -name '.build*' -o -name .parley-dev -o -name __pycache__ \) -prune -o -type f -path './*/*' -print |
-        grep -vxFf <(scripts_of extended exclusive benchmark | sed 's,.*,./Tests/EndToEnd/&.sh,') | LC_ALL=C sort |
+    find . \( -name .git -o -name '.build*' -o -name .parley-dev -o -name __pycache__ \) -prune -o -type f ! -name '*.log' ! -name '*.out' -print |
+        grep -vxFf <(scripts_of extended exclusive background benchmark | sed 's,.*,./Tests/EndToEnd/&.sh,') | LC_ALL=C sort |
         xargs -d '\n' sha256sum
 }
 outcome_of() { cut -d' ' -f1 "$(log_of "$1").result" 2>/dev/null; }
@@ -43,7 +54,7 @@ print_durations() { # print_durations SUITE...
 
 # run_suites STAGES [--list | --restart | SUITE...]
 run_suites() {
-    local stages=$1 name inputs own chosen=() together=() alone=()
+    local stages=$1 name inputs own job chosen=() together=() alone=() background=()
     shift
     logs=$PWD/.build-$(basename "$0")
     [ "$*" != --list ] || { scripts_of "$stages"; return; }
@@ -73,12 +84,17 @@ run_suites() {
             record_failure "$name: its packages or tools could not be installed"
         elif grep -qxF "$name" <<<"$(scripts_of extended)"; then
             together+=("$name")
+        elif grep -qxF "$name" <<<"$(scripts_of background)"; then
+            background+=("$name")
         else
             alone+=("$name")
         fi
     done
+    start_background "${background[@]}"
+    job=$!
     run_parallel "${together[@]}"
     run_alone "${alone[@]}"
+    for name in "${background[@]}"; do await "$job" "$name"; done
     print_durations "${chosen[@]}"
     report
     [ $# -gt 0 ] || touch "$logs/complete"

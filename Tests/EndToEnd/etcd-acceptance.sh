@@ -1,12 +1,11 @@
 #!/usr/bin/env bash
-# The suites in Tests/Acceptance with etcdctl and a real Kubernetes control plane, plain and with mutual TLS, and a long
-# differential test. The leader is killed under Kubernetes' load. KUBERNETES names a directory with its programs.
+# The suites in Tests/Acceptance with etcdctl and a real Kubernetes control plane, plain and with mutual TLS.
+# The leader is killed under Kubernetes' load. KUBERNETES names a directory with its programs.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=Tests/EndToEnd/etcd-lib.sh
 . "$(dirname "$0")/etcd-lib.sh"
 suites=$(dirname "$0")/../Acceptance
-check "20,000 random requests" env REQUESTS=20000 SEED=2 bash "$(dirname "$0")/etcd-differential.sh"
 KUBERNETES=${KUBERNETES:-$(tool kubernetes)/bin}
 
 is_down() { [ "$(status "$(url "$1")/livez")" = 000 ]; }

@@ -100,23 +100,35 @@ expect "the whole run passes" 0 "== 0 failed" bash .ci/run
 same "with no warnings in any build" "warnings as errors: 1" "$(grep '^warnings' "$WORK/output" | sort -u)"
 same "and timed scripts run alone" "first first second second later later later later later" "$(xargs <order)"
 
-script extended flaky 'check x [ -e repaired ]'
-script exclusive timed 'readlink /proc/self/ns/net >network; ok x'
+script extended flaky 'check x [ -e ../repaired ]'
+script exclusive timed 'readlink /proc/self/ns/net >../network; ok x'
 script benchmark speed 'ok x'
 started() { sed -nE 's/^-- ([a-z]+) (ended|FAILED).*/\1/p' "$WORK/output" | sort | xargs; }
 expect "the complete run lists its outcomes" 1 "failed   flaky" bash .ci/extended
 same "it has no benchmark" "flaky long timed" "$(started)"
 check "and keeps the logs" grep -q FAILED .build-extended/flaky.log
 if unshare --net ip link set lo up 2>/dev/null; then isolation=differs; else isolation=equals; fi
-check "a suite has its own network if that is permitted" "$isolation" "$(readlink /proc/self/ns/net)" "$(<network)"
+check "a suite has its own network if that is permitted" "$isolation" "$(readlink /proc/self/ns/net)" "$(<../network)"
 script exclusive timed 'ok changed'
 expect "the next run resumes" 1 "long has already passed" bash .ci/extended
 same "with the failed and the changed suites" "flaky timed" "$(started)"
 expect "but not with --restart" 1 "-- long ended" bash .ci/extended --restart
+touch Package.swift
+expect "nor with another manifest" 1 "-- long ended" bash .ci/extended
 echo changed >.build-release/bin/parley
-touch repaired
+touch ../repaired
 expect "nor with another program" 0 "-- long ended" bash .ci/extended
 expect "nor after a run that passed" 0 "-- long ended" bash .ci/extended
+script background idle 'sleep 1; chrt -p $$ >policy; bad x'
+expect "the run waits for a background suite" 1 "failed   idle" bash .ci/extended idle long
+check "which has idle priority" grep -q SCHED_IDLE policy
+script background idle 'exec flock ../running sleep 60'
+for signal in HUP KILL; do
+    setsid bash .ci/extended idle >/dev/null 2>&1 &
+    within 60 exits_with 1 flock --nonblock ../running true >/dev/null
+    kill "-$signal" -- "-$!"
+    check "SIG$signal ends the suites, too" flock --wait 30 ../running flock --wait 30 .build-extended true
+done
 expect "benchmarks have their own command" 0 "passed   speed" bash .ci/benchmarks
 sed -i 's/^extended long$/& 1 tool:missing/' .ci/stages
 expect "a missing tool is a failure" 1 "long: its packages or tools" bash .ci/extended long

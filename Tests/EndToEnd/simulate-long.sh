@@ -1,18 +1,30 @@
 #!/usr/bin/env bash
-# The seeds of simulate.sh and many more, in the build that has the expensive assertions.
+# Long simulations, in the build that has the expensive assertions: seeds that no earlier run has tried, and then fixed
+# ones that must reach every rare state. SEED repeats a run, and SCALE multiplies the number of new seeds.
 set -euo pipefail
 # shellcheck source=Tests/EndToEnd/checks.sh
 . "$(dirname "$0")/checks.sh"
 cd "$(dirname "$0")/../.."
-parley=${PLANTED_BIN:-$(bash .ci/build planted)/parley}
-check "all faults, all rare states, and 1 % of the seeds twice" \
-    "$parley" simulate --profile std --from 1 --seeds 2000 --twice --marks
-check "membership changes" "$parley" simulate --profile members --from 1 --seeds 400
-check "scarce bandwidth and memory" "$parley" simulate --profile scarce --from 1 --seeds 300
-check "recoveries, power failures and restores" \
-    "$parley" simulate --profile lifecycle --from 1 --seeds 90 --twice
-check "namespaces that move" "$parley" simulate --profile placement --from 1 --seeds 60 --twice
-check "500 machines" "$parley" simulate --profile planner --from 1 --seeds 100
-check "crashes" "$parley" simulate --profile lite --from 1 --seeds 1000
-check "every order" "$parley" explore --states 300000
+# The profiles of whole nodes run PARLEY_BIN, too.
+PARLEY_BIN=${PLANTED_BIN:-$(bash .ci/build planted)/parley}
+export PARLEY_BIN
+: "${SEED:=$(date +%s)}" "${SCALE:=1}"
+# More than one run uses, so that the ranges of two runs do not overlap.
+seeds_per_run=1000000
+say "SEED=$SEED"
+
+new_seeds() { # new_seeds PROFILE COUNT
+    check "new seeds of the profile $1" \
+        "$PARLEY_BIN" simulate --profile "$1" --from $((SEED * seeds_per_run)) --seeds $(($2 * SCALE)) --twice
+}
+new_seeds node 12
+new_seeds lifecycle 30
+new_seeds placement 20
+new_seeds planner 10
+new_seeds lite 800
+new_seeds std 200
+new_seeds members 325
+new_seeds scarce 250
+check "all faults, and all rare states" "$PARLEY_BIN" simulate --profile std --from 1 --seeds 2000 --twice --marks
+check "every order" "$PARLEY_BIN" explore --states 300000
 summary

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A short run of whole nodes in virtual time; new-seeds.sh has more seeds.
+# A short run of whole nodes in virtual time; simulate-long.sh has more seeds.
 set -euo pipefail
 # shellcheck source=Tests/EndToEnd/checks.sh
 . "$(dirname "$0")/checks.sh"
