@@ -268,7 +268,7 @@ let package = Package(
                 "Commands",
                 arguments, log, "TLS", "Cryptography", "ClusterDiscovery", "NodeRuntime", "NodeSettings",
                 "NodeStorage",
-                "Store", "PeerAuthentication",
+                "Store", "PeerAuthentication", "Diagnostics",
             ]),
 
         // Verification: the same state machines in virtual time, and checkers of client histories

@@ -46,6 +46,7 @@ private func serve(
             (["serve", "--name", "n1", "--data-dir", "d", "--threads", "65"], "--threads"),
             (["serve", "--name", "n1", "--data-dir", "d", "--log-level", "loud"], "--log-level"),
             (["dev", "--nodes", "0"], "--nodes"), (["dev", "--port", "65535"], "--port"),
+            (["dev", "--etcd", "--etcd-port", "7072"], "overlap with 7071 to 7073"),
             (["put", "k"], "--file"), (["put", "k", "v", "--file", "f"], "--file"), (["put"], "<key>"),
             (["put", "k", "v", "--if-absent", "--if-revision", "3"], "--if-absent"),
             (["put", "", "v"], "key"), (["put", "k", "v", "--timeout", "0"], "--timeout"),

@@ -21,6 +21,18 @@ import Testing
         #expect(command.logging.exitWithStdin)
     }
 
+    @Test func `the start command keeps a node's options, and is quoted`() throws {
+        var plan = try DevPlan(
+            nodes: 1, port: 7071, directory: "my data", extraArguments: ["--enable-faults"])
+        try plan.assign(\.etcdPort, from: 2379, option: "--etcd-port")
+        #expect(
+            plan.startCommand(of: plan.nodes[0]) == """
+                parley serve --name n1 --listen 127.0.0.1:7071 --advertise http://127.0.0.1:7071 \
+                --data-dir 'my data/n1' --cluster 'n1=http://127.0.0.1:7071' --enable-faults \
+                --listen-etcd 127.0.0.1:2379
+                """)
+    }
+
     @Test func `lines are reassembled from chunks of any size`() {
         let bytes = Array("one\ntwo\n\nthree".utf8)
         for size in 1...bytes.count {

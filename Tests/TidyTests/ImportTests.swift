@@ -221,7 +221,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
             [
                 "Primitives", "JSON", "Links", "Platform", "ClusterDiscovery", "NodeRuntime", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "Telemetry", "TLS", "Cryptography",
-                "Store", "ParleyClient", "CLISupport",
+                "Store", "ParleyClient", "CLISupport", "Diagnostics",
                 "Commands", "ArgumentParser", "Logging",
             ], ["Glibc"]
         ),

@@ -60,7 +60,7 @@ func formatBytes(_ bytes: Int) -> String {
 func plural(_ count: Int, _ one: String, _ many: String) -> String { count == 1 ? one : many }
 
 /// Quotes a string as a single shell word, if necessary.
-func shellQuoted(_ text: String) -> String {
+package func shellQuoted(_ text: String) -> String {
     let isPlain = text.utf8.allSatisfy {
         (48...57).contains($0) || (65...90).contains($0) || (97...122).contains($0)
             || [45, 46, 47, 58, 95].contains($0)

@@ -1,6 +1,7 @@
 // The configuration of `parley dev`, determined before any node starts.
 
 import CLISupport
+import Diagnostics
 import Glibc
 import Platform
 
@@ -45,11 +46,13 @@ struct DevPlan {
         throws(CommandFailure)
     {
         let taken = [nodes[0].port, nodes[0].etcdPort, nodes[0].consulPort].compactMap { $0 }
-        guard (1...65536 - nodes.count).contains(port),
-            taken.allSatisfy({ abs(port - Int($0)) >= nodes.count })
-        else {
+        guard (1...65536 - nodes.count).contains(port) else {
             throw .usage(
                 "\(option) \(port): the nodes need \(nodes.count) further consecutive ports from 1 to 65535")
+        }
+        if let other = taken.first(where: { abs(port - Int($0)) < nodes.count }) {
+            throw .usage(
+                "\(option) \(port): its ports overlap with \(other) to \(Int(other) + nodes.count - 1)")
         }
         for index in nodes.indices { nodes[index][keyPath: api] = UInt16(port + index) }
     }
@@ -57,15 +60,24 @@ struct DevPlan {
     /// The value of `--cluster`.
     var cluster: String { nodes.map { "\($0.name)=\($0.url)" }.joined(separator: ",") }
 
-    /// The command line of one node.
+    /// The arguments of a node that runs as a child process.
     func arguments(of node: Member) -> [String] {
+        serveArguments(of: node) + ["--log-format", "json", "--exit-with-stdin"]
+    }
+
+    /// The shell command with which a user starts a node.
+    func startCommand(of node: Member) -> String {
+        "parley " + serveArguments(of: node).map(shellQuoted).joined(separator: " ")
+    }
+
+    private func serveArguments(of node: Member) -> [String] {
         let ports = [("etcd", node.etcdPort), ("consul", node.consulPort), ("dns", node.dnsPort)]
         let listeners = ports.flatMap { api, port in
             port.map { ["--listen-\(api)", "\(listenHost):\($0)"] } ?? []
         }
         return [
             "serve", "--name", node.name, "--listen", "\(listenHost):\(node.port)", "--advertise", node.url,
-            "--data-dir", node.directory, "--cluster", cluster, "--log-format", "json", "--exit-with-stdin",
+            "--data-dir", node.directory, "--cluster", cluster,
         ] + extraArguments + listeners
     }
 

@@ -122,11 +122,7 @@ struct DevRun: ~Copyable {
             if restarts {
                 nodes[index].restartAt = Clock.now() + .seconds(1)
             } else if nodes.contains(where: \.isAlive) {
-                printEvent(
-                    "start it again with: parley "
-                        + plan.arguments(of: node).dropLast(3 + plan.extraArguments.count).joined(
-                            separator: " ")
-                )
+                printEvent("start it again with: " + plan.startCommand(of: node))
             } else {
                 stop(
                     because: CommandFailure(
