@@ -10,6 +10,15 @@ check "the nodes advertise closed ports" within 30 knows_advertised_urls
 check "status reaches them at their peer URLs" omits 'no response' "$PARLEY_BIN" status --endpoints "$(url 1)"
 end KILL 3
 check "and still reports a dead node" exits_with 1 "$PARLEY_BIN" status --endpoints "$(url 1)"
+rows() { { "$PARLEY_BIN" status --endpoints "$1" || true; } | awk '$1 ~ /^(n[0-9]|\?)$/ && /http/ { print $1 }' | xargs; }
+same "once" "n1 n2 n3" "$(rows "$(endpoints)")"
+start 3 --advertise "$(url 1)"
+shares_address() { [ "$(get "$(url 1)/members" | jq -r '.items[2].url')" = "$(url 1)" ]; }
+within 30 shares_address
+same "a member that advertises another's address has its own row" "n1 n2 n3" "$(rows "$(url 1)")"
+end KILL 3
+same "also when it is dead" "n1 n2 n3" "$(rows "$(url 1)")"
+check "which fails the command" exits_with 1 "$PARLEY_BIN" status --endpoints "$(url 1)"
 end_all
 
 serve=("$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/single")

@@ -150,6 +150,15 @@ extension ClusterClient {
             nodes[index].failure =
                 "a node of another \(origin) responds at \(nodes[index].endpoint.url) (\(node))"
         }
+        // A member that shares its address with others, as behind a load balancer, must keep its own entry.
+        for (index, member) in listed.enumerated()
+        where !member.name.isEmpty && nodes[index].name != member.name && !nodes[index].isForeign {
+            let responder: NodeStatus = nodes[index]
+            nodes[index] = member
+            nodes[index].failure = "\(responder.name) responds at \(member.endpoint.url)"
+            nodes.append(responder)
+        }
+        nodes.removeAll { $0.name.isEmpty && !$0.isForeign && fallbacks.values.contains($0.endpoint) }
         nodes = merged(nodes)
         guard nodes.contains(where: { $0.report != nil }) else {
             if let denial { throw denial }
@@ -174,7 +183,7 @@ extension ClusterClient {
         guard let advertised = member.text("url") else { return [] }
         var urls: [String] = [advertised]
         // Credentials must not fall back to an unencrypted connection.
-        if let peer = member.text("peer_url"), peer != advertised,
+        if let peer = member.text("peer_url"), peer != advertised, !isWildcard(peer),
             peer.hasPrefix("https:") || !advertised.hasPrefix("https:")
         {
             urls.append(peer)
@@ -182,13 +191,22 @@ extension ClusterClient {
         return urls.compactMap { Endpoint($0)?.with(credentialsOf: endpoints[0]) }
     }
 
-    /// Queries a node, if necessary at its other address. If both fail, the first failure is kept.
+    /// A single node's peer URL may be its listen address, which would lead to the client's own machine.
+    private func isWildcard(_ url: String) -> Bool {
+        let authority: Substring = url.drop { $0 != "/" }
+        return authority.hasPrefix("//0.0.0.0:") || authority.hasPrefix("//[::]:")
+    }
+
+    /// Queries a node, if necessary at its other address. If both fail, the first result is kept.
     private mutating func report(into node: inout NodeStatus, fallback: Endpoint?) -> ClusterIdentity? {
-        if let identity = report(into: &node) { return identity }
-        guard let fallback, !node.isReadyWithoutAccess else { return nil }
-        var other: NodeStatus = NodeStatus(name: node.name, endpoint: fallback)
+        let name: String = node.name
+        let first: ClusterIdentity? = report(into: &node)
+        guard let fallback, first == nil || node.name != name, !node.isReadyWithoutAccess else {
+            return first
+        }
+        var other: NodeStatus = NodeStatus(name: name, endpoint: fallback)
         let identity: ClusterIdentity? = report(into: &other)
-        guard identity != nil || other.isReadyWithoutAccess, other.name == node.name else { return nil }
+        guard identity != nil || other.isReadyWithoutAccess, other.name == name else { return first }
         node = other
         return identity
     }
