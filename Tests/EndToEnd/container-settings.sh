@@ -33,9 +33,12 @@ for target in /dev/stdout -; do
     same "--audit-log $target writes to a pipe" audited "$(timeout 20 head -n 1 <&3 | jq -r .name)"
     [ "$target" = - ] || end TERM 1
 done
-check "a full pipe blocks no request" many 100 "$(url 1)/kv/$(printf '%01000d' 0)" -X PUT -d v
+check "a full pipe blocks no request" many 100 "$(url 1)/kv/$(printf '%04000d' 0)" -X PUT -d v
 end TERM 1
 same "nor the shutdown" 0 "$STATUS"
+unflushed=$(sed -n 's/.*records lost: \([0-9]*\).*/\1/p' "$WORK/n1.log")
+same "each record is whole, or counted in the log" $((100 - unflushed)) \
+    "$(dd iflag=nonblock bs=1M count=1 status=none <&3 | jq -s length)"
 check "any other pipe is refused by name" grep -q 'must be a regular file' <(timeout 20 "${serve[@]}" --audit-log "$WORK/pipe" 2>&1)
 
 for flag in '' --all-interfaces; do

@@ -125,7 +125,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         let file = try AuditFile(AuditLog(path: path), api) { _ in }
         #expect(throws: StartError.self) { try AuditFile(AuditLog(path: path), api) { _ in } }
         file.post([record("/kv/a")])
-        file.stop()
+        #expect(file.stop() == 0)
         let text = try old.read(at: 0, count: Int(old.size()))
         #expect(text.starts(with: Array("{\"half\n{\"id\"".utf8)) && text.last == 10)
         #expect(file.lost == 0)
@@ -139,7 +139,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
             // missing during a rotation.
             while (try? lines(path))?.last?["name"]?.string != "k\(number)" { usleep(100) }
         }
-        file.stop()
+        #expect(file.stop() == 0)
         #expect(try Files.list(directory.path) == ["audit", "audit.1", "audit.2"])
         let kept = try [path + ".2", path + ".1", path].flatMap(lines).compactMap { $0["name"]?.string }
         #expect(kept == (40 - kept.count..<40).map { "k\($0)" } && kept.count > 6)
@@ -156,7 +156,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
             #expect(try lines(path).map { $0["name"]?.string } == ["k\(number)"])
             #expect(number % 20 == 19 ? rename(path, path + ".old") == 0 : truncate(path, 0) == 0)
         }
-        file.stop()
+        #expect(file.stop() == 0)
         #expect(try Files.list(directory.path) == ["audit.old"] && file.lost == 0)
     }
 
@@ -165,7 +165,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         try Files.rename(path, to: path + ".old")
         try Files.createDirectory(path)
         file.post([record("/kv/a")])
-        file.stop()
+        #expect(file.stop() == 0)
         #expect(try lines(path + ".old").map { $0["name"]?.string } == ["a"] && file.lost == 0)
     }
 
@@ -180,7 +180,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         while file.lost < 2 { usleep(100) }
         try Files.createDirectory(index)
         file.post([record("/kv/c")])
-        file.stop()
+        #expect(file.stop() == 0)
         let told = try lines(index + "/audit")
         #expect(told.count == 2 && told[0]["lost"]?.integer == 2 && told[1]["name"]?.string == "c")
         #expect(box.texts.count == 2 && box.texts[0].contains("No such file"))

@@ -297,7 +297,9 @@ private func run(
     workers.stop()
     discoveryThread?.join()
     exchange.stop()
-    auditFile?.stop()
+    if let lost = auditFile?.stop(), lost > 0 {
+        environment.report(.warning("the audit log could not be flushed; records lost: \(lost)"))
+    }
     if failure == nil, environment.isStopping { loop.finishShutdown() }
     _ = directory.path  // Keeps the directory locked until here.
     if let failure { throw failure }

@@ -20,6 +20,8 @@ package final class AuditFile: Sendable {
         let records: Mailbox<Command>
         /// The number of records that were dropped.
         let lost = Atomic<UInt64>(0)
+        /// The number of records that the file neither contains nor counts as lost.
+        let outstanding: Atomic<UInt64> = Atomic(0)
         let hasEnded = Atomic<Bool>(false)
 
         init(capacity: Int) throws(SystemError) { records = try Mailbox(capacity: capacity) }
@@ -54,6 +56,7 @@ package final class AuditFile: Sendable {
 
     /// Queues records for writing. Records that do not fit in the queue are counted as lost.
     package func post(_ records: [AuditRecord]) {
+        queue.outstanding.add(UInt64(records.count), ordering: .relaxed)
         let accepted = queue.records.post(contentsOf: records.lazy.map { Command.write($0) })
         if accepted < records.count { queue.lost.add(UInt64(records.count - accepted), ordering: .relaxed) }
     }
@@ -62,11 +65,13 @@ package final class AuditFile: Sendable {
     /// dropped and the thread reopens the file at its next write.
     package func reopen() { _ = queue.records.post(.reopen) }
 
-    /// Flushes the queued records and stops the thread, waiting at most one second.
-    package func stop() {
+    /// Flushes the queued records and stops the thread, waiting at most one second. Returns the number of
+    /// lost records that the file does not mention.
+    package func stop() -> UInt64 {
         let end = Clock.now() + .seconds(1)
         while !queue.records.post(.stop), Clock.now() < end { usleep(1_000) }
         while !queue.hasEnded.load(ordering: .acquiring), Clock.now() < end { usleep(1_000) }
+        return queue.outstanding.load(ordering: .relaxed)
     }
 }
 
@@ -199,6 +204,7 @@ private struct AuditWriter: ~Copyable {
         }
         do throws(SystemError) {
             try append()
+            queue.outstanding.subtract(lineCount + lost - reportedLost, ordering: .relaxed)
             reportedLost = lost
             if hasFailed {
                 report(
@@ -221,7 +227,7 @@ private struct AuditWriter: ~Copyable {
     }
 
     private mutating func append() throws(SystemError) {
-        if let stream = log.stream { return try SharedOutput.write(lines, to: stream) }
+        if let stream = log.stream { return try AuditStream.write(lines, to: stream) }
         do throws(SystemError) {
             try reopenIfMoved()
         } catch {

@@ -349,6 +349,13 @@ groups:
           summary: "Scheduled backups of a namespace on {{ $labels.instance }} are failing or overdue."
           impact: None. If all of its nodes are lost, so are all writes since its last backup.
           action: Run parley doctor, which names the namespace's destination and the reason.
+      - alert: ParleyAuditRecordsLost
+        expr: increase(parley_audit_lost_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} is losing records."
+          impact: Requests are served, but some are missing from the audit log.
+          action: Check the disk of the --audit-log file, or the program that reads the stream.
       - alert: ParleyCertificateEnds
         expr: >
           (parley_certificate_end_timestamp_seconds > 0) - time() < 14 * 86400
