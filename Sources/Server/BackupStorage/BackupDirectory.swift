@@ -8,9 +8,6 @@ import WAL
 /// A destination in the file system.
 final class BackupDirectory: BackupDestination {
     private final class FileUpload: BackupUpload {
-        /// The paths that are being written. A final backup may choose the same name as a scheduled one.
-        private static let writing: Mutex<Set<String>> = Mutex([])
-
         private let disk: PosixDisk = PosixDisk()
         private let directory: String
         private let target: String
@@ -21,11 +18,10 @@ final class BackupDirectory: BackupDestination {
 
         init(_ name: String, in directory: String) throws {
             let target: String = "\(directory)/\(name)"
-            guard Self.writing.withLock({ $0.insert(target).inserted }) else {
-                throw BackupError("\(name) is already being written")
-            }
-            do { file = try disk.create(target + BackupDirectory.unfinished) } catch {
-                Self.writing.withLock { _ = $0.remove(target) }
+            var temporary: String = target + BackupDirectory.unfinished
+            while !BackupDirectory.claim(temporary) { temporary += BackupDirectory.unfinished }
+            do { file = try disk.create(temporary) } catch {
+                BackupDirectory.release(temporary)
                 throw error
             }
             self.directory = directory
@@ -36,7 +32,7 @@ final class BackupDirectory: BackupDestination {
         deinit {
             if let incomplete { try? disk.remove(incomplete) }
             disk.close(file)
-            Self.writing.withLock { _ = $0.remove(target) }
+            BackupDirectory.release(file.path)
         }
 
         func append(_ chunk: [UInt8]) throws {
@@ -56,6 +52,12 @@ final class BackupDirectory: BackupDestination {
     }
 
     private static let unfinished = ".part"
+    /// The unfinished files that this process is writing or deleting. A replica's final backup can overlap
+    /// its last scheduled one, even with the same name.
+    private static let claimed: Mutex<Set<String>> = Mutex([])
+
+    private static func claim(_ path: String) -> Bool { claimed.withLock { $0.insert(path).inserted } }
+    private static func release(_ path: String) { claimed.withLock { _ = $0.remove(path) } }
 
     private let path: String
     private let disk = PosixDisk()
@@ -82,7 +84,11 @@ final class BackupDirectory: BackupDestination {
 
     func removeUnfinished(where isSelected: (String) -> Bool) {
         for name in (try? list()) ?? [] where name.hasSuffix(Self.unfinished) {
-            if isSelected(String(name.dropLast(Self.unfinished.count))) { try? remove(name) }
+            var target: String = name
+            while target.hasSuffix(Self.unfinished) { target.removeLast(Self.unfinished.count) }
+            guard isSelected(target), Self.claim("\(path)/\(name)") else { continue }
+            try? remove(name)
+            Self.release("\(path)/\(name)")
         }
     }
 

@@ -170,7 +170,9 @@ final class S3Bucket: BackupDestination, BackupFileSource {
                 if let name = Self.name(of: key, at: address) { listed.append(Upload(name: name, id: id)) }
             }
         }
-        for upload in listed where isSelected(upload.name) { abort(upload) }
+        for upload in listed where isSelected(upload.name) {
+            if !ObjectUpload.running.withLock({ $0.contains(upload.name) }) { abort(upload) }
+        }
     }
 
     private func abort(_ upload: Upload) {
@@ -189,6 +191,10 @@ final class S3Bucket: BackupDestination, BackupFileSource {
     // MARK: Writing
 
     private final class ObjectUpload: BackupUpload {
+        /// The names that this process is uploading. A replica's last scheduled backup must not abort its
+        /// final one.
+        static let running: Mutex<[String]> = Mutex([])
+
         private let bucket: S3Bucket
         private let name: String
         private var part: [UInt8] = []
@@ -199,9 +205,15 @@ final class S3Bucket: BackupDestination, BackupFileSource {
         init(_ name: String, in bucket: S3Bucket) {
             self.name = name
             self.bucket = bucket
+            Self.running.withLock { $0.append(name) }
         }
 
-        deinit { if let multipart { bucket.abort(multipart) } }
+        deinit {
+            if let multipart { bucket.abort(multipart) }
+            Self.running.withLock { [name] names in
+                if let index = names.firstIndex(of: name) { names.remove(at: index) }
+            }
+        }
 
         func append(_ chunk: [UInt8]) throws {
             part += chunk

@@ -1,0 +1,19 @@
+import Platform
+import Testing
+
+@testable import BackupStorage
+
+@Suite struct BackupDirectoryTests {
+    @Test func `overlapping uploads of one name survive each other and the cleanup`() throws {
+        let directory = try TemporaryDirectory()
+        let destination = try BackupDirectory(directory.path)
+        _ = try Files.open(directory.path + "/abandoned.part.part", .create)
+        let uploads = [try destination.create("backup"), try destination.create("backup")]
+        for upload in uploads { try upload.append([1, 2, 3]) }
+        destination.removeUnfinished { ["abandoned", "backup"].contains($0) }
+        for upload in uploads { try upload.finish() }
+        #expect(try destination.list() == ["backup"])
+        #expect(destination.size(of: "backup") == 3)
+        withExtendedLifetime(directory) {}
+    }
+}
