@@ -1,4 +1,7 @@
-"""A cluster of Parley, or of the etcd in $ETCD, whose nodes can be limited to a share of a core."""
+"""A cluster of Parley, or of the etcd in $ETCD, whose nodes can be limited to a share of a core.
+
+$NODE_LOG names a file that keeps the nodes' logs.
+"""
 
 import base64
 import contextlib
@@ -67,7 +70,7 @@ class Cluster(contextlib.ExitStack):
         return f"{self.scheme}://127.0.0.1:{port}"
 
     def spawn(self, *command):
-        with open(f"{self.directory}/log", "a") as log:
+        with open(os.environ.get("NODE_LOG", f"{self.directory}/log"), "a") as log:
             process = subprocess.Popen(command, stdout=log, stderr=log, env=self.environment)
         self.callback(lambda: (process.kill(), process.wait()))
         return process
