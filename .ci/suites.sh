@@ -6,7 +6,7 @@ source .ci/lib.sh
 needs_of() { awk -v name="$1" '!/^#/ && $2 == name { for (i = 4; i <= NF; i++) print $i }' .ci/stages; }
 install_needs() { # install_needs SUITE
     local need packages=()
-    mapfile -t packages < <(needs_of "$1" | grep -v '^tool:\|^online$')
+    mapfile -t packages < <(needs_of "$1" | grep -v '^tool:\|^online$\|^quiet$')
     bash .ci/setup "${packages[@]}" || return
     for need in $(needs_of "$1" | sed -n 's/^tool://p'); do bash .ci/tool "$need" >/dev/null || return; done
 }
@@ -54,7 +54,7 @@ print_durations() { # print_durations SUITE...
 
 # run_suites STAGES [--list | --restart | SUITE...]
 run_suites() {
-    local stages=$1 name inputs own job chosen=() together=() alone=() background=()
+    local stages=$1 name inputs own job chosen=() together=() alone=() background=() quiet=()
     shift
     logs=$PWD/.build-$(basename "$0")
     [ "$*" != --list ] || { scripts_of "$stages"; return; }
@@ -86,6 +86,8 @@ run_suites() {
             together+=("$name")
         elif grep -qxF "$name" <<<"$(scripts_of background)"; then
             background+=("$name")
+        elif grep -qx quiet <<<"$(needs_of "$name")"; then
+            quiet+=("$name")
         else
             alone+=("$name")
         fi
@@ -95,6 +97,7 @@ run_suites() {
     run_parallel "${together[@]}"
     run_alone "${alone[@]}"
     for name in "${background[@]}"; do await "$job" "$name"; done
+    run_alone "${quiet[@]}"
     print_durations "${chosen[@]}"
     report
     [ $# -gt 0 ] || touch "$logs/complete"

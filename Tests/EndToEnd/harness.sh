@@ -122,6 +122,9 @@ expect "nor after a run that passed" 0 "-- long ended" bash .ci/extended
 script background idle 'sleep 1; chrt -p $$ >policy; bad x'
 expect "the run waits for a background suite" 1 "failed   idle" bash .ci/extended idle long
 check "which has idle priority" grep -q SCHED_IDLE policy
+sed -i 's/^exclusive timed$/& 1 quiet/' .ci/stages
+expect "a quiet suite runs, too" 1 "passed   timed" bash .ci/extended timed idle
+same "but only after it" "idle timed" "$(awk '$1 == "--" { print $2 }' "$WORK/output" | xargs)"
 script background idle 'exec flock ../running sleep 60'
 for signal in HUP KILL; do
     setsid bash .ci/extended idle >/dev/null 2>&1 &
