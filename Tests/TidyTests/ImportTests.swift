@@ -247,7 +247,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
     ],
     "ClusterDiscovery": ["Synchronization": ["Discovery.swift"], "Curl": ["PeerProbe.swift"]],
     "NodeServices": [
-        "Glibc": ["AuditFile.swift"],
+        "Glibc": ["AuditFile.swift", "AuditStream.swift"],
         "Synchronization": [
             "AuditFile.swift", "ConnectionAdmission.swift", "DiskReserve.swift", "InjectedDiskDelay.swift",
             "ProcessView.swift", "RelayOrigins.swift", "ResourceLedger.swift", "SharedMemoryGauge.swift",
