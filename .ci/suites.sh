@@ -33,12 +33,13 @@ start_background() { # start_background SUITE...: runs them one after another, i
 }
 
 # A result holds while the programs and the tests' files are the same. Another suite's script is not among them, so that
-# fixing one suite does not repeat all the others.
+# fixing one suite does not repeat all the others. Nor is a file that may receive this run's output.
 shared_inputs() {
     cat "$PARLEY_BIN"
     [ ! -e "$PARLEY_BIN-lab" ] || cat "$PARLEY_BIN-lab"
     echo "${PARLEY_THREADS:-}"
-    find . \( -name .git -o -name '.build*' -o -name .parley-dev -o -name __pycache__ \) -prune -o -type f ! -name '*.log' ! -name '*.out' -print |
+    find . \( -name .git -o -name '.build*' -o -name .parley-dev -o -name __pycache__ \) -prune \
+        -o -type f ! -name '*.log' ! -name '*.out' -print |
         grep -vxFf <(scripts_of extended exclusive background benchmark | sed 's,.*,./Tests/EndToEnd/&.sh,') | LC_ALL=C sort |
         xargs -d '\n' sha256sum
 }

@@ -12,7 +12,7 @@ install /dev/stdin "$WORK/bin/swift" <<'SWIFT'
 [ "$1" = build ] || exec echo "Swift ${TOOLCHAIN:-6}"
 echo compiled
 for product in parley parley-lab libparley-simulation.so parleyPackageTests.xctest; do
-    install -D /bin/true "$3/release/$product"
+    [ "$product" = "${OMITTED_TARGETS:-}" ] || install -D /bin/true "$3/release/$product"
 done
 ${MEANWHILE:-}
 SWIFT
@@ -23,7 +23,7 @@ build() {
     if programs=$(bash .ci/build "$@" 2>"$WORK/output") && "$programs/parley"; then cut -d' ' -f1 "$WORK/output"; else echo failed; fi
 }
 
-same "an empty cache works" compiled "$(build)"
+same "an empty cache works, whatever the debug build omits" compiled "$(OMITTED_TARGETS=parley-lab build)"
 cp -r "$WORK/first" "$WORK/second checkout"
 cd "$WORK/second checkout"
 rm -r .build-release
