@@ -95,7 +95,7 @@ log_of() { echo "$logs/${1//\//-}.log"; } # log_of SCRIPT
 unit_tests() {
     local code=0 log=$scratch/unit-tests
     # A test's time limit includes its wait for a thread, so no more tests start than there are threads.
-    SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=$(nproc) \
+    NO_COLOR=1 SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=$(nproc) \
         timeout --foreground 900 "${unit_test_runner[@]}" "$@" 2>&1 | tee "$log" || code=1
     sed -nE 's/^[^ ]+ +Test ((".*"|[^ ]+) skipped(: ".*"|\.))$/unit tests: \1/p' "$log" >>"$results/skips"
     grep -a '✘' "$log" | head -n 30 >>"$results/details" || true
