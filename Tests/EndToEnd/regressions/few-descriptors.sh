@@ -8,6 +8,7 @@ ulimit -Sn 256
 start 1
 ulimit -Sn 2048
 wait_ready
+check "the node raises its limit" test "$(awk '/^Max open files/ { print $4 }' "/proc/${PID[1]}/limits")" -gt 256
 check "80 MB are written beside 400 idle clients" python3 - "$PORT" <<'PYTHON'
 import http.client, socket, sys
 address = ("127.0.0.1", int(sys.argv[1]))
