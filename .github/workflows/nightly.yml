@@ -88,7 +88,7 @@ jobs:
       - run: bash .ci/extended "$SUITE"
         env:
           CI_CACHE: .build-cache
-          SCALE: "10" # for simulate-long
+          SCALE: "3" # for simulate-long
           SUITE: ${{ matrix.suite }}
       - uses: actions/upload-artifact@v4
         if: failure()

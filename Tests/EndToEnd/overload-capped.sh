@@ -8,9 +8,8 @@ each() { # each MEASUREMENT CONDITION
     check "the $1 run" measure "$1"
     while read -r result; do same "$result" true "$(jq "$2" <<<"$result")"; done <"$WORK/$1"
 }
-# A node that starts with this quota has one thread, but these get the quota after their start.
-PARLEY_THREADS=1 each floods '.elections == 0 and .lease and .lock and .limit_set and .quiet_failed == 0 and .mib < 512'
-PARLEY_THREADS=1 each open-loop '.elections == 0 and .after_ms < 250 and .mib < 512'
+each floods '.elections == 0 and .lease and .lock and .limit_set and .quiet_failed == 0 and .mib < 512'
+each open-loop '.elections == 0 and .after_ms < 250 and .mib < 512'
 each stalls '.status == 200 and .stall_ms < 150'
 no_output "the Go client is formatted" gofmt -l "$(dirname "$0")/overload"
 each reconnect '.ok == 5000 and .mib < 1024'

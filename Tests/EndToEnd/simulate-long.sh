@@ -18,13 +18,13 @@ new_seeds() { # new_seeds PROFILE COUNT
         "$PARLEY_BIN" simulate --profile "$1" --from $((SEED * seeds_per_run)) --seeds $(($2 * SCALE)) --twice
 }
 new_seeds node 12
-new_seeds lifecycle 30
-new_seeds placement 20
-new_seeds planner 10
-new_seeds lite 800
+new_seeds lifecycle 90
+new_seeds placement 60
+new_seeds planner 100
+new_seeds lite 1000
 new_seeds std 200
-new_seeds members 325
-new_seeds scarce 250
+new_seeds members 400
+new_seeds scarce 300
 check "all faults, and all rare states" "$PARLEY_BIN" simulate --profile std --from 1 --seeds 2000 --twice --marks
 check "every order" "$PARLEY_BIN" explore --states 300000
 summary

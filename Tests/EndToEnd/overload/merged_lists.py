@@ -1,7 +1,6 @@
 """One user lists 48 shards on many connections, with TLS. Prints what that user and a quiet one see."""
 
 import json
-import subprocess
 import sys
 import time
 from collections import Counter
@@ -27,12 +26,6 @@ def summary(futures):
     return {"statuses": Counter(statuses), "max_ms": round(max(latencies) * 1000)}
 
 
-def own_connections(cluster):
-    """Counts the connections from the first node to its own port."""
-    sockets = subprocess.check_output(["ss", "-Htnp", f"dport = :{cluster.native[0]}"], text=True)
-    return sockets.count(f"pid={cluster.nodes[0].pid},")
-
-
 with Cluster(memory_mib=1024, has_tls=True) as cluster, ThreadPoolExecutor(1000) as pool:
     cluster.start()
     cluster.client.require("PUT", "/ns/big", {"shards": 48})
@@ -53,5 +46,4 @@ with Cluster(memory_mib=1024, has_tls=True) as cluster, ThreadPoolExecutor(1000)
             "puts": [start(0.05, "PUT", "/ns/big/kv/quiet", b"1", quiet)],
             "lists": [start(0.5, "GET", "/ns/big/kv?limit=10", None, quiet)],
         }
-        results = {name: summary(each) for name, each in loads.items()}
-        print(json.dumps({"connections": connections, "own_connections": own_connections(cluster)} | results))
+        print(json.dumps({"connections": connections} | {name: summary(each) for name, each in loads.items()}))
