@@ -10,7 +10,7 @@ work=$(mktemp -d "${TMPDIR:-/tmp}/parley-planted.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 # A test that does not end within so many seconds has failed, too. The closed pipe ends the run after its first failure.
 try() {
-    NO_COLOR=1 PARLEY_PLANT=$1 timeout "${LIMIT:-300}" "$programs/parleyPackageTests.xctest" --testing-library swift-testing \
+    NO_COLOR=1 PARLEY_PLANT=$1 timeout "${LIMIT:-180}" "$programs/parleyPackageTests.xctest" --testing-library swift-testing \
         --filter '^(Links|Gossip|Clocks)Tests\.' 2>&1 | sed '/^✘/q' >"$work/out" && grep -aq '^✔ Test run with [1-9]' "$work/out"
 }
 try none || { echo "the tests fail without any planted bug, too:"; grep -m 10 '✘' "$work/out"; exit 2; }
