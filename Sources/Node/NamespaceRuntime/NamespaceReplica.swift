@@ -183,7 +183,7 @@ package final class NamespaceReplica: EnvironmentAccess {
     package var isFinishingRequests: Bool {
         !servesRequests && !isDrained && !components.hostedReplica.isIdle
     }
-    package var isQuiescent: Bool { core.raft.isQuiescent }
+    package var isQuiescent: Bool { core.isQuiescent }
     package var memoryBytes: Int { core.node.replica.memoryUsage.total }
 
     package var status: ReplicaSummary {

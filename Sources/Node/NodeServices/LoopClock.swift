@@ -1,18 +1,37 @@
 import Platform
 package import Primitives
+import Workers
 
 /// The start time of the event loop's current turn.
 package final class LoopClock {
     private static let longTurn: Instant.TimeAmount = .milliseconds(50)
     private static let recovery: Instant.TimeAmount = .seconds(1)
+    private static let sampleInterval: Instant.TimeAmount = .milliseconds(250)
+    /// The node is short of CPU time if it waits for a CPU for more than one part in this many.
+    private static let starvationDivisor: Int = 4
 
     /// A plain number that is only read or assigned whole, so it needs no exclusivity checks.
     @exclusivity(unchecked) package private(set) var now: Instant = Clock.now()
 
-    /// Until when latencies are distorted by a long turn.
+    /// Until when latencies are distorted by a long turn or a lack of CPU time.
     @exclusivity(unchecked) package private(set) var busyUntil: Instant = .zero
 
+    @exclusivity(unchecked) private var sampledAt: Instant = .zero
+    private var cpuWait: Instant.TimeAmount?
+
     package init() {}
+
+    /// Under a CPU quota, the other threads delay requests although every turn is short.
+    package func sampleCPUWait() {
+        guard now - sampledAt >= Self.sampleInterval else { return }
+        recordCPUWait(SchedulerStatistics.mainThreadCPUWait(), at: now)
+    }
+
+    func recordCPUWait(_ total: Instant.TimeAmount?, at time: Instant) {
+        let elapsed: Instant.TimeAmount = time - exchange(&sampledAt, with: time)
+        guard let previous = exchange(&cpuWait, with: total), let total else { return }
+        if (total - previous) * Self.starvationDivisor > elapsed { recordDelay(until: time + Self.recovery) }
+    }
 
     package func endTurn() {
         let time: Instant = Clock.now()

@@ -44,7 +44,9 @@ package final class BulkPacer: Sendable {
     }
 
     /// Observes an event loop that runs on the main thread.
-    package convenience init() { self.init(at: Clock.now(), cpuWait: { Self.mainThreadCPUWait() }) }
+    package convenience init() {
+        self.init(at: Clock.now(), cpuWait: { SchedulerStatistics.mainThreadCPUWait() })
+    }
 
     /// Accounts for transferred bytes, and returns when the transfer may continue.
     package func reserve(_ bytes: Int, at now: Instant) -> Instant {
@@ -62,16 +64,5 @@ package final class BulkPacer: Sendable {
         while Clock.now() < end, !isCancelled() {
             CurrentThread.sleep(for: min(end - Clock.now(), Self.cancellationInterval))
         }
-    }
-
-    /// Nil if the kernel keeps no scheduler statistics.
-    private static func mainThreadCPUWait() -> Instant.TimeAmount? {
-        let maxBytes: Int = 128
-        guard let text = try? Files.open("/proc/self/schedstat", .read).read(at: 0, count: maxBytes) else {
-            return nil
-        }
-        // The fields are the nanoseconds on a CPU, those on a run queue, and the number of time slices.
-        let field: Substring? = String(decoding: text, as: UTF8.self).split(separator: " ").dropFirst().first
-        return field.flatMap { Int($0) }.map { .microseconds($0 / 1_000) }
     }
 }

@@ -93,6 +93,7 @@ package final class HostedReplica: LoopComponent {
         scheduler.addDeadline { [self] in core.deadline }
         scheduler.repeatsReplication = { [self] in core.node.replica.hasDeferredApply }
         scheduler.on(.replicate) { [self] in
+            if core.isLeader, !core.isQuiescent { clock.sampleCPUWait() }
             if now < clock.busyUntil { core.node.postponeLinkCheck(until: clock.busyUntil) }
             if core.deadline <= now { core.step(.timeout) }
             explainer.recordTurnEnd()

@@ -72,6 +72,9 @@ import TLS
     package var isReady: Bool { Self.isReady(&node) }
     private static func isReady(_ node: inout Node) -> Bool { node.replica.raft.isReady }
 
+    package var isQuiescent: Bool { Self.isQuiescent(&node) }
+    private static func isQuiescent(_ node: inout Node) -> Bool { node.replica.raft.isQuiescent }
+
     var commitIndex: LogIndex { Self.commitIndex(&node) }
     private static func commitIndex(_ node: inout Node) -> LogIndex { node.replica.raft.commit }
 
