@@ -202,7 +202,7 @@ package final class NamespaceHost: EnvironmentAccess {
         let isTrusted = root.core.outOfService == nil && !root.core.isRemoved
         let isIdle =
             loops.all.count == assigned.count && !needsTrim && !hasChanged
-            && loops.all.allSatisfy(\.status.isQuiescent)
+            && loops.isQuiescent
         if !assigned.isEmpty { nextReconcile = now + Self.reconcileInterval * (isIdle ? 10 : 1) }
         let assigned = isTrusted ? assigned : [:]
         root.invalidateSnapshot()

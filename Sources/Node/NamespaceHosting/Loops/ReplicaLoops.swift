@@ -42,6 +42,7 @@ final class OpenReplica {
 final class ReplicaLoops: EnvironmentAccess {
     /// How often the other loops get a copy of the gossip state and the node's counters.
     private static let publishInterval: Instant.TimeAmount = .milliseconds(100)
+    private static let idlePublishInterval: Instant.TimeAmount = .milliseconds(500)
     /// The most bytes of request bodies that may be on their way to all loops.
     private static let maxBacklogBytes: Int = 32 << 20
 
@@ -78,6 +79,9 @@ final class ReplicaLoops: EnvironmentAccess {
 
     subscript(group: GroupID) -> OpenReplica? { byGroup[group] }
     subscript(id: ReplicaID) -> OpenReplica? { byGroup[id.group].flatMap { $0.id == id ? $0 : nil } }
+
+    /// Whether the node has replicas, and all of them are quiescent.
+    var isQuiescent: Bool { !all.isEmpty && all.allSatisfy(\.status.isQuiescent) }
 
     /// Borrows the loops of all I/O threads.
     @discardableResult func borrowAll() -> [ReplicaLoop] {
@@ -217,7 +221,7 @@ final class ReplicaLoops: EnvironmentAccess {
     /// Gives the other loops a current copy of the gossip state and the node's counters.
     func publishView() {
         view?.update(from: shared)
-        nextPublication = now + Self.publishInterval
+        nextPublication = now + (isQuiescent ? Self.idlePublishInterval : Self.publishInterval)
     }
 
     /// Passes on what has changed in this turn, after the connections have been flushed.

@@ -11,6 +11,8 @@ import Store
 /// so only changes that could matter for placement are reported.
 final class NodeReporter: EnvironmentAccess {
     private static let checkInterval: Instant.TimeAmount = .milliseconds(500)
+    /// Measuring borrows every replica, and quiescent ones do not change.
+    private static let idleInterval: Instant.TimeAmount = .seconds(5)
     /// Larger clusters report less often, so that all nodes together add at most 20 entries a second.
     private static let intervalPerMember: Instant.TimeAmount = .milliseconds(50)
     private static let retryInterval: Instant.TimeAmount = .seconds(2)
@@ -27,6 +29,7 @@ final class NodeReporter: EnvironmentAccess {
     private let root: RootReplica
     private let host: NamespaceHost
     private var nextCheck: Instant = .zero
+    private var idle: (until: Instant, appliedIndex: LogIndex)?
     /// The groups that lacked a replica at the last report. A report lets them add one on this node.
     private var offeredGroups: Set<GroupID> = []
     private var pending: (report: NodeReport, retryAt: Instant)?
@@ -46,6 +49,8 @@ final class NodeReporter: EnvironmentAccess {
             !root.core.isRemoved, root.core.keyspace.memberList.version > 0
         else { return }
         nextCheck = now + Self.checkInterval
+        let appliedIndex: LogIndex = root.core.keyspace.appliedIndex
+        if let idle, now < idle.until, idle.appliedIndex == appliedIndex, host.loops.isQuiescent { return }
         let stored: NodeReport = root.core.keyspace.placement(of: memberList.localID).report
         if let pending, pending.report != stored, now < pending.retryAt { return }
         let hasCapacity: Bool = root.core.keyspace.agreedLevel >= .nodeCapacity
@@ -58,7 +63,10 @@ final class NodeReporter: EnvironmentAccess {
         guard
             differs(action.base.report, from: stored)
                 || hasCapacity && (hasNewGroups || differsFromStored(action.capacity))
-        else { return }
+        else {
+            idle = (now + Self.idleInterval, appliedIndex)
+            return
+        }
         if hasCapacity { root.submit(action) } else { root.submit(action.base) }
         pending = (action.base.report, now + Self.retryInterval)
         nextCheck = max(nextCheck, now + Self.intervalPerMember * memberList.members.count)

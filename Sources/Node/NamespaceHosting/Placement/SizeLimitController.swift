@@ -10,6 +10,8 @@ import Store
 /// that are full.
 final class SizeLimitController: EnvironmentAccess {
     private static let interval: Instant.TimeAmount = .milliseconds(100)
+    /// The interval while no namespace has a limit. A replica may still have one that was removed.
+    private static let idleInterval: Instant.TimeAmount = .seconds(2)
     private static let retryInterval: Instant.TimeAmount = .seconds(1)
     private static let logInterval: Instant.TimeAmount = .seconds(60)
     /// For how long a rejected write marks a namespace as full, unless it would now be accepted.
@@ -20,6 +22,7 @@ final class SizeLimitController: EnvironmentAccess {
     private let root: RootReplica
     private let host: NamespaceHost
     private var nextCheck: Instant = .zero
+    private var hasLimits: Bool = true
     private var proposals: [GroupID: (version: UInt64, retryAt: Instant)] = [:]
     private var mutedUntil: [String: Instant] = [:]
 
@@ -29,15 +32,18 @@ final class SizeLimitController: EnvironmentAccess {
         self.host = host
     }
 
-    func catalogueChanged() { nextCheck = .zero }
+    func catalogueChanged() {
+        nextCheck = .zero
+        hasLimits = host.catalogue.values.contains { $0.maxBytes > 0 }
+    }
 
     /// Needs no deadline, because the root replica's heartbeats wake the event loop.
     func advance() {
         guard nextCheck <= now else { return }
-        nextCheck = now + Self.interval
         let limited: [OpenReplica] = host.loops.all.filter {
             $0.status.hasSizeLimit || host.catalogue[$0.name]?.maxBytes ?? 0 > 0
         }
+        nextCheck = now + (hasLimits || !limited.isEmpty ? Self.interval : Self.idleInterval)
         let led: [NamespaceReplica] = limited.map { $0.borrow() }.filter {
             $0.core.isReady && $0.core.keyspace.agreedLevel >= .namespaceLimits
         }

@@ -47,7 +47,10 @@ package final class LinkLayer {
     private static let deliveryTimeout = Instant.TimeAmount.seconds(3_600)
 
     /// The links, by peer.
-    package private(set) var links: [NodeID: Link] = [:]
+    package private(set) var links: [NodeID: Link] = [:] {
+        didSet { cachedLinkDeadline = nil }
+    }
+    private var cachedLinkDeadline: Instant?
     /// This node's state for global snapshots.
     package var snapshots: GlobalSnapshots
     /// Snapshots for which the node must record its state before it does anything else.
@@ -99,15 +102,26 @@ package final class LinkLayer {
 
     /// When ``wake(at:)`` must be called next.
     var deadline: Instant {
-        Self.deadline(&links, &broadcast, &snapshots)
+        min(linkDeadline, Self.deadline(&broadcast, &snapshots))
+    }
+
+    /// Cached, so that an idle turn's cost does not grow with the cluster.
+    private var linkDeadline: Instant {
+        if let cachedLinkDeadline { return cachedLinkDeadline }
+        let earliest: Instant = Self.deadline(&links)
+        cachedLinkDeadline = earliest
+        return earliest
     }
 
     /// The states are passed `inout`, because reading the properties or iterating would copy them.
-    private static func deadline(
-        _ links: inout [NodeID: Link], _ broadcast: inout Broadcast, _ snapshots: inout GlobalSnapshots
-    ) -> Instant {
+    private static func deadline(_ broadcast: inout Broadcast, _ snapshots: inout GlobalSnapshots) -> Instant
+    {
+        min(broadcast.deadline, snapshots.deadline)
+    }
+
+    private static func deadline(_ links: inout [NodeID: Link]) -> Instant {
         func deadline(of link: inout Link) -> Instant { link.deadline }
-        var earliest = min(broadcast.deadline, snapshots.deadline)
+        var earliest: Instant = .never
         var index = links.startIndex
         while index != links.endIndex {
             earliest = min(earliest, deadline(of: &links.values[index]))
@@ -125,7 +139,7 @@ package final class LinkLayer {
 
     /// Runs the timers that are due.
     func wake(at now: Instant) {
-        for peer in peers where (links[peer]?.deadline ?? .never) <= now {
+        for peer in linkDeadline <= now ? peers : [] where (links[peer]?.deadline ?? .never) <= now {
             links[peer]?.wake(at: now, into: &effects)
             peersToFlush.insert(peer)
             performEffects(from: peer, at: now)
