@@ -156,6 +156,8 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         (members { ($0.leader, $0.leaderless) = (nil, minute) }, [.noLeader]),
         (members { $0.peers[0].version = "1.0" }, [.versionsDiffer]),
         (members { $0.peers[0].lostDatagrams = minute }, [.datagramsLost]),
+        (AuditLogStats(lost: 0), []),
+        (AuditLogStats(lost: 1), [.auditRecordsLost]),
         // A short silence may be transient.
         (members { $0.peers[0].queryResult = .none }, []),
         (

@@ -77,6 +77,8 @@ mv "$WORK/logs" "$WORK/away"
 for i in 1 2 3; do json "${R[@]}" -X PUT "$a/kv/unseen$i" -d 1 >/dev/null; done
 lost() { [ "$(json "$a/metrics" | sed -n 's/^parley_audit_lost_total //p')" -ge 3 ]; }
 check "what can't be written is counted, and holds up nobody" within 5 lost
+is_diagnosed() { json "${R[@]}" "$a/doctor" | json_holds '.findings[] | select(.code == "audit_records_lost")'; }
+check "the doctor reports it" within 5 is_diagnosed
 mkdir "$WORK/logs"
 json "${R[@]}" -X PUT "$a/kv/seen" -d 1 >/dev/null
 told() { [ "$(head -1 "$FILE" 2>/dev/null | jq .lost)" = 3 ] && grep -q '"seen"' "$FILE"; }

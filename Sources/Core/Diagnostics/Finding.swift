@@ -55,6 +55,7 @@ package struct Finding: Sendable, Equatable {
         case certificateInvalid = "certificate_invalid"
         case backupFailed = "backup_failed"
         case backupOverdue = "backup_overdue"
+        case auditRecordsLost = "audit_records_lost"
         case stateUnverified = "state_unverified"
         case backupRetentionFailed = "backup_retention_failed"
         case nameNotFound = "name_not_found"

@@ -42,6 +42,8 @@ package final class Doctor {
     private var growth: [String: QueueGrowth] = [:]
     private var syncs = SlidingWindow(SyncTotals())
     private var rejections = SlidingWindow([String: Int]())
+    private var auditLosses: SlidingWindow<Int> = SlidingWindow(0)
+    private var totalAuditLosses: UInt64 = 0
 
     /// Totals of log syncs.
     struct SyncTotals {
@@ -123,6 +125,13 @@ package final class Doctor {
         }
         self.growth = growth
     }
+
+    package func recordAuditLosses(total: UInt64, at now: Instant) {
+        let count: Int = Int(total - exchange(&totalAuditLosses, with: total))
+        auditLosses.add(at: now) { $0 += count }
+    }
+
+    package func recentAuditLosses(at now: Instant) -> Int { auditLosses.sums(at: now).reduce(0, +) }
 
     /// Returns how much a queue has grown without shrinking, and over what period.
     package func growth(of queue: String, at now: Instant) -> (count: Int, span: Instant.TimeAmount)? {

@@ -22,6 +22,7 @@ package final class DiagnosticsCollector: LoopComponent {
     private let lagTracker: ReplicaLagTracker
     private let sources: Sources
     private let calls: NodeScheduler
+    private let auditFile: AuditFile?
     package var namespaceChecks: () -> [any DiagnosticCheck] = { [] }
     /// Measurements that other components own.
     struct Sources {
@@ -44,6 +45,7 @@ package final class DiagnosticsCollector: LoopComponent {
         faultControl = services.shared.mainLoop.faultControl
         lagTracker = services.lagTracker
         calls = services.shared.scheduler
+        auditFile = services.shared.auditFile
         self.sources = sources
     }
 
@@ -93,6 +95,7 @@ package final class DiagnosticsCollector: LoopComponent {
         let causes = times.map(\.cause).filter(LeaderStats.reasons.contains)
         var stats: [any DiagnosticCheck] = [
             RejectionStats(counts: doctor.recentRejections(at: now)),
+            AuditLogStats(lost: doctor.recentAuditLosses(at: now)),
             WatcherStats(
                 behind: sources.watchers().behind, open: sources.watchers().open,
                 for: doctor.watchersBehindSince.map { now - $0 } ?? .zero),
@@ -212,6 +215,7 @@ package final class DiagnosticsCollector: LoopComponent {
     /// Samples the conditions that only become visible over time.
     private func sample() {
         doctor.record(datagrams.membership.view(at: now))
+        if let auditFile { doctor.recordAuditLosses(total: auditFile.lost, at: now) }
         doctor.sample(
             at: now, hasLeader: core.leaderHint != nil, watchersBehind: sources.watchers().behind,
             refusedConnections: sources.rejectedConnections(),
