@@ -16,6 +16,8 @@ public struct ClusterClient<ClientTransport: Transport> {
     private var preferred = 0
     private var throttle: Throttle?
     private var isRenewing: Bool = false
+    /// The connect timeout while other endpoints remain to be tried.
+    private static var connectTimeout: Instant.TimeAmount { .seconds(1) }
 
     /// Creates a client without connecting. `endpoints` must not be empty.
     public init(endpoints: [Endpoint], timeout: Instant.TimeAmount, transport: ClientTransport) {
@@ -103,6 +105,7 @@ public struct ClusterClient<ClientTransport: Transport> {
         var failover = Failover(request)
         let deadline = ContinuousClock.now + .nanoseconds(timeout.nanoseconds)
         var slowEndpoint: Endpoint?
+        var slowConnections: Int = 0
         for step in 0..<endpoints.count {
             let index = (preferred + step) % endpoints.count
             let remaining = (deadline - ContinuousClock.now).span
@@ -120,10 +123,16 @@ public struct ClusterClient<ClientTransport: Transport> {
                 if usedShare, case .failed(_, true) = attempt {
                     slowEndpoint = slowEndpoint ?? endpoints[index]
                 }
+                if took * 2 >= Self.connectTimeout, case .failed(_, false) = attempt { slowConnections += 1 }
             case .fail(let error):
                 preferred = (index + 1) % endpoints.count
                 throw error
             }
+        }
+        // Busy nodes are slow to finish a TLS handshake, whereas stopped ones refuse at once.
+        let remaining: Instant.TimeAmount = (deadline - ContinuousClock.now).span
+        if slowConnections == endpoints.count, remaining >= Self.connectTimeout {
+            return try tryEndpoints(request, within: remaining)
         }
         if isRenewing, let index = slowEndpoint.flatMap(endpoints.firstIndex) {
             // A paused node must not use up most of the next renewal's time too.
@@ -195,7 +204,7 @@ public struct ClusterClient<ClientTransport: Transport> {
         _ request: ParleyRequest, at endpoint: Endpoint, remaining: Instant.TimeAmount, others: Int
     ) -> TransportResult {
         var share = Instant.TimeAmount(nanoseconds: remaining.nanoseconds / Int64(others + 1))
-        let connect = min(share, .seconds(others == 0 ? 5 : 1))
+        let connect = min(share, others == 0 ? .seconds(5) : Self.connectTimeout)
         if isRenewing, others > 0 { share = RenewalBudget.attemptTimeout(remaining: remaining.duration).span }
         guard request.isWrite else {
             return transport.perform(request, at: endpoint, timeout: share, connectTimeout: connect)
