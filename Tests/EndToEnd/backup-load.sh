@@ -10,9 +10,13 @@ head -c 1000000 /dev/zero | tr '\0' v >"$WORK/value"
 burst() { many "$1" "$(url 1)/kv/burst" -X PUT --data-binary "@$WORK/value"; }
 
 serve() { start 1 --backup-to "$WORK/kept" --backup-every 1h --backup-keep 2 --snapshot-log-size 16MiB; wait_ready; }
-serve
+# The first backup begins as soon as the node is ready, so the key must exist by then.
+start 1
+wait_ready
 get -X PATCH "$(url 1)/compaction?max_age=1s&min_revisions=10" >/dev/null
 put round before-load
+end TERM 1
+serve
 check "there is a first backup" within 20 holds before-load 'kept/*.parley'
 first=$(compgen -G "$WORK/kept/*.parley")
 for round in $(seq 20); do # 200 MB in less than the minute between two scheduled incremental files
