@@ -139,14 +139,20 @@ final class Cluster {
         kill(machine)
     }
 
-    func stop(_ machine: Machine) async throws {
-        guard let server = machine.server else { return }
-        scheduler.trace("operator: stop \(machine.name)")
-        server.onExit = { $0.machine.server = nil }
-        server.signal(SIGTERM)
-        let status: Int32? = try await server.waitForExit(within: Self.stopTimeout)
-        try Invariant.noCrash.require(
-            status == 0, "\(machine.name) did not stop cleanly: \(server.lastLines)")
+    func stop(_ machine: Machine) async throws { try await stop(together: [machine]) }
+
+    func stop(together machines: [Machine]) async throws {
+        let servers: [SimulatedProcess] = machines.compactMap(\.server)
+        for server in servers {
+            scheduler.trace("operator: stop \(server.machine.name)")
+            server.onExit = { $0.machine.server = nil }
+            server.signal(SIGTERM)
+        }
+        for server in servers {
+            let status: Int32? = try await server.waitForExit(within: Self.stopTimeout)
+            try Invariant.noCrash.require(
+                status == 0, "\(server.machine.name) did not stop cleanly: \(server.lastLines)")
+        }
     }
 
     /// Runs a command, and returns its last output if it fails.

@@ -9,6 +9,9 @@ struct Faults {
     }
 
     private static let maxDuration: Instant.TimeAmount = .seconds(24)
+    /// How long a lock goes without renewal before and after an outage. Only the sum exceeds its TTL.
+    private static let idleBeforeOutage: Instant.TimeAmount = .seconds(6)
+    private static let idleAfterOutage: Instant.TimeAmount = .seconds(8)
     private static let smallDisk: Int = Cluster.memoryLimit + (8 << 20)
     private static let bulkValue: String = String(repeating: "x", count: 200_000)
 
@@ -31,9 +34,7 @@ struct Faults {
         scheduler.trace("fault: \(kind) on \(victim.name) for \(duration.milliseconds) ms")
         switch kind {
         case .crash: try await crash([victim], for: duration, disconnects: false)
-        case .outage:
-            try await crash(
-                scheduler.pickForPlan([others, cluster.members]), for: duration, disconnects: true)
+        case .outage: try await outage(of: scheduler.pickForPlan([others, cluster.members]), for: duration)
         case .pause:
             victim.pausedUntil = scheduler.now + duration
             try await last(duration)
@@ -76,6 +77,22 @@ struct Faults {
         for machine in machines { cluster.kill(machine) }
         try await last(duration, disconnects: disconnects)
         for machine in machines { try cluster.start(machine) }
+    }
+
+    /// Half of the outages are spanned by a lock that only the grace period can keep.
+    private func outage(of machines: [Machine], for duration: Instant.TimeAmount) async throws {
+        let client: Client = Client(cluster, token: cluster.adminToken)
+        let access: KeyAccess = KeyAccess(api: .native, namespace: "")
+        guard scheduler.random.coinFlip(),
+            let lock = try await RenewedLock.acquire("outage", with: client, through: access),
+            scheduler.now < lock.requestedAt + Self.idleBeforeOutage
+        else { return try await crash(machines, for: duration, disconnects: true) }
+        try await scheduler.sleep(for: lock.requestedAt + Self.idleBeforeOutage - scheduler.now)
+        try await crash(machines, for: duration, disconnects: true)
+        try await scheduler.sleep(for: Self.idleAfterOutage)
+        let response: Response = try await client.retry(lock.renewal)
+        try Invariant.leaseKept.require(lock.isRenewed(by: response), "\(lock.renewal) gets \(response)")
+        try await client.retry(lock.release)
     }
 
     /// Writes until memory or the disks are full. Deleting the data must give the space back.

@@ -16,6 +16,8 @@ struct Restore {
     func check(_ journal: JournalWorkload) async throws {
         cluster.scheduler.statistics.count("restore")
         try await journal.appendToAll()
+        // When nodes stop one by one, each new leader copies what the last one left.
+        if cluster.scheduler.random.coinFlip() { try await cluster.stop(together: cluster.members) }
         for machine in cluster.members { try await cluster.stop(machine) }
         try await cluster.scheduler.sleep(for: .seconds(1))
         let arguments: [String] =
