@@ -104,7 +104,11 @@ package enum NodeSimulation {
         try await procedures.awaitHealth()
         for workload in workloads.reversed() { workload.requestStop() }
         for workload in workloads { try await workload.finish() }
-        if cluster.takesBackups { try await Restore(cluster, procedures: procedures).check(journal) }
+        if cluster.takesBackups {
+            try await Restore(cluster, procedures: procedures).check(journal)
+        } else {
+            try await PlacementScenarios(cluster).deleteWhileNodeIsDown()
+        }
         for machine in cluster.members { try await cluster.stop(machine) }
     }
 }

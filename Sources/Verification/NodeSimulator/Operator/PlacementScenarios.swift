@@ -12,6 +12,7 @@ struct PlacementScenarios {
     private static let namespace: String = "annex"
     private static let path: String = "/ns/\(namespace)"
     private static let key: String = "\(path)/kv/key"
+    private static let deletion: Request = Request("DELETE \(path)?confirm=\(namespace)")
     /// Too few disk calls for a new replica to catch up.
     private static let maxOpeningCalls: Int = 4
     private static let slowLogLatency: Instant.TimeAmount = .milliseconds(300)
@@ -44,7 +45,27 @@ struct PlacementScenarios {
         case .lostGroup: try await loseGroup(on: scheduler.pickForPlan([[machine], others]))
         case .frozenLeader: try await freezeLeader(among: others)
         }
-        try await admin.retry(Request("DELETE \(Self.path)?confirm=\(Self.namespace)"))
+        try await admin.retry(Self.deletion)
+    }
+
+    /// A node that missed the deletion of a namespace must not serve it, even if it can't reach the leader.
+    func deleteWhileNodeIsDown() async throws {
+        let machine: Machine = scheduler.pickForPlan(cluster.voters)
+        try await create(on: scheduler.pickForPlan([[machine], cluster.voters]))
+        try await cluster.stop(machine)
+        try await admin.retry(Self.deletion) { $0.isSuccess || $0.status == 404 }
+        let leader: String? = try await admin.require("GET /leader").json["name"]?.string
+        machine.unreachable = Set(cluster.voters.filter { $0.name == leader }.map(\.number))
+        try cluster.start(machine)
+        let request: Request = Request("GET \(Self.key)?consistency=stale&timeout=1s")
+        let end: Instant = scheduler.now + Self.observationTime
+        while scheduler.now < end {
+            let read: Response = try await admin.send(request, to: machine)
+            try Invariant.deletion.require(!read.isSuccess, "a deleted namespace responds with \(read)")
+            try await scheduler.sleep(for: Self.pollInterval)
+        }
+        machine.unreachable = []
+        try await admin.retry(request, to: machine) { $0.code == "namespace_not_found" }
     }
 
     /// Creates the namespace with one key, and returns the prefix of its replicas' directories.
