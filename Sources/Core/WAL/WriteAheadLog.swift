@@ -13,7 +13,8 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     public private(set) var isShortOfSpace = false
 
     let identity: DirectoryIdentity
-    let files: LogFiles<D>
+    /// Never assigned again, but with `let` Swift 6.3 crashes when it compiles for ThreadSanitizer.
+    var files: LogFiles<D>
     var limits: Limits { files.directory.limits }
     /// The unwritten records of segments that are now full, one batch per segment, oldest first.
     var unwritten: [Batch] = []
