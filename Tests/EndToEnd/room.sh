@@ -4,10 +4,13 @@
 # systems, and the limit of a container needs control groups; each is passed over otherwise.
 . "$(dirname "$0")/lib.sh"
 resident() { awk '/VmRSS/{print int($2/1024)}' "/proc/${PID[$1]}/status"; }
-fill() { # fill COUNT: so many values of 1 MB, until one is refused; prints its answer
-    local n
+fill() { # fill COUNT [STEP]: so many values of 1 MB, until one is refused; prints its answer
+    local n prefix
     for ((n = 0; n < $1; n++)); do
-        curl -s -m 10 -X PUT "$(url 1)/kv/fill/$n" --data-binary "@$WORK/value" >"$WORK/answer"
+        # One value in STEP outlasts the deletion, because the allocator returns the end of its heap by itself.
+        prefix=fill
+        [ -z "${2:-}" ] || [ $(((n + 1) % $2)) != 0 ] || prefix=kept
+        curl -s -m 10 -X PUT "$(url 1)/kv/$prefix/$n" --data-binary "@$WORK/value" >"$WORK/answer"
         jq -e .code "$WORK/answer" >/dev/null && break
     done
     jq -r '.code // "taken"' "$WORK/answer"
@@ -22,7 +25,7 @@ wait_ready
 get -X POST "$(url 1)/leader/transfer?to=n1" >/dev/null
 lease=$(get -X POST "$(url 1)/leases?ttl=10m" | jq -r .id)
 before=$(resident 3)
-same "writes are refused when a follower runs out of memory" memory_full "$(fill 300)"
+same "writes are refused when a follower runs out of memory" memory_full "$(fill 300 10)"
 check "the answer names the node" grep -q 'n3 uses' "$WORK/answer"
 same "and it says that nothing was written" no "$(jq -r .applied "$WORK/answer")"
 same "reads go on" 200 "$(status "$(url 2)/kv/fill/0")"
