@@ -39,7 +39,19 @@ work=$(mktemp -d "${TMPDIR:-/tmp}/parley-planted.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 export PARLEY_BIN=$programs/parley TMPDIR=$work
 
-by_script() { timeout 600 bash "Tests/EndToEnd/$1.sh"; }
+# Ends the script at its first failure, because later checks often wait for their timeouts.
+by_script() {
+    timeout 600 bash "Tests/EndToEnd/$1.sh" &
+    while kill -0 $! 2>/dev/null; do
+        if grep -aq ': FAILED: ' "$work/said"; then
+            kill $!
+            wait $!
+            return 1
+        fi
+        sleep 1
+    done
+    wait $!
+}
 # A filter that matches no test must not pass.
 by_suite() {
     timeout 600 "$programs/parleyPackageTests.xctest" --testing-library swift-testing --no-parallel --filter "\.$1/" 2>&1 |

@@ -8,11 +8,24 @@ cd "$(dirname "$0")/../.."
 PARLEY_BIN=${PLANTED_BIN:-$(bash .ci/build planted)/parley}
 export PARLEY_BIN
 max_seeds=300
+# The seeds to try first, because a run takes seconds. Update one when the search reports another.
+declare -A known_seed=(
+    [readyBeforeRebuild]=201
+    [trustsOutdatedCatalogue]=223
+    [namespaceIgnoresMemory]=30
+    [skipsFinalBackup]=221
+    [overlooksOutage]=117
+    [etcdWatchSkipsHistory]=110
+    [relayKeepsHold]=104
+    [mirrorKeepsTokens]=249
+    [skipsReauthorization]=249
+    [ignoresUnappliedIdentity]=11
+)
 
 verdict() { { "$PARLEY_BIN" simulate --profile "$profile" "$@" || true; } | tail -1; }
 finds() { # finds BUG
     local seed result
-    for ((seed = 1; seed <= max_seeds; seed++)); do
+    for seed in ${known_seed[$1]:-} $(seq "$max_seeds"); do
         result=$(verdict --seed "$seed" --plant "$1")
         [ "$result" != passed ] || continue
         echo "$1: seed $seed ${result:0:200}"

@@ -12,6 +12,7 @@ SEEDS=${SEEDS:-2000} FROM=${FROM:-1} JOBS=${JOBS:-2} PROFILE=${PROFILE:-std}
 if [ -z "${PARLEY_PLANTED_BIN:-}" ]; then
     PARLEY_PLANTED_BIN=$(bash .ci/build planted)/parley-lab
 fi
+results=Sources/Verification/Simulator/Simulator.docc/PlantedBugs.md
 work=$(mktemp -d "${TMPDIR:-/tmp}/parley-planted.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 
@@ -29,9 +30,20 @@ simulate() { "$PARLEY_PLANTED_BIN" simulate --profile "$profile" --tries 0 "$@";
 # Whether the run with this seed is fine without the bug: else it proves nothing.
 is_clean() { simulate --seed "$1" >"$work/clean" 2>&1; }
 
-# find NAME: sets `found` to the seed's number (empty if none), `by` to the invariant, `seed` to the seed.
+known_seed() { awk -v name="\`$1\`" -F ' [|] |^[|] ' '$2 == name && $5 ~ /^[0-9]+$/ { print $5 }' "$results"; }
+
+# find_bug NAME: tries the seed that found it last time, if that is in the range, and then the whole range.
 find_bug() {
-    local name=$1 first=$FROM left=$SEEDS line number
+    local known
+    known=$(known_seed "$1")
+    found=''
+    if [ -n "$known" ] && ((known >= FROM && known < FROM + SEEDS)); then search "$1" "$known" 1; fi
+    [ -n "$found" ] || search "$1" "$FROM" "$SEEDS"
+}
+
+# search NAME FIRST COUNT: sets `found` to the seed's number (empty if none), `by` to the invariant, `seed` to the seed.
+search() {
+    local name=$1 first=$2 left=$3 line number
     found='' by='' seed=''
     while [ "$left" -gt 0 ]; do
         if simulate --plant "$name" --from "$first" --seeds "$left" --jobs "$JOBS" --stop-at-first >"$work/out" 2>&1; then
