@@ -64,12 +64,12 @@ search() {
 
 count=0 numbers=() missed=()
 {
-    echo '| bug | like | found by | seeds | seconds | what it does |'
-    echo '|---|---|---|---:|---:|---|'
+    echo '| bug | like | found by | seeds | what it does |'
+    echo '|---|---|---|---:|---|'
 } | tee "$work/table"
 while IFS=$'\t' read -r name id text; do
     if [ $# -gt 0 ] && [[ " $* " != *" $name "* ]]; then continue; fi
-    start=$SECONDS profile=$PROFILE
+    profile=$PROFILE
     # Members change in no other runs.
     [[ $id != M* ]] || profile=members
     [[ $id != T* ]] || profile=scarce
@@ -79,10 +79,10 @@ while IFS=$'\t' read -r name id text; do
     count=$((count + 1))
     if [ -n "$found" ]; then
         numbers+=("$found")
-        row="| \`$name\` | $id | $by | $found | $((SECONDS - start)) | $text |"
+        row="| \`$name\` | $id | $by | $found | $text |"
     else
         missed+=("$name")
-        row="| \`$name\` | $id | **not found** | > $SEEDS | $((SECONDS - start)) | $text |"
+        row="| \`$name\` | $id | **not found** | > $SEEDS | $text |"
     fi
     echo "$row" | tee -a "$work/table"
 done < <(catalogue)
