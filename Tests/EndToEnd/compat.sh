@@ -7,7 +7,24 @@ source "$(dirname "$0")/releases-lib.sh"
 fixtures=$repository/Tests/Compatibility
 openapi=$repository/openapi/openapi.json
 old=$WORK/old-parley
+current=$PARLEY_BIN
+faketime=$(compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' | sed -n 1p)
 
+# Schedules become due and tokens expire, so the program's clock is set to an hour after the fixture was made.
+unpack() { # unpack FIXTURE
+    local archive=$fixtures/$1.tar.xz made offset
+    tar -C "$WORK" -xJf "$archive"
+    made=$(tar --utc -tvJf "$archive" | awk '{ print $4, $5 }' | sort | tail -n 1)
+    offset=$(($(date -d "$made UTC + 1 hour" +%s) - $(date +%s)))
+    PARLEY_BIN=$WORK/backdated-parley
+    # The preloaded library changes the environment, which a shell must pass on before the program reads its arguments.
+    cat >"$PARLEY_BIN" <<END
+#!/bin/sh
+export LD_PRELOAD=$faketime FAKETIME=$(printf %+d "$offset") FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1
+exec sh -c 'exec "\$@"' parley "$current" "\$@"
+END
+    chmod +x "$PARLEY_BIN"
+}
 reset() { end_all; rm -rf "$WORK"/n?; }
 query_parameters() { # query_parameters METHOD PATH: the required ones
     jq -r --arg method "$1" --arg path "$2" '. as $all | .paths[$path][$method].parameters[]
@@ -50,7 +67,7 @@ dump() { # dump URL
     done
 }
 check_data() { # check_data RELEASE
-    tar -C "$WORK" -xJf "$fixtures/$1/data.tar.xz"
+    unpack "$1/data"
     xz -dc "$fixtures/$1/answers.txt.xz" >"$WORK/expected"
     start_all
     wait_ready
@@ -82,7 +99,7 @@ restore_all() { # restore_all SOURCE [FLAG...]
     done
 }
 check_secured() { # check_secured RELEASE
-    tar -C "$WORK" -xJf "$fixtures/$1/secured.tar.xz"
+    unpack "$1/secured"
     start_all
     wait_ready
     no_output "$1: its users, roles, limits and quotas are kept" missing_lines
@@ -124,7 +141,7 @@ expect_dump() { # expect_dump FUNCTION NAME [FLAG...]
     reset
 }
 check_level3() { # check_level3 RELEASE
-    tar -C "$WORK" -xJf "$fixtures/$1/level3.tar.xz"
+    unpack "$1/level3"
     expect_dump dump_level3 "$1: its namespaces, services, and etcd and Consul data are kept"
     restore_all "$WORK/backup.tar"
     expect_dump dump_level3 "$1: its backup archive is restored" --cluster-name restored
@@ -144,7 +161,7 @@ dump_level4() {
     get "$(url 21)/v1/catalog/service/db.main" | jq -Sc '[.[] | [.ServiceID, .ServiceTaggedAddresses.wan]]'
 }
 check_level4() { # check_level4 RELEASE
-    tar -C "$WORK" -xJf "$fixtures/$1/level4.tar.xz"
+    unpack "$1/level4"
     expect_dump dump_level4 "$1: its limits, paused schedules and restored namespaces are kept"
     restore_all "$WORK/backups" --at latest --identity "$WORK/fixture.key"
     expect_dump dump_level4 "$1: its encrypted scheduled backups are restored" --cluster-name restored
@@ -199,5 +216,6 @@ for document in "$fixtures"/*/openapi.json.xz; do
     [ "$release" = 78509e5 ] || check_secured "$release"
     if has_namespaces "$release"; then check_level3 "$release"; fi
     if [ -e "$fixtures/$release/level4.tar.xz" ]; then check_level4 "$release"; fi
+    PARLEY_BIN=$current
     check_upgrade "$release"
 done
