@@ -12,7 +12,16 @@ package enum Terminal {
 
     /// Writes all of the text, as ``write(_:to:)-([UInt8],_)`` does.
     package static func write(_ text: String, to descriptor: Int32) {
-        write(text.rawBytes, to: descriptor)
+        write((descriptor == STDERR_FILENO ? withoutSecretKeys(text) : text).rawBytes, to: descriptor)
+    }
+
+    /// Errors quote their input, which may be an age key that was given in place of a file name.
+    package static func withoutSecretKeys(_ text: String) -> String {
+        ["AGE-SECRET-KEY-1", "age-secret-key-1"].reduce(text) { text, prefix in
+            let parts: [Substring] = text.split(separator: prefix, omittingEmptySubsequences: false)
+            let rest: [Substring] = parts.dropFirst().map { $0.drop { $0.isLetter || $0.isNumber } }
+            return (parts.prefix(1) + rest).joined(separator: "[secret key]")
+        }
     }
 
     /// Writes all of the bytes. A failed write to standard output exits the program, so that truncated output
