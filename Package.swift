@@ -219,7 +219,8 @@ let package = Package(
         target(
             "Node/NamespaceHosting",
             [
-                "API", "Admission", "Consensus", "Diagnostics", "DiskIO", "FaultInjection", "Gossip", "HTTP",
+                "API", "Admission", "BackupStorage", "Consensus", "Diagnostics", "DiskIO", "FaultInjection",
+                "Gossip", "HTTP",
                 "HTTPServer", "JSON", "NamespaceRuntime", "NodeCore", "NodeServices", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol", "Workers",

@@ -180,6 +180,8 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         (lagging(by: minute * 3, uptime: day), []),
         (lagging(by: minute * 5, uptime: day), [.backupOverdue]),
         (lagging(by: day, uptime: minute), []),
+        (SharedLocationStats(destination: "/b", histories: []), []),
+        (SharedLocationStats(destination: "/b", histories: ["5f"]), [.backupLocationShared]),
         (placement { _ in }, []),
         (placement { $0.isPaused = true }, [.placementBlocked]),
         (placement { $0.suspendsRepairs = true }, [.placementBlocked]),

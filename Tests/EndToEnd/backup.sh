@@ -106,7 +106,8 @@ done
 same "and the two newest stay" 2 "$(kept | wc -l)"
 same "what a killed node had begun goes, but not another one's" 2026-01-01T000000.7-1.n2.parley.part "$(cd "$WORK/kept" && ls ./*.part | cut -c3-)"
 "$PARLEY_BIN" restore "$(kept | tail -1)" --name n1 --data-dir "$WORK/again" >/dev/null
-same "nobody writes one when nothing has changed" "$(kept)" "$(sleep 3; kept)"
+before=$(kept | tail -1)
+check "an idle store's backup is renewed" within 10 newer
 end KILL 1
 
 start 1 --backup-to "$WORK/hourly" --backup-every 60s

@@ -89,7 +89,7 @@ same "to the restored value" before "$(api /ns/orders/kv/a)"
 check "its queue is back" grep -q hello <(parley queue receive --ns orders mail)
 same "and its task" resize "$(api /ns/orders/tasks | jq -r '.items[0].kind')"
 check "revisions continue above the old ones" [ "$(api /ns/orders/kv/b -X PUT -d v | jq .revision)" -gt "$revision" ]
-check "and fencing tokens" [ "$(api '/ns/orders/locks/two/acquire?ttl=5s' -X POST | jq .token)" -gt "$token" ]
+check "and fencing tokens" [ "$(api '/ns/orders/locks/two/acquire?ttl=5s&wait=20s' -X POST | jq .token)" -gt "$token" ]
 same "a watcher must read again" compacted "$(api "/ns/orders/watch?key=a&from=$((revision + 1))&wait=1s" | jq -r .code)"
 has_no_directory() { omits "^($group-|.*seed)" ls "$WORK"/n?/groups >/dev/null; }
 check "the old replicas and all seeds are deleted" within 30 has_no_directory

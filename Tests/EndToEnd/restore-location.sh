@@ -86,6 +86,8 @@ PID[8]=$!
 within 20 compgen -G "$WORK/restored/groups/*/identity" >/dev/null
 check "a second restore into the same directory is rejected" grep -q 'another restore' <<<"$(again "$backups" || true)"
 end KILL 8
+check "a node refuses the half-restored directory" grep -q 'restore .* has not finished' \
+    <<<"$(timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/restored" 2>&1 || true)"
 check "a killed restore can be repeated" grep -q 'is ready' <<<"$(again "$backups" || true)"
 check "a finished one is not overwritten" grep -q 'contains data' <<<"$(again "$backups" || true)"
 

@@ -42,7 +42,9 @@ for release in 41f90cc c806835 74077b7; do
     start_all --backup-to "$backups" --backup-every 2s --cluster-name later
     wait_ready
     write other
-    check "$release: a later cluster in the same location takes over" within 30 has_keys 5
+    check "$release: a later cluster in the same location can be chosen" \
+        within 30 has_keys 5 --history "$(get "$(url 1)/cluster" | jq -r .history)"
+    check "$release: but does not hide it" grep -q 'choose one with --history' <<<"$(restore || true)"
     check "$release: and the earlier times stay" has_keys 10 --at "$between" --assume-idle
     end_all
     rm -rf "$WORK"/n?

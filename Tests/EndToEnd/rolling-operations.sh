@@ -63,7 +63,7 @@ roll() { # roll replace|restart|upgrade
 figure() { jq "$1" "$WORK/figures.json"; }
 verify() { # verify RUN
     check "$1: every group has the newest level and tolerates a failure" \
-        within 60 all_groups '.level == 4 and .fault_tolerance >= 1'
+        within 60 all_groups '.level == 5 and .fault_tolerance >= 1'
     # A lock whose renewals had no effect must have time to expire.
     sleep "$LOCK_TTL"
     end TERM load

@@ -153,7 +153,7 @@ import Testing
         #expect(failure()?.message.contains("--history") == true)
         let (named, own) = (try repository(), try repository())
         named.choice.required = [HistoryID(9)]
-        own.choice.preferred = HistoryID(9)
+        own.choice.preferred = [HistoryID(9)]
         #expect(try load(from: named).keyspace.digest == ours.state(6).digest)
         #expect(try load(from: own).keyspace.digest == ours.state(6).digest)
     }

@@ -208,12 +208,20 @@ private final class MemoryDestination: BackupDestination {
         #expect(kept.map { destination.sizes[$0.text] != nil } == [false, false, true, true, true])
     }
 
-    @Test func `an unchanged store is backed up again only when the recipients change`() throws {
+    @Test(arguments: [(80, 1), (79, 2), (900, 2)])
+    func `an unchanged store gets a new backup after a quarter of the span`(last: Int, files: Int) throws {
+        let destination = MemoryDestination()
+        destination.sizes = [full(100, at: last).text: 1]
+        try copy(to: destination, keep: 9)
+        #expect(destination.sizes.count == files)
+    }
+
+    @Test func `a recent backup of an unchanged store is repeated only when the recipients change`() throws {
         let destination = MemoryDestination()
         let both: [String] = [AgeTestKeys.firstPublic, AgeTestKeys.secondPublic]
         let steps: [[String]] = [[], [both[0]], [both[0]], both, both.reversed(), [], []]
         let uploads: [Bool] = try steps.map { keys in
-            destination.sizes = [full(100, at: 50).text: 1]
+            destination.sizes = [full(100, at: 90).text: 1]
             try copy(to: destination, keep: 9, keys: keys)
             return destination.sizes.count == 2
         }

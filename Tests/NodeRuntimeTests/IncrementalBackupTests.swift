@@ -35,12 +35,14 @@ import Testing
         isRenamed: Bool = false, assumesIdle: Bool = false
     ) throws -> String {
         var keyspace = history.state(base)
-        var replay = IncrementalReplay(
+        let files = try AdjacentFiles(
             after: try encodeBackup(keyspace).header, of: history.identity,
             named: isRenamed ? nil : history.name(.full(index: base, term: history.term), at: base),
-            in: directory.path, until: time ?? history.time(last))
-        replay.assumesIdle = assumesIdle
-        do { try replay.run(on: &keyspace) } catch StartError.failure(let reason) { return reason }
+            in: directory.path)
+        do {
+            _ = try files.replay(
+                on: &keyspace, to: .time(time ?? history.time(last)), assumesIdle: assumesIdle)
+        } catch { return error.message }
         return keyspace.digest == history.state(last).digest ? "valid" : "mixed"
     }
 

@@ -182,7 +182,8 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "NamespaceHosting": (
             [
-                "API", "Admission", "Consensus", "Diagnostics", "DiskIO", "FaultInjection", "Gossip", "HTTP",
+                "API", "Admission", "BackupStorage", "Consensus", "Diagnostics", "DiskIO", "FaultInjection",
+                "Gossip", "HTTP",
                 "HTTPServer", "JSON", "NamespaceRuntime", "NodeCore", "NodeServices", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol", "Workers",
@@ -266,7 +267,9 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "BackupStorage": [
         "Glibc": ["BackupDirectory.swift", "BackupFileSource.swift", "S3Credentials.swift"],
         "Curl": ["S3Client.swift", "S3Signer.swift"],
-        "Synchronization": ["BackupDirectory.swift", "BackupMarker.swift", "S3Bucket.swift"],
+        "Synchronization": [
+            "BackupDirectory.swift", "BackupMarker.swift", "ManifestWriter.swift", "S3Bucket.swift",
+        ],
     ],
     // Reads the process environment.
     "Curl": ["Glibc": ["ClientFiles.swift"]],

@@ -46,7 +46,7 @@ struct BinaryTests {
                 let error = #expect(throws: WireError.self) { try Envelope(decoding: wrong) }
                 switch index {
                 case 0..<4: #expect(error == .notAnEnvelope)
-                case 4..<6 where wrong[4...5] != [3, 0]:
+                case 4..<6 where ![[3, 0], [6, 0]].contains(wrong[4...5]):
                     #expect(error == .unknownVersion(UInt16(wrong[4]) | UInt16(wrong[5]) << 8))
                 default: #expect(error == .damaged)
                 }
@@ -58,9 +58,9 @@ struct BinaryTests {
         #expect(throws: WireError.notAnEnvelope) { try Envelope(decoding: []) }
         #expect(throws: WireError.notAnEnvelope) { try Envelope(decoding: Array("{\"batch\": 300, 1".utf8)) }
         var later = header
-        later[4] = 6
-        #expect(throws: WireError.unknownVersion(6)) { try Envelope(decoding: sealed(later + [0])) }
-        #expect(WireError.unknownVersion(6).description.contains("this node supports up to 5"))
+        later[4] = 7
+        #expect(throws: WireError.unknownVersion(7)) { try Envelope(decoding: sealed(later + [0])) }
+        #expect(WireError.unknownVersion(7).description.contains("this node supports up to 6"))
     }
 
     @Test func `a batch carries its cluster's agreed format level`() throws {
@@ -69,7 +69,7 @@ struct BinaryTests {
         batch.level = .members
         #expect(batch.encode()[4...5] == [3, 0])
         batch.level = .newest
-        #expect(batch.encode()[4...5] == [5, 0])
+        #expect(batch.encode()[4...5] == [6, 0])
         #expect(try Envelope(decoding: batch.encode()) == batch)
     }
 

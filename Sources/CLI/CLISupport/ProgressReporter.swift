@@ -206,8 +206,7 @@ enum StatusLine {
             signal(number, SIG_DFL)
             raise(number)
         }
-        // If the parent process ignored SIGINT, keep ignoring it. The cast is safe: the handler is only
-        // compared with SIG_IGN, which is the address 1.
-        if unsafeBitCast(before, to: Int.self) == 1 { signal(SIGINT, SIG_IGN) }
+        // The parent process may have ignored SIGINT, or the command may handle it.
+        if before != nil { signal(SIGINT, before) }
     }
 }

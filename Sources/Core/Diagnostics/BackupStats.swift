@@ -4,6 +4,7 @@ package import Primitives
 package struct BackupStats: DiagnosticCheck {
     private let destination: String
     private let interval: Instant.TimeAmount
+    private let incrementalInterval: Instant.TimeAmount
     /// The reason why the last backup failed, or nil if it succeeded.
     private let failure: String?
     /// The age of the last backup, or nil if none was written since the node started.
@@ -17,8 +18,10 @@ package struct BackupStats: DiagnosticCheck {
     package init(
         destination: String, interval: Instant.TimeAmount, failure: String?, age: Instant.TimeAmount?,
         uptime: Instant.TimeAmount,
-        retentionFailure: String? = nil, lag: Instant.TimeAmount = .zero
+        retentionFailure: String? = nil, lag: Instant.TimeAmount = .zero,
+        incrementalInterval: Instant.TimeAmount = .seconds(60)
     ) {
+        self.incrementalInterval = incrementalInterval
         self.lag = lag
         (self.destination, self.interval, self.failure) = (destination, interval, failure)
         (self.age, self.uptime, self.retentionFailure) = (age, uptime, retentionFailure)
@@ -31,7 +34,7 @@ package struct BackupStats: DiagnosticCheck {
     /// Whether writes have waited for three incremental files and a minute, as when the destination hangs.
     /// Just after a start, the lag may be far too high.
     private var isLagging: Bool {
-        min(lag, uptime) > Instant.TimeAmount(nanoseconds: interval.nanoseconds / 20) + .seconds(60)
+        min(lag, uptime) > incrementalInterval * 3 + .seconds(60)
     }
 
     package func findings(by reporter: ReportingNode) -> [Finding] {

@@ -55,6 +55,7 @@ package struct Finding: Sendable, Equatable {
         case certificateInvalid = "certificate_invalid"
         case backupFailed = "backup_failed"
         case backupOverdue = "backup_overdue"
+        case backupLocationShared = "backup_location_shared"
         case auditRecordsLost = "audit_records_lost"
         case stateUnverified = "state_unverified"
         case backupRetentionFailed = "backup_retention_failed"

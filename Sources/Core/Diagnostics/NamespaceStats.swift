@@ -12,6 +12,7 @@ package struct NamespaceStats: DiagnosticCheck {
     /// The nodes whose replicas have not become voters yet, and for how long this node has seen that.
     package var joining: [String] = [], changeDuration = Instant.TimeAmount.zero
     package var isRestoring: Bool = false
+    package var awaitsHosts: Bool = false
     /// Whether this node's replica is a voter and has been without a leader for several seconds.
     package var hasNoLeader = false
     /// Why this node's replica, which should be a voter, has had no vote for several seconds.
@@ -41,6 +42,13 @@ package struct NamespaceStats: DiagnosticCheck {
     }
 
     private func quorumFinding(_ reporter: ReportingNode) -> Finding? {
+        if awaitsHosts {
+            return Finding(
+                .namespaceUnavailable, .critical,
+                "The restored namespace \(name) waits for a node with enough memory.", evidence,
+                effect: "It serves no requests yet. Its data is on the disk of \(formatList(voters)).",
+                next: "parley serve --join \(reporter.url) --as host  # on another machine")
+        }
         if hasNoLeader, unreachable.count * 2 < voters.count {
             return Finding(
                 .namespaceUnavailable, .critical,

@@ -73,8 +73,12 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let compactedDeletions: FormatLevel = FormatLevel(4)
     /// Adds restores into a running cluster, and the recovery of a namespace that has lost its quorum.
     public static let onlineRestore: FormatLevel = FormatLevel(4)
+    /// Adds the ancestors of a history, the lock delay after a restore, and restores that wait for hosts.
+    public static let safeRestore: FormatLevel = FormatLevel(5)
+    /// Adds the steps of the clock, and the time of the compact revision.
+    public static let clockSteps: FormatLevel = FormatLevel(5)
     /// The highest level that this build reads.
-    public static let newest = FormatLevel(4)
+    public static let newest: FormatLevel = FormatLevel(5)
 
     /// Orders by number.
     public static func < (a: FormatLevel, b: FormatLevel) -> Bool { a.rawValue < b.rawValue }

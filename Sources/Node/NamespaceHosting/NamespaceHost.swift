@@ -1,3 +1,4 @@
+import BackupStorage
 import Consensus
 import HTTP
 package import NamespaceRuntime
@@ -31,6 +32,9 @@ package final class NamespaceHost: EnvironmentAccess {
     let loops: ReplicaLoops
     let gateway: RootGateway
     private let admission: ReplicaAdmission
+    private let ownership: ReplicaOwnership
+    /// The history of the root group when the catalogue was last read.
+    private var lineage: ClusterLineage?
     private var shares: BudgetShares = BudgetShares()
     /// The replicas that are being rebuilt, and whose damaged files are still kept.
     private var rebuilding: Set<ReplicaDirectory> = []
@@ -61,6 +65,7 @@ package final class NamespaceHost: EnvironmentAccess {
         loops = ReplicaLoops(root: root)
         gateway = RootGateway(root: root, loops: loops)
         finalBackups = FinalBackupQueue(environment: root.environment)
+        ownership = ReplicaOwnership(core: root.core)
         admission = ReplicaAdmission(environment: root.environment, process: root.process)
     }
 
@@ -119,6 +124,7 @@ package final class NamespaceHost: EnvironmentAccess {
     /// Follows the catalogue. Called after the root replica's turn.
     func followRoot(on poller: borrowing Poller) {
         root.needsTurn = false
+        if lineage == nil, root.core.keyspace.historyID != nil { isCatalogueStale = true }
         if isCatalogueStale || nextReconcile <= now { reconcile(on: poller) }
         guard !loops.all.isEmpty else { return }
         if environment.isStopping, !exchange(&isDraining, with: true) { loops.broadcast(.drainAll) }
@@ -185,6 +191,10 @@ package final class NamespaceHost: EnvironmentAccess {
             if catalogue != previous || restoreJobs != previousJobs { root.persistCommitIndex() }
             // A new group can be restored only if the backups of the catalogue have it too.
             if namespaces.contains(where: { previous[$0.name]?.group != $0.group }) { root.backups.flush() }
+            lineage = ClusterLineage(of: root.core.keyspace)
+            root.backups.description = lineage.map {
+                StoreDescription(nil, among: namespaces.filter(\.isReady), in: $0)
+            }
             assigned = [:]
             shares = BudgetShares()
             for namespace in namespaces {
@@ -207,6 +217,9 @@ package final class NamespaceHost: EnvironmentAccess {
         let assigned = isTrusted ? assigned : [:]
         root.invalidateSnapshot()
         gateway.publish()
+        if isTrusted { ownership.resolve(catalogue: catalogue.values) }
+        if isTrusted, ownership.hasDoubts { nextReconcile = min(nextReconcile, now + Self.waitInterval) }
+        if hasChanged { describeBackups(of: replicas) }
         let hasClosed = updateReplicas(assigned, on: poller)
         failures = failures.filter { assigned[$0.key] != nil }
         retryTimes = retryTimes.filter { now < $0.value }
@@ -272,12 +285,36 @@ package final class NamespaceHost: EnvironmentAccess {
         return !closed.isEmpty
     }
 
+    private func describeBackups(of replicas: [NamespaceReplica]) {
+        guard let lineage, configuration.scheduledBackups != nil else { return }
+        for replica in replicas {
+            guard let entry = assigned[replica.directory] else { continue }
+            let shards: [Namespace] = (0..<entry.sharding.count).compactMap {
+                catalogue[entry.sharding.name(ofShard: $0, in: entry.baseName)]
+            }
+            replica.backups.description = StoreDescription(entry, among: shards, in: lineage)
+        }
+    }
+
+    /// A deferred seed is loaded only to be passed on to its hosts, as far as the memory allows.
+    private func mayLoadSeed(of namespace: Namespace) -> Bool {
+        guard namespace.isDeferred else { return true }
+        let isPassingOn: Bool = (replicas + closing).contains {
+            $0.namespace.isDeferred && $0.namespace.isSeeded(on: $0.directory.replica)
+        }
+        return !namespace.awaitsHosts
+            && (!isPassingOn
+                || Memory.used() + 2 * namespace.restored.deferredBytes < environment.memoryBudget.warning)
+    }
+
     private func divisor(of namespace: Namespace) -> Int {
         shares.divisor(of: namespace.baseName, on: namespace.replicas.map(\.node))
     }
 
+    /// Whether the directory must be left alone: a replica has it open, or it may be another history's.
     private func isInUse(_ directory: ReplicaDirectory) -> Bool {
-        loops[directory.group]?.directory == directory || closing.contains { $0.directory == directory }
+        ownership.isDoubtful(directory) || loops[directory.group]?.directory == directory
+            || closing.contains { $0.directory == directory }
     }
 
     private func isReplacedByUnfinishedRestore(_ group: GroupID) -> Bool {
@@ -323,6 +360,7 @@ package final class NamespaceHost: EnvironmentAccess {
             }
             var checkpoint: SeedInstaller.Checkpoint?
             if namespace.isSeeded(on: directory.replica) {
+                guard installer.isPreparing(directory) || mayLoadSeed(of: namespace) else { continue }
                 guard !hasCreated, case .ready(let loaded) = prepareSeed(directory, of: namespace) else {
                     nextReconcile = min(nextReconcile, now + Self.openInterval)
                     continue
@@ -374,6 +412,8 @@ package final class NamespaceHost: EnvironmentAccess {
                     options: options,
                     report: environment.report)
             }
+            ownership.replicaOpened(in: directory)
+            describeBackups(of: [replica])
             finalBackups.replicaOpened(in: directory, replica.backups.source)
             untrimmed.insert(directory.group)
             failures[directory] = nil

@@ -101,6 +101,7 @@ final class NamespaceMonitor: EnvironmentAccess {
     private func stats(of namespace: Namespace, live: Set<NodeID>) -> NamespaceStats {
         var stats = NamespaceStats(name: namespace.name, requestedReplicas: namespace.replicaCount)
         stats.isRestoring = namespace.isRestoring
+        stats.awaitsHosts = namespace.awaitsHosts
         stats.voters = namespace.voters.map(\.nodeName)
         stats.unreachable = namespace.voters.filter { !live.contains($0.node) }.map(\.nodeName)
         stats.joining = namespace.desiredReplicas.filter { !$0.isVoter }.map(\.nodeName)

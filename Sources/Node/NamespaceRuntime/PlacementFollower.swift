@@ -1,5 +1,6 @@
 import NodeCore
 import NodeSettings
+import Primitives
 import ReplicaRuntime
 import Store
 
@@ -30,7 +31,14 @@ final class PlacementFollower: LoopComponent {
         switch step {
         case .adopt:
             let action = SetReplicas(namespace, at: wall) { root.snapshot.memberList.member($0)?.url ?? "" }
-            submitter.submitInternal(.act(AnyAction(action)))
+            guard namespace.restored.lockDelay != LockDelay(), core.keyspace.agreedLevel >= .safeRestore
+            else {
+                return submitter.submitInternal(.act(AnyAction(action)))
+            }
+            var delaying: DelayLocks = DelayLocks()
+            delaying.base = action
+            delaying.delay = namespace.restored.lockDelay
+            submitter.submitInternal(.act(AnyAction(delaying)))
         case .transferLeadership(let replica): core.step(.transferLeadership(to: replica))
         case .confirm(let version):
             let action: SettleNamespace = SettleNamespace {

@@ -34,6 +34,7 @@ public func runNode(
     _ configuration: NodeConfiguration, admit: @escaping JoinHandler,
     onEvent report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws -> NodeExit {
+    try RestoreMarker.checkAbsent(in: configuration.dataDirectory)
     SignalSource.ignoreBrokenPipes()
     SignalSource.ignoreChildren()
     Memory.configureAllocator()
@@ -87,7 +88,9 @@ private func start(
     var poller = try withStartError { try Poller(batch: NodeLoop.eventsPerTurn) }
     try withStartError { try server.register(with: poller) }
     var inbound: [Inbound] = []
-    if try owner(of: configuration, on: PosixDisk()) != nil {
+    let hasData: Bool = try owner(of: configuration, on: PosixDisk()) != nil
+    if !hasData { try withStartError { try ReplicaOwner.disownAll(in: configuration.dataDirectory) } }
+    if hasData {
         if !configuration.joinURLs.isEmpty {
             report(.notice("the data directory belongs to a member already: --join is ignored"))
         }

@@ -5,9 +5,15 @@ public import Primitives
 
 /// The settings for a node's scheduled backups.
 public struct ScheduledBackups: Sendable {
+    /// These give the default of ``incrementalInterval``.
+    private static let filesPerInterval: Int64 = 60
+    private static let maxDefaultIncrementalInterval: Instant.TimeAmount = .seconds(60)
+
     package private(set) var target: BackupTarget
     /// The time between full backups.
     package let interval: Instant.TimeAmount
+    /// The time between incremental files.
+    package var incrementalInterval: Instant.TimeAmount
     package let retention: BackupRetention
     /// The public keys for which all files are encrypted; none for plaintext.
     package var recipients: [AgeRecipient] = []
@@ -24,6 +30,8 @@ public struct ScheduledBackups: Sendable {
             throw .usage("--backup-to has a control character, such as a Windows line ending")
         }
         self.interval = interval
+        let share: Instant.TimeAmount = .init(nanoseconds: interval.nanoseconds / Self.filesPerInterval)
+        incrementalInterval = min(max(.seconds(1), share), Self.maxDefaultIncrementalInterval)
         retention = BackupRetention(count: count, interval: interval)
         do throws(BackupError) {
             target = try BackupTarget(destination, variables: variables)
@@ -38,11 +46,6 @@ public struct ScheduledBackups: Sendable {
         var settings = self
         settings.target = target.subdirectory(name)
         return settings
-    }
-
-    /// The time between incremental files: one sixtieth of the backup interval, but at least one second.
-    package var incrementalInterval: Instant.TimeAmount {
-        max(.seconds(1), Instant.TimeAmount(nanoseconds: interval.nanoseconds / 60))
     }
 
     /// The directory or URL, as the operator gave it.

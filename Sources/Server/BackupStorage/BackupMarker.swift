@@ -28,6 +28,8 @@ package struct BackupMarker: Equatable, Sendable {
     /// The history in whose directory the marker lies. In a node's marker it is that of the root group.
     package let history: HistoryID
     package let claims: [Claim]
+    /// Whether the writer's release writes manifests, so that a missing one was lost.
+    package private(set) var hasManifests: Bool = true
 
     package init(history: HistoryID, claims: [Claim]) {
         self.history = history
@@ -35,11 +37,7 @@ package struct BackupMarker: Equatable, Sendable {
     }
 
     package init(decoding bytes: [UInt8]) throws(ByteReaderError) {
-        var record: ByteReader = ByteReader(bytes)
-        guard Array(try record.raw(Self.magic.count)) == Self.magic else { throw .malformed }
-        let contents: [UInt8] = Array(try record.sized())
-        guard try record.fixed() == CRC32C.checksum(contents) else { throw .malformed }
-        var body: ByteReader = ByteReader(contents)
+        var body: ByteReader = try ChecksummedRecord.open(bytes, magic: Self.magic)
         history = try body.counter()
         var claims: [Claim] = []
         for _ in 0..<(try body.count()) {
@@ -49,6 +47,7 @@ package struct BackupMarker: Equatable, Sendable {
                     until: WallTime(milliseconds: try body.signed())))
         }
         self.claims = claims
+        hasManifests = body.isAtEnd ? false : try body.bool()
     }
 
     package static func isMarker(_ name: String) -> Bool { name.hasSuffix(suffix) }
@@ -74,11 +73,8 @@ package struct BackupMarker: Equatable, Sendable {
             body.counter(claim.index)
             body.signed(claim.until.milliseconds)
         }
-        var record: ByteWriter = ByteWriter(capacity: body.bytes.count)
-        record.raw(Self.magic)
-        record.sized(body.bytes)
-        record.fixed(CRC32C.checksum(body.bytes))
-        return record.take()
+        body.bool(hasManifests)
+        return ChecksummedRecord.seal(body.bytes, magic: Self.magic)
     }
 }
 
@@ -96,12 +92,14 @@ package final class BackupClaims: Sendable {
 
     package init() {}
 
-    /// Records a claim. An earlier claim's time also holds for a later index, so the later time is kept.
-    package func record(_ claim: BackupMarker.Claim) {
+    /// Records a claim. An earlier claim's time also holds for a later index, so the later time is kept,
+    /// unless the clock has been set back.
+    package func record(_ claim: BackupMarker.Claim, at now: WallTime) {
         state.withLock { state in
             let old: BackupMarker.Claim = state.claims[claim.history] ?? claim
             state.claims[claim.history] = BackupMarker.Claim(
-                history: claim.history, index: max(old.index, claim.index), until: max(old.until, claim.until)
+                history: claim.history, index: max(old.index, claim.index),
+                until: old.until > now ? claim.until : max(old.until, claim.until)
             )
             guard state.claims.count > Self.maxClaims else { return }
             let oldest = state.claims.values.min { ($0.until, $0.history) < ($1.until, $1.history) }

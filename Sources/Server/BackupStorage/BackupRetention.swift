@@ -7,9 +7,14 @@ package import Primitives
 /// A count alone could cover too short a period, because restarts and gaps in the incremental files cause
 /// extra backups.
 package struct BackupRetention: Sendable {
+    private static let refreshesPerSpan: Int64 = 4
+
     package var count: Int
     /// The period that must remain restorable, in milliseconds.
     let span: Int64
+    /// The age in milliseconds at which an unchanged store gets a new full backup, so that a lifecycle rule
+    /// never deletes its only one.
+    package var refreshAge: Int64 { span / Self.refreshesPerSpan }
 
     /// Sets `span` to the period that `count` backups at this interval cover.
     package init(count: Int, interval: Instant.TimeAmount) {
@@ -19,9 +24,10 @@ package struct BackupRetention: Sendable {
 
     /// Returns the expired files, oldest first, each backup before the incremental files that follow it.
     package func expired(_ files: [BackupFileName], at now: WallTime) -> [BackupFileName] {
-        // Files dated in the future (the clock was set back) are neither counted nor deleted.
-        let files = files.filter { $0.time <= now }
-        let backups = files.filter(\.isFull).sorted { ($0.time, $0.last) > ($1.time, $1.last) }
+        // The log orders the files, because the clock may have been wrong.
+        let backups: [BackupFileName] = files.filter(\.isFull).sorted {
+            ($0.last, $0.time) > ($1.last, $1.time)
+        }
         let start = WallTime(milliseconds: now.milliseconds - span)
         // Until a backup covers the span, even older incremental files are needed: after a move, they
         // continue those of the previous replica.

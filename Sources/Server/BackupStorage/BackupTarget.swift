@@ -13,6 +13,8 @@ package struct BackupTarget: Sendable {
         if text.firstRange(of: "://") != nil { bucket = try S3BucketSettings(text, variables: variables) }
     }
 
+    package var isBucket: Bool { bucket != nil }
+
     package func subdirectory(_ name: String) -> BackupTarget {
         var target: BackupTarget = self
         target.parent = text

@@ -29,5 +29,5 @@ is_serving() { get /readyz "$1" >/dev/null 2>&1; }
 member_names() { get '/members?consistency=linearizable' 2 | grep -o '"name":"[^"]*"' | cut -d '"' -f 4; }
 
 # For the pods of the nodes. PARLEY_CLUSTER lists the voters.
-has_data() { [ -e "$PARLEY_DATA_DIR/identity" ]; }
+has_data() { [ -e "$PARLEY_DATA_DIR/identity" ] && [ ! -e "$PARLEY_DATA_DIR/restoring" ]; }
 is_voter() { [[ ,$PARLEY_CLUSTER == *",$PARLEY_NAME="* ]]; }

@@ -28,7 +28,8 @@ is_awaited() {
 
 if has_data; then skip "the volume has data"; fi
 is_voter || skip "only voters are restored"
-if is_serving 0 || has_started; then
+# The node refuses the directory of an interrupted restore.
+if [ ! -e "$PARLEY_DATA_DIR/restoring" ] && { is_serving 0 || has_started; }; then
     is_serving 20 || skip "the cluster has already started, and has no quorum now"
     # If the other pods were faster, they cannot rebuild a namespace that has no quorum without this one.
     is_awaited || skip "the cluster is running"

@@ -56,6 +56,15 @@ package struct RestoreSession {
             == notFound
     }
 
+    /// Asks the nodes to back up a namespace now, which a dry run does. Returns whether they have agreed.
+    package mutating func flushBackups(of source: String) -> Bool {
+        let plan: JSONValue? = try? post("/restore", isDryRun: true) { json in
+            json.field("source", source)
+            json.field("upload", true)
+        }.json
+        return plan != nil
+    }
+
     package func liveGroups() throws(CommandFailure) -> LiveGroups { try LiveGroups(from: client) }
 
     /// Shows the plan, gets a confirmation if it is needed, and starts the job. Returns false for a dry run.
@@ -75,7 +84,11 @@ package struct RestoreSession {
             // An interrupted command has left its job running.
             let job: JSONValue? = try? client.sendChecked(ParleyRequest("GET", path)).json()
             let isRunning: Bool = reason == "running" || job?.text("state") == "copying"
-            if isRunning, !options.dryRun { return true }
+            if isRunning, !options.dryRun {
+                id = job?.text("id")
+                RestoreInterrupt.enable()
+                return true
+            }
             if options.connection.json { printResponse(problem.body) } else { Terminal.line(problem.detail) }
             return false
         }
@@ -84,6 +97,7 @@ package struct RestoreSession {
 
     private mutating func begin(_ route: String, _ members: Members) throws(CommandFailure) -> Bool {
         guard !options.dryRun else { return false }
+        RestoreInterrupt.enable()
         do throws(ClientError) {
             id = try post(route, confirming: options.confirm, members).json.text("id")
             return true
@@ -96,7 +110,10 @@ package struct RestoreSession {
             throw .usage(
                 "nothing was changed: to carry out this plan for '\(target)', add --confirm \(target)")
         }
+        RestoreInterrupt.disable()
+        guard !RestoreInterrupt.take() else { throw CommandFailure(.failure, "nothing was changed") }
         try confirm("Replace the data of '\(target)'?")
+        RestoreInterrupt.enable()
         id = try withClientErrors { () throws(ClientError) in
             try post(route, confirming: target, members).json.text("id")
         }
@@ -141,10 +158,25 @@ package struct RestoreSession {
         }
     }
 
-    /// Frees what the nodes hold for a job that can't be completed. It would also expire.
-    package mutating func cancel() {
-        guard (try? client.sendChecked(ParleyRequest("GET", path)).json())?.text("id") == id else { return }
-        _ = try? client.perform(ParleyRequest("DELETE", path))
+    /// Frees what the nodes hold for a job that can't be completed. Returns the response's status.
+    @discardableResult
+    package mutating func cancel() -> Int? {
+        guard (try? client.sendChecked(ParleyRequest("GET", path)).json())?.text("id") == id else {
+            return nil
+        }
+        return try? client.perform(ParleyRequest("DELETE", path)).status
+    }
+
+    /// After Ctrl-C, cancels the job and throws what has become of it.
+    package mutating func checkInterrupt() throws(CommandFailure) {
+        guard RestoreInterrupt.take() else { return }
+        let outcome: String =
+            switch cancel() {
+            case 200: "the job was cancelled, and '\(target)' is unchanged"
+            case 409: "the data is already in place, so the job continues: GET \(path) shows its progress"
+            default: "the job could not be cancelled, and may continue: DELETE \(path) cancels it"
+            }
+        throw CommandFailure(.failure, outcome)
     }
 
     /// Waits until the namespace serves again, and prints the result.
@@ -181,7 +213,8 @@ package struct RestoreSession {
     }
 
     private mutating func send(_ request: ParleyRequest) throws(CommandFailure) -> ParleyResponse {
-        try retryingOutage(for: Self.outageTimeout) { () throws(ClientError) in
+        try checkInterrupt()
+        return try retryingOutage(for: Self.outageTimeout) { () throws(ClientError) in
             try client.sendChecked(request)
         }
     }
@@ -202,11 +235,10 @@ package struct RestoreSession {
         if plan.json.text("from") == "replica" {
             Terminal.line(
                 "A write whose client got no response may take effect. Lost replicas can never rejoin.")
-            Terminal.line("If parley backup list shows a later time, use parley ns restore instead.")
         } else if plan.json["replaces"]?.bool == true {
             Terminal.line("This replaces the current data of \(target).")
         }
-        if options.dryRun { printWarnings(of: plan.json) }
+        if options.dryRun || options.confirm == nil { printWarnings(of: plan.json) }
     }
 
     private func printResult(_ job: (json: JSONValue, body: [UInt8]), _ warnings: [String]) {

@@ -27,7 +27,7 @@ struct Revert: ParsableCommand, AcceptsRawBytes {
             "Take the keys from this backup file, directory or bucket instead of the history.",
             valueName: "backup"))
     var from: String?
-    @OptionGroup var keys: BackupKeyOptions
+    @OptionGroup var readOptions: BackupReadOptions
     @OptionGroup var options: RevertOptions
 
     /// A revision is read from the history in the backup's latest state.
@@ -35,14 +35,17 @@ struct Revert: ParsableCommand, AcceptsRawBytes {
 
     func run() throws {
         guard let from else {
-            guard keys.identityFiles.isEmpty else { throw CommandFailure.usage("--identity needs --from") }
+            guard readOptions.identityFiles.isEmpty else {
+                throw CommandFailure.usage("--identity needs --from")
+            }
+            _ = try readOptions.historyIDs(in: nil)
             return try options.run(backup: nil)
         }
         guard let time = revision == nil ? RestoreTime(options.to ?? "latest") : .latest else {
             throw CommandFailure.usage(
                 "--to takes a revision, latest, or a time such as 2026-11-22T10:00:00Z")
         }
-        let repository: BackupRepository = try keys.repository(from)
+        let repository: BackupRepository = try readOptions.repository(from)
         try options.run { namespace, spansShards throws(CommandFailure) in
             let plan: NamespacePlan = try reading { () throws(BackupReadError) in
                 try RecentBackups(namespace: namespace, at: time).plan(in: repository)

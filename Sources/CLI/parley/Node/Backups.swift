@@ -23,28 +23,8 @@ struct Backup: ParsableCommand {
             If the cluster has namespaces, the file is a tar archive with one backup for each. With --ns, \
             it is the backup of that namespace alone.
             """,
-        subcommands: [TakeBackup.self, Verify.self, ListBackups.self], defaultSubcommand: TakeBackup.self)
-
-    struct Verify: ParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "verify",
-            abstract: "Verify a backup file and summarize its contents. Needs no cluster.")
-        @Argument(help: "The file; - for standard input.") var file: String
-        @OptionGroup var keys: BackupKeyOptions
-
-        func run() throws {
-            var progress = ProgressReporter()
-            let backup = try withStartErrors { () throws(StartError) in
-                try verifyBackup(file, identityFiles: keys.identityFiles) { progress.show($0, $1, of: $2) }
-            }
-            progress.finish()
-            Terminal.line(
-                "valid: \(formatCount(backup.keys, "key")) as of revision \(backup.revision), last changed "
-                    + "\(backup.time.rfc3339), \(backup.bytes) bytes")
-            printDetails(of: backup)
-            for name in backup.absentNamespaces { Terminal.line("namespace \(name): not in this file") }
-        }
-    }
+        subcommands: [TakeBackup.self, VerifyBackup.self, ListBackups.self],
+        defaultSubcommand: TakeBackup.self)
 }
 
 /// Creates a new cluster's data directory from a backup.
@@ -64,8 +44,8 @@ struct Restore: ParsableCommand {
               parley serve with the same options
 
             The new cluster uses new revisions. A watch or other client that resumes from a revision of \
-            the old cluster immediately gets a compaction error and must start over. Leases restart with \
-            their full TTL.
+            the old cluster immediately gets a compaction error and must start over. Earlier leases \
+            cannot be renewed, and locks wait until those have expired.
             """)
 
     @Argument(help: "A directory or bucket with scheduled backups, or a backup file; - for standard input.")
@@ -102,12 +82,11 @@ struct Restore: ParsableCommand {
         help: ArgumentHelp("Leave out this namespace. Repeatable.", valueName: "name"))
     var omittedNamespaces: [String] = []
     @Option(
-        name: .customLong("history"),
         help: ArgumentHelp(
-            "Use this history if several share the location; 'parley backup list' shows them. Repeatable.",
-            valueName: "id"))
-    var histories: [String] = []
-    @OptionGroup var keys: BackupKeyOptions
+            "The memory limit of every member. Namespaces that do not fit wait for hosts. (default: the "
+                + "limits of the old cluster's nodes)", valueName: "size"))
+    var memoryLimit: ByteSize?
+    @OptionGroup var readOptions: BackupReadOptions
     @OptionGroup(title: "Identity") var identity: Serve.Identity
 
     private func namespaceBackups() throws(CommandFailure) -> NamespaceBackups {
@@ -128,15 +107,12 @@ struct Restore: ParsableCommand {
         options.time = at.flatMap { RestoreTime($0) }
         options.changes = changes
         options.assumesIdle = assumeIdle
-        options.identityFiles = keys.identityFiles
-        options.histories = histories.compactMap { UInt64($0, radix: 16) }.map { HistoryID($0) }
+        options.identityFiles = readOptions.identityFiles
+        options.memoryLimit = memoryLimit?.bytes
         if let at, options.time == nil {
             throw .usage("--at \"\(at)\" is not a time such as 2026-11-22T10:00:00Z, nor 'latest'")
         }
-        guard options.histories.count == histories.count else {
-            throw .usage("--history takes an ID that parley backup list shows, such as 5f1c0e9a7b3d2c41")
-        }
-        guard histories.isEmpty || isLocation else { throw .usage("--history needs a directory or a bucket") }
+        _ = try readOptions.historyIDs(in: file)
         guard changes == nil || !isLocation else { throw .usage("--changes needs a single backup file") }
         guard changes == nil || at != nil else { throw .usage("--changes needs --at") }
         guard !assumeIdle || at != nil else { throw .usage("--assume-idle needs --at") }
@@ -148,8 +124,10 @@ struct Restore: ParsableCommand {
         Terminal.continuesOnBrokenPipe = true
         let isLocation: Bool = BackupRepository.isLocation(file)
         let options: RestoreOptions = try options(isLocation: isLocation)
-        let configuration: NodeConfiguration = try identity.configuration(.process)
-        let repository: BackupRepository? = isLocation ? try keys.repository(file) : nil
+        var configuration: NodeConfiguration = try identity.configuration(.process)
+        configuration.memoryLimit = try Serve.memoryLimit(memoryLimit, .process)
+        Memory.configureAllocator()
+        let repository: BackupRepository? = isLocation ? try readOptions.repository(file) : nil
         var progress: ProgressReporter = ProgressReporter()
         let backup: BackupSummary = try withStartErrors { () throws(StartError) in
             let show: BackupProgressHandler = { progress.show($0, $1, of: $2) }
@@ -183,19 +161,39 @@ struct Restore: ParsableCommand {
     }
 }
 
-/// The keys of encrypted backups.
-struct BackupKeyOptions: ParsableArguments {
+/// The options of every command that reads backups.
+struct BackupReadOptions: ParsableArguments {
     @Option(
         name: .customLong("identity"),
         help: ArgumentHelp("Decrypt backups with the age keys in this file. Repeatable.", valueName: "file"))
     var identityFiles: [String] = []
+    @Option(
+        name: .customLong("history"),
+        help: ArgumentHelp(
+            "Use this history if several share the location; 'parley backup list' shows them. Repeatable.",
+            valueName: "id"))
+    var histories: [String] = []
+
+    func historyIDs(in source: String?) throws(CommandFailure) -> [HistoryID] {
+        let ids: [HistoryID] = histories.compactMap { UInt64($0, radix: 16) }.map { HistoryID($0) }
+        guard ids.count == histories.count else {
+            throw .usage("--history takes an ID that parley backup list shows, such as 5f1c0e9a7b3d2c41")
+        }
+        guard ids.isEmpty || source.map(BackupRepository.isLocation) == true else {
+            throw .usage("--history needs \(source == nil ? "--from with " : "")a directory or a bucket")
+        }
+        return ids
+    }
 
     /// Opens a bucket, a directory, a backup file or an archive.
     func repository(_ text: String) throws(CommandFailure) -> BackupRepository {
+        let required: [HistoryID] = try historyIDs(in: text)
         do throws(BackupReadError) {
-            return try BackupRepository(text, identityFiles: identityFiles) {
+            let repository: BackupRepository = try BackupRepository(text, identityFiles: identityFiles) {
                 Environment.process[$0]?.trimmingWhitespace()
             }
+            repository.choice.required = required
+            return repository
         } catch { throw .usage(error.message) }
     }
 }
@@ -214,7 +212,7 @@ extension CommandFailure {
     }
 }
 
-private func printDetails(of backup: BackupSummary) {
+func printDetails(of backup: BackupSummary) {
     for (name, keys) in backup.namespaces { Terminal.line("namespace \(name): \(formatCount(keys, "key"))") }
     for warning in backup.warnings { Terminal.write("parley: warning: \(warning)\n", to: STDERR_FILENO) }
 }

@@ -20,10 +20,10 @@ struct ListBackups: ParsableCommand {
 
     @Argument(help: "The directory or bucket of --backup-to.") var location: String
     @Flag(help: "Print JSON instead of a table.") var json = false
-    @OptionGroup var keys: BackupKeyOptions
+    @OptionGroup var readOptions: BackupReadOptions
 
     func run() throws {
-        let repository: BackupRepository = try keys.repository(location)
+        let repository: BackupRepository = try readOptions.repository(location)
         let inventory: (stores: [StoreInventory], warnings: [String])
         do throws(BackupReadError) { inventory = try repository.inventory() } catch {
             throw CommandFailure(error)
@@ -35,16 +35,15 @@ struct ListBackups: ParsableCommand {
     }
 
     private func printTable(_ stores: [StoreInventory]) {
-        var rows: [[String]] = [["NAMESPACE", "HISTORY", "STATE", "FROM", "TO", "GAPS", "SIZE"]]
+        var rows: [[String]] = [["NAMESPACE", "HISTORY", "STATE", "FROM", "TO", "GAPS", "SIZE", "PARENT"]]
         var notes: [String] = []
         for store in stores {
-            let name: String =
-                Terminal.printable(Array(store.namespace.utf8)) + (store.shard.map { ".\($0)" } ?? "")
+            let name: String = Terminal.printable(Array(store.name.utf8))
             let history: String = store.history?.description ?? "-"
             rows.append([
                 name, history, store.state.rawValue, store.spans.first?.lowerBound.rfc3339 ?? "-",
                 store.spans.last?.upperBound.rfc3339 ?? "-", "\(gaps(of: store).count)",
-                ProgressReporter.size(store.bytes),
+                ProgressReporter.size(store.bytes), store.parent?.description ?? "-",
             ])
             notes += gaps(of: store).map {
                 "\(name) (\(history)): gap from \($0.from.rfc3339) to \($0.to.rfc3339)"
@@ -72,6 +71,7 @@ struct ListBackups: ParsableCommand {
         json.field("namespace", store.namespace)
         if let shard = store.shard { json.field("shard", shard) }
         if let history = store.history { json.field("history", history.description) }
+        if let parent = store.parent { json.field("parent", parent.description) }
         json.field("state", store.state.rawValue)
         if let first = store.spans.first, let last = store.spans.last {
             json.field("from", first.lowerBound.rfc3339)

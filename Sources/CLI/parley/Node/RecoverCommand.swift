@@ -29,7 +29,7 @@ struct RecoverCommand: ParsableCommand {
     @Argument(help: "The data directories of the surviving nodes.") var folders: [String]
     @Option(
         help: ArgumentHelp(
-            "Write the state of the most complete data directory to this backup file.", valueName: "file"))
+            "Write the most complete state of each namespace to this backup file.", valueName: "file"))
     var backup: String?
     @Option(
         help: ArgumentHelp(
@@ -66,15 +66,20 @@ struct RecoverCommand: ParsableCommand {
         if assessment.isComplete {
             printStatus("This assumes that each directory is as its node left it, and not an earlier copy.")
         }
-        for (name, group) in best.namespaces {
-            printStatus(
-                "The namespace \(name) is not included: recover it from the directories groups/\(group)-*.")
+        let archive: RecoveredArchive = RecoveredArchive(root: best, dataDirectories: folders)
+        guard let backup else {
+            return try withStartErrors { () throws(StartError) in
+                try archive.recover(report: printStatus) { _ in }
+            }
         }
-        guard let backup else { return }
         let context = "cannot write \(Terminal.printable(backup.rawBytes))"
         var output = try withSystemErrors(context) { () throws(SystemError) in try OutputFile(backup) }
-        try best.writeBackup { chunk throws(CommandFailure) in
-            try withSystemErrors(context) { () throws(SystemError) in try output.write(chunk) }
+        try withStartErrors { () throws(StartError) in
+            try archive.recover(report: printStatus) { chunk in
+                do throws(SystemError) { try output.write(chunk) } catch {
+                    throw StartError.failure("\(context): \(error)")
+                }
+            }
         }
         try withSystemErrors(context) { () throws(SystemError) in try output.finish() }
         printStatus("saved in \(Terminal.printable(backup.rawBytes))")

@@ -38,7 +38,7 @@ struct RestoreNamespace: ParsableCommand {
         name: .customLong("as"),
         help: ArgumentHelp("Restore it under this name, which default requires.", valueName: "name"))
     var newName: String?
-    @OptionGroup var keys: BackupKeyOptions
+    @OptionGroup var readOptions: BackupReadOptions
     @OptionGroup var job: RestoreJobOptions
 
     func run() throws {
@@ -51,7 +51,8 @@ struct RestoreNamespace: ParsableCommand {
         }
         var session: RestoreSession = try RestoreSession(target: newName ?? name, job)
         if let from { return try upload(from: from, at: time, &session) }
-        guard keys.identityFiles.isEmpty else {
+        _ = try readOptions.historyIDs(in: nil)
+        guard readOptions.identityFiles.isEmpty else {
             throw CommandFailure.usage(
                 "--identity needs --from, because private keys are never sent to a node")
         }
@@ -66,11 +67,13 @@ struct RestoreNamespace: ParsableCommand {
     }
 
     private func upload(from source: String, at time: RestoreTime, _ session: inout RestoreSession) throws {
-        let repository: BackupRepository = try keys.repository(source)
+        let repository: BackupRepository = try readOptions.repository(source)
+        var backups: RecentBackups = RecentBackups(
+            namespace: name, at: time, isDeleted: session.isMissing(name))
+        backups.isFlushing = BackupRepository.isLocation(source) && session.flushBackups(of: name)
         let plan: NamespacePlan
         do throws(BackupReadError) {
-            plan = try RecentBackups(namespace: name, at: time, isDeleted: session.isMissing(name)).plan(
-                in: repository)
+            plan = try backups.plan(in: repository)
         } catch { throw CommandFailure(error) }
         // The nodes check this only when they receive the data.
         if job.dryRun {
@@ -91,6 +94,7 @@ struct RestoreNamespace: ParsableCommand {
                 warnings += try send(store, of: export, as: shard, &session).map { "\(store.name): \($0)" }
             }
         } catch {
+            try session.checkInterrupt()
             session.cancel()
             throw (error as? BackupReadError).map { CommandFailure($0) } ?? error
         }
@@ -107,6 +111,7 @@ struct RestoreNamespace: ParsableCommand {
         defer { progress.finish() }
         var backup: NamespaceExport.Backup = try export.load(store) {
             progress.show("\(store.name): read", $0, of: store.bytes)
+            return !RestoreInterrupt.isPending
         }
         progress.show("\(store.name): sent", 0)
         try session.upload(

@@ -149,6 +149,12 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Option(
             help: ArgumentHelp(
+                "The time between incremental backups. (default: --backup-every / 60, from 1s to 1m)",
+                valueName: "time"))
+        var backupIncrementalEvery: DurationArgument?
+
+        @Option(
+            help: ArgumentHelp(
                 "The number of this node's backups to keep. (default: 24)", valueName: "number"))
         var backupKeep: Int?
 

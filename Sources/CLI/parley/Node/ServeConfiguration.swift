@@ -188,10 +188,7 @@ extension Serve {
             guard size.bytes >= 1 << 20 else { throw .usage("--snapshot-log-size must be at least 1MiB") }
             configuration.checkpointLogBytes = size.bytes
         }
-        if let size = try environment.value(resources.memoryLimit, "PARLEY_MEMORY_LIMIT") {
-            guard size.bytes >= 64 << 20 else { throw .usage("--memory-limit must be at least 64MiB") }
-            configuration.memoryLimit = size.bytes
-        }
+        configuration.memoryLimit = try Self.memoryLimit(resources.memoryLimit, environment)
         configuration.etcdOptions = try etcd.options(environment, memory: configuration.memory)
         if let connections = try environment.value(http.maxConnections, "PARLEY_MAX_CONNECTIONS") {
             guard (1...1_000_000).contains(connections) else {
@@ -212,6 +209,12 @@ extension Serve {
             throw .usage("--threads \(count): it must be from \(range.lowerBound) to \(range.upperBound)")
         }
         return count
+    }
+
+    static func memoryLimit(_ flag: ByteSize?, _ environment: Environment) throws(CommandFailure) -> Int? {
+        guard let size = try environment.value(flag, "PARLEY_MEMORY_LIMIT") else { return nil }
+        guard size.bytes >= 64 << 20 else { throw .usage("--memory-limit must be at least 64MiB") }
+        return size.bytes
     }
 
     private func scheduledBackups(_ environment: Environment) throws(CommandFailure) -> ScheduledBackups? {
@@ -237,6 +240,12 @@ extension Serve {
             }
         }
         settings.recipients = recipients
+        settings.incrementalInterval = try span(
+            environment, backups.backupIncrementalEvery, "--backup-incremental-every",
+            settings.incrementalInterval)
+        guard (.seconds(1)...interval).contains(settings.incrementalInterval) else {
+            throw .usage("--backup-incremental-every must be from 1s to --backup-every")
+        }
         return settings
     }
 

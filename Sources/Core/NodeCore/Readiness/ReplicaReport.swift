@@ -87,6 +87,20 @@ package struct ReplicaPosition: FieldCodable, Equatable {
     }
 }
 
+/// What a restore or a recovery must know about a replica that it replaces.
+package struct ReplicaDetails: FieldCodable, Equatable {
+    package var group: GroupID = .first
+    package var history: HistoryID?
+    package var lockDelay: LockDelay = LockDelay()
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&group)
+        try f.hidden(&history)
+        try f.hidden(&lockDelay)
+    }
+}
+
 /// A node's response to a peer that asks for the states of its replicas.
 package struct ReplicaReport: FieldCodable, Equatable {
     /// The open replicas, including that of the root group.
@@ -99,6 +113,8 @@ package struct ReplicaReport: FieldCodable, Equatable {
     package var isReady: Bool = false
     /// The positions of the namespaces' replicas. They follow the other fields, if the release has them.
     package var positions: [ReplicaPosition] = []
+    /// The replicas of the namespace that the peer has named, if any. They follow the positions.
+    package var details: [ReplicaDetails] = []
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -113,12 +129,14 @@ package struct ReplicaReport: FieldCodable, Equatable {
         var reader: ByteReader = ByteReader(bytes)
         try self.init(reading: &reader)
         if !reader.isAtEnd { positions = try [ReplicaPosition](reading: &reader) }
+        if !reader.isAtEnd { details = try [ReplicaDetails](reading: &reader) }
     }
 
     package func encode() -> [UInt8] {
         var writer: ByteWriter = ByteWriter()
         encode(into: &writer)
         positions.encode(into: &writer)
+        details.encode(into: &writer)
         return writer.take()
     }
 
@@ -134,5 +152,5 @@ package enum NodeObservation: Sendable, Equatable {
     case silent
     case down
 
-    var report: ReplicaReport? { if case .report(let report) = self { report } else { nil } }
+    package var report: ReplicaReport? { if case .report(let report) = self { report } else { nil } }
 }

@@ -23,6 +23,7 @@ extension Keyspace {
             agreedLevel = level
             if previous < .compactedDeletions { resetCompactedDeletions() }
             if previous < .serviceHosts { propagateHealthOfAllHosts() }
+            if previous < .safeRestore, level >= .safeRestore { recordLongestLease() }
             // The cached permissions were resolved by the rules of the old level.
             recentPrincipals = []
         }

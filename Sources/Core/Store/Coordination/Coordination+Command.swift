@@ -202,6 +202,7 @@ extension Keyspace {
                 case .lockWait(let row): endWait(row)
                 case .lockDelay(let row): coordination.endDelay(row)
                 case .keyLockDelay(let row): coordination.remove(row)
+                case .restoreDelay(let row): endDelay(in: row)
                 case .outcomes: coordination.endOutcomeHour()
                 case .queue(let timer): coordination.fire(timer, at: lastTime)
                 case .barrier(let timer): coordination.fire(timer)

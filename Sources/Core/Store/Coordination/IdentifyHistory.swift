@@ -64,21 +64,6 @@ extension Keyspace {
             // numbers.
             return last + Self.countersBetweenHistories + entropy % (1 << 40)
         }
-        guard agreedLevel >= .onlineRestore else { return }
-        var jump: CounterJump = CounterJump()
-        jump.revision = revision
-        jump.time = lastTime
-        coordination.set(RowKey(.counterJump), jump)
-    }
-}
-
-/// The time of a revision that has no event, because the counter jumped to it.
-struct CounterJump: FieldCodable {
-    var revision: Revision = .zero
-    var time: WallTime = WallTime(milliseconds: 0)
-
-    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
-        try f.hidden(&revision)
-        try f.hidden(&time)
+        if agreedLevel >= .onlineRestore { setCompactTime(lastTime) }
     }
 }

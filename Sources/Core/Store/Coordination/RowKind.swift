@@ -42,8 +42,16 @@ public enum RowKind: UInt8, Sendable {
     case history = 59
     /// The first revision after the cluster was restored from a backup; a single row.
     case firstRevision = 49
-    /// The revision to which the counters last jumped, and when; a single row, from level 4.
-    case counterJump = 48
+    /// The time of a compact revision that has no event; a single row, from level 4.
+    case compactTime = 48
+    /// The last steps of the clock; a single row, from level 5.
+    case clockSteps = 47
+    /// What the state was restored from; a single row, from level 5.
+    case restoreOrigin = 46
+    /// The timer of a lock delay after a restore, keyed by the lock's hash and its holder; from level 5.
+    case restoreDelay = 45
+    /// The longest time to live that the lock delay after a restore covers; a single row, from level 5.
+    case longestLease = 6
     /// The outcome of a request with an idempotency key, keyed by principal and key.
     case outcome = 40
     /// A request that was cancelled before it was applied, keyed by id.

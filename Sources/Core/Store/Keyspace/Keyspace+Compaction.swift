@@ -25,6 +25,9 @@ extension Keyspace {
             events.removeFirst()
             steps -= 1
             next = oldestEvent()
+            if next?.time != oldest.time, oldest.revision == compactRevision, agreedLevel >= .clockSteps {
+                setCompactTime(oldest.time)
+            }
             if next?.revision == oldest.revision, agreedLevel >= .etcdAPI {
                 coordination.remove(RowKey(.writeOrder, oldest.revision.rawValue))
             }

@@ -50,13 +50,18 @@ extension Keyspace {
         guard max(maxLevel, agreedLevel) >= .historyIdentity else {
             return advanceCounters { $0 + Self.countersBetweenHistories }
         }
-        _ = agree(on: .historyIdentity)
+        _ = agree(on: maxLevel >= .safeRestore ? .safeRestore : .historyIdentity)
+        if agreedLevel >= .safeRestore {
+            recordRestoreOrigin()
+            delayLocksAfterRestore()
+        }
         setHistory(HistoryStamp(origin: max(1, digest)))
     }
 
     private mutating func dropOldClusterState() {
         dropHistory()
         setMirroredVersion(nil)
+        coordination.remove(RowKey(.clockSteps))
         // The restored catalogue sets the limit again.
         sizeLimit = SizeLimit()
         coordination.remove(RowKey(.sizeLimit))

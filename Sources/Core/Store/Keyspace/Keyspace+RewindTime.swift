@@ -11,6 +11,7 @@ extension Keyspace {
     mutating func rewindTime(to time: WallTime) {
         let error = lastTime.milliseconds - time.milliseconds
         guard error > 0 else { return }
+        recordClockStep(from: lastTime, to: time)
         lastTime = time
         completeHistory()
         events.rewind(to: time, by: error)

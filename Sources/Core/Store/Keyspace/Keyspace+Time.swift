@@ -3,6 +3,17 @@ public import Primitives
 // Reads at a past wall-clock time. Every change carries the leader's timestamp of its command. These
 // timestamps never decrease, so the event log is sorted by time as well as by revision.
 
+/// The time of a compact revision whose event was freed, or to which the counter has jumped.
+private struct CompactTime: FieldCodable {
+    var revision: Revision = .zero
+    var time: WallTime = WallTime(milliseconds: 0)
+
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&revision)
+        try f.hidden(&time)
+    }
+}
+
 extension EventLog {
     /// Returns the index of the first event later than `time`.
     func firstIndex(after time: WallTime) -> Int {
@@ -17,18 +28,20 @@ extension EventLog {
 
 extension Keyspace {
     /// The earliest wall-clock time at which the store can be read, or nil if nothing has been compacted.
-    ///
-    /// This is the time of the oldest retained change at or above the compact revision. Earlier times are
-    /// rejected, because the timestamps of older changes are no longer known.
     public var oldestTime: WallTime? {
         guard compactRevision > .zero else { return nil }
         if let withCompleteHistory { return withCompleteHistory.oldestTime }
-        if let jump: CounterJump = coordination.value(RowKey(.counterJump)), jump.revision == compactRevision
-        {
-            return jump.time
-        }
-        let index = events.firstIndex(after: compactRevision.previous)
-        return index < events.count ? events[index].time : lastTime
+        let index: Int = events.firstIndex(after: compactRevision.previous)
+        let retained: WallTime = index < events.count ? events[index].time : lastTime
+        guard let saved: CompactTime = coordination.value(RowKey(.compactTime)),
+            saved.revision == compactRevision
+        else { return retained }
+        // The clock may have been set back since.
+        return min(saved.time, retained)
+    }
+
+    mutating func setCompactTime(_ time: WallTime) {
+        coordination.set(RowKey(.compactTime), CompactTime(revision: compactRevision, time: time))
     }
 
     /// Returns the last revision committed at or before `instant`, or nil if that revision was compacted.

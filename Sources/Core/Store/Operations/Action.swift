@@ -168,7 +168,8 @@ enum ActionTable {
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
         ServiceActions.all, [GrantGrace.self],
-        NamespaceActions.all, [IdentifyHistory.self, SetCacheBudget.self, FreeHistory.self],
+        NamespaceActions.all,
+        [IdentifyHistory.self, RecordClockStep.self, SetCacheBudget.self, FreeHistory.self],
         [
             ApplyRangeTransaction.self, CompactBelow.self, EditAccess.self, PublishEtcdURL.self,
             ImportKeys.self,

@@ -169,6 +169,7 @@ package struct ApplyRangeTransaction: Action {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> RangeTransactionResult
     {
+        try state.checkLockDelay(of: transaction)
         var (result, writes) = try RangeTransactionPlanner.plan(
             transaction, in: state, isLimited: true, maxBytes: RangeTransaction.maxReturnedBytes)
         if state.hasStorageLimits, let rejection = state.quotaRejection(of: writes) { throw rejection }

@@ -41,9 +41,13 @@ struct KeyOverlay {
         case .set: break
         case .cas: guard old?.modRevision ?? .zero == step.index else { throw .staleIndex }
         case .lock:
-            guard state.hasSession(step.session) else { throw .invalidSession }
+            guard state.hasSession(step.session), !state.predatesRestore(lease: step.session) else {
+                throw .invalidSession
+            }
             guard isHolder || session == nil else { throw .held }
-            guard !state.isInLockDelay(step.key) else { throw .lockDelay }
+            guard !state.isInLockDelay(step.key), !state.isDelayed(key: step.key, lease: step.session) else {
+                throw .lockDelay
+            }
             session = step.session
             attributes.lockIndex = (old?.attributes.lockIndex ?? 0) &+ (isHolder ? 0 : 1)
         case .unlock:

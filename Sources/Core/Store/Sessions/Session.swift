@@ -71,6 +71,7 @@ package struct CreateSession: Action {
         {
             state.coordination.disarm(lease.timer)
             lease.timer = Lease.noTimer
+            state.recordLockLease(milliseconds: LockDelay.unlimitedSession)
             state.coordination.set(RowKey(.lease, lease.id), lease)
         }
         var session = session

@@ -16,6 +16,8 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     static let path: String = "/peer/replicas"
     /// The same query from a node that is not ready yet.
     static let startupPath: String = path + "/startup"
+    /// The same query before a restore, followed by the namespace. It also flushes that one's backups.
+    private static let restorePath: String = path + "/restore/"
     /// The request numbers of these queries, below those of ``DiagnosticsEndpoint``.
     private static let queryNumbers: Range<UInt64> = (1 << 60)..<(1 << 61)
     /// After this time, a query without a result is given up.
@@ -30,9 +32,9 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     private let host: NamespaceHost
     private let network: NetworkComponents
     private var nextNumber: UInt64 = ReplicaSurvey.queryNumbers.lowerBound
-    private var inFlight: [NodeID: (number: UInt64, sentAt: Instant)] = [:]
+    private var inFlight: [NodeID: (number: UInt64, sentAt: Instant, path: String)] = [:]
     /// The result of the last query to each peer.
-    private(set) var results: [NodeID: (observation: NodeObservation, sentAt: Instant)] = [:]
+    private(set) var results: [NodeID: (observation: NodeObservation, sentAt: Instant, path: String)] = [:]
     /// The peers that run, but belong to no quorum: they have another history or an invalid certificate.
     private(set) var excludedPeers: Set<NodeID> = []
     /// Whether this node reports itself as ready.
@@ -52,7 +54,9 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
 
     /// Returns the bootstrapped groups in which a node votes, or is about to.
     func layouts(including node: NodeID) -> [GroupLayout] {
-        let hosted: [Namespace] = namespaces(on: node).filter(\.isReady).sorted { $0.group < $1.group }
+        let hosted: [Namespace] = namespaces(on: node).filter { $0.isReady && !$0.isDeferred }.sorted {
+            $0.group < $1.group
+        }
         return ([rootLayout] + hosted.map { GroupLayout($0) }).filter { $0.nodes.contains(node) }
     }
 
@@ -81,17 +85,49 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     }
 
     /// Returns what this node and these peers have reported since `start`, and queries the silent ones.
-    func observe(_ peers: Set<NodeID>, since start: Instant) -> [NodeID: NodeObservation] {
-        var nodes: [NodeID: NodeObservation] = [memberList.localID: .report(localReport)]
+    func observe(_ peers: Set<NodeID>, since start: Instant, restoring name: String? = nil) -> [NodeID:
+        NodeObservation]
+    {
+        let path: String = name.map { Self.restorePath + $0 } ?? Self.path
+        var nodes: [NodeID: NodeObservation] = [:]
         for peer in peers where peer != memberList.localID {
-            if let result = results[peer], result.sentAt >= start {
+            if let result = results[peer], result.sentAt >= start, result.path.hasPrefix(path) {
                 nodes[peer] = result.observation
             } else {
                 nodes[peer] = .silent
-                query(peer, at: Self.path)
+                query(peer, at: path)
             }
         }
+        var local: ReplicaReport = localReport
+        if let name, !nodes.values.contains(.silent) { local.details = prepareRestore(of: name) }
+        nodes[memberList.localID] = .report(local)
         return nodes
+    }
+
+    /// Makes the replicas of a namespace back up their last writes now.
+    func flushBackups(of name: String) {
+        let peers: Set<NodeID> = Set(root.core.keyspace.shards(of: name).flatMap(\.replicas).map(\.node))
+        for peer in peers.sorted() where peer != memberList.localID {
+            query(peer, at: Self.restorePath + name)
+        }
+        _ = prepareRestore(of: name)
+    }
+
+    private func prepareRestore(of name: String) -> [ReplicaDetails] {
+        let replicas: [NamespaceReplica] = root.core.keyspace.shards(of: name).map(\.group).compactMap(
+            host.replica)
+        for replica in replicas {
+            replica.wake()
+            replica.backups.confirmNow()
+        }
+        root.backups.confirmNow()
+        return replicas.map { replica in
+            ReplicaDetails {
+                $0.group = replica.directory.group
+                $0.history = replica.core.keyspace.historyID
+                $0.lockDelay = LockDelay(after: replica.core.keyspace)
+            }
+        }
     }
 
     /// Sends a query, unless one is in flight.
@@ -101,7 +137,7 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
             record(.down, of: peer, number: query.number)
         }
         nextNumber += 1
-        inFlight[peer] = (nextNumber, now)
+        inFlight[peer] = (nextNumber, now, path)
         let body: [UInt8] = network.validator.queryBody(from: memberList.localID, to: peer)
         guard let member = memberList.member(peer), !root.isPartitioned(from: peer),
             root.services.peerChannel.post(
@@ -133,7 +169,7 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     private func record(_ observation: NodeObservation, of peer: NodeID, number: UInt64) {
         guard let query = inFlight[peer], query.number == number else { return }
         inFlight[peer] = nil
-        results[peer] = (observation, query.sentAt)
+        results[peer] = (observation, query.sentAt, query.path)
     }
 
     func route(_ request: Request, on handle: RequestHandle) -> Bool {
@@ -150,6 +186,10 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
         guard !network.validator.rejectsHistory(of: request, from: peer, on: handle) else { return }
         var report: ReplicaReport = localReport
         report.callerGroups = namespaces(on: peer).map(\.group)
+        if request.path.starts(with: Self.restorePath.utf8) {
+            report.details = prepareRestore(
+                of: String(decoding: request.path.dropFirst(Self.restorePath.utf8.count), as: UTF8.self))
+        }
         if request.path.elementsEqual(Self.startupPath.utf8), memberList.member(peer) != nil {
             // The peer waits for a request from this node, and for the heartbeats of quiescent groups.
             network.peerSender.greet(peer)

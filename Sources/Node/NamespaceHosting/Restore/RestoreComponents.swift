@@ -10,7 +10,7 @@ final class RestoreComponents {
     init(root: RootReplica, host: NamespaceHost, survey: ReplicaSurvey, relay: RelayService) {
         builder = SeedBuilder(root: root, host: host)
         uploads = UploadReceiver(root: root, host: host, builder: builder)
-        supervisor = RestoreSupervisor(root: root, host: host)
+        supervisor = RestoreSupervisor(root: root, host: host, survey: survey)
         handler = RestoreHandler(root: root, survey: survey, relay: relay, builder: builder, uploads: uploads)
     }
 

@@ -7,6 +7,7 @@ import NodeSettings
 import NodeStorage
 import Primitives
 import ReplicaRuntime
+import RootRuntime
 import Store
 import Workers
 
@@ -16,6 +17,8 @@ final class RestoreHandler: EnvironmentAccess {
     private static let maxPending: Int = 16
     /// For how long a request waits for the backup location, or for its turn.
     private static let timeout: Instant.TimeAmount = .seconds(120)
+    /// A recovery does not wait longer for the backup location, which may be lost too.
+    private static let comparisonTimeout: Instant.TimeAmount = .seconds(10)
 
     private final class Pending {
         let plan: RestorePlan
@@ -27,6 +30,8 @@ final class RestoreHandler: EnvironmentAccess {
         var backups: RecentBackups?
         /// Other requests take their turns while this one waits for recent files.
         var nextSearch: Instant = .zero
+        /// A recovery that is being compared with the backups.
+        var comparison: (job: RestoreJob, task: BackgroundTask<RestoreJob>, until: Instant)?
 
         init(_ plan: RestorePlan, on handle: RequestHandle, at now: Instant) {
             self.plan = plan
@@ -96,7 +101,12 @@ final class RestoreHandler: EnvironmentAccess {
         let job: RestoreJob?
         switch request.plan.step {
         case .uploadPart(let part): return try receive(part, request)
-        case .fromUpload(let declared): job = declared
+        case .fromUpload(let declared):
+            // The client may read the nodes' location, and sends a dry run first.
+            if request.plan.write == nil, let source = declared.shards.first?.sourceName {
+                survey.flushBackups(of: Namespace.split(source).namespace)
+            }
+            job = declared
         case .recover: job = try recovery(for: request)
         case .fromLocation(let source, let time):
             try authorize(Namespace.split(source).namespace, request)
@@ -139,20 +149,21 @@ final class RestoreHandler: EnvironmentAccess {
     {
         guard let (owner, task) = search else {
             guard request.nextSearch <= now else { return nil }
-            let bytes: Int = root.core.keyspace.memoryUsage.total
-            let backups: RecentBackups =
+            var backups: RecentBackups =
                 request.backups
                 ?? RecentBackups(
                     namespace: source, at: time.map { .time($0) } ?? .latest,
                     isDeleted: source != Namespace.defaultName
                         && root.core.keyspace.shards(of: source).isEmpty)
+            backups.isFlushing = true
+            survey.flushBackups(of: source)
             request.backups = backups
             search = (
                 request,
                 BackgroundTask(on: root.restoreWorkers) {
-                    [loader = builder.loader, target = request.plan.target] _ in
+                    [loader = builder.loader, target = request.plan.target, backups] _ in
                     Result { () throws(RestoreJob.Failure) in
-                        try loader.plan(restoring: target, from: backups, rootBytes: bytes)
+                        try loader.plan(restoring: target, from: backups)
                     }
                 }
             )
@@ -167,6 +178,11 @@ final class RestoreHandler: EnvironmentAccess {
     }
 
     private func recovery(for request: Pending) throws(Problem) -> RestoreJob? {
+        if case (var job, let task, let until)? = request.comparison {
+            guard task.result == nil, now >= until else { return task.result }
+            job.warnings.append("the backups may be newer, but could not be listed in time")
+            return job
+        }
         let target: String = request.plan.target
         let shards: [Namespace] = root.core.keyspace.shards(of: target)
         guard !shards.isEmpty else { throw HTTPAPI.problem(NamespaceRejection.notFound(target)) }
@@ -179,15 +195,37 @@ final class RestoreHandler: EnvironmentAccess {
             $0.replicas + RecoveryPlanner.earlierSurvivors(of: $0, in: previous).map(\.replica)
         }
         let nodes: [NodeID: NodeObservation] = survey.observe(
-            Set(replicas.map(\.node)), since: request.arrivedAt)
+            Set(replicas.map(\.node)), since: request.arrivedAt, restoring: target)
         guard !nodes.values.contains(.silent) else { return nil }
         let job: RestoreJob = RecoveryPlanner(nodes: nodes).job(recovering: shards, after: previous)
-        guard job.shards.isEmpty else { return job }
+        guard job.shards.isEmpty else { return compareWithBackups(job, nodes, request) }
         guard job.warnings.isEmpty else {
             throw Problem(.restoreConflict, job.warnings.joined(separator: "; "))
         }
         throw Problem(.restoreConflict, "'\(target)' has a quorum of running replicas, and needs no recovery")
             .with("reason", .text("has_quorum"))
+    }
+
+    private func compareWithBackups(
+        _ recovery: RestoreJob, _ nodes: [NodeID: NodeObservation], _ request: Pending
+    ) -> RestoreJob? {
+        guard configuration.scheduledBackups != nil else { return recovery }
+        var logs: [GroupID: SurvivorLog] = [:]
+        for survivor in recovery.shards.compactMap(\.survivor) {
+            guard let report = nodes[survivor.replica.node]?.report,
+                let position = report.positions.first(where: { $0.group == survivor.group }),
+                let history = report.details.first(where: { $0.group == survivor.group })?.history
+            else { continue }
+            logs[survivor.group] = SurvivorLog(
+                history: history, term: position.lastTerm, index: position.lastIndex)
+        }
+        // A location that hangs must not take the threads that load the seeds.
+        let task: BackgroundTask<RestoreJob> = BackgroundTask(on: root.process.shared.workers.uploads) {
+            [loader = builder.loader, logs] _ in
+            loader.preferringNewerBackups(recovery, survivors: logs)
+        }
+        request.comparison = (recovery, task, now + Self.comparisonTimeout)
+        return nil
     }
 
     private func receive(_ part: RestorePlan.UploadPart, _ request: Pending) throws(Problem) -> Bool {

@@ -1,4 +1,5 @@
 import API
+import NodeCore
 import NodeSettings
 import NodeStorage
 import Primitives
@@ -8,6 +9,7 @@ import Store
 /// On the root group's leader, installs the seeds of restore jobs, and keeps dead nodes from blocking a job.
 final class RestoreSupervisor: EnvironmentAccess {
     private static let interval: Instant.TimeAmount = .seconds(1)
+    private static let surveyInterval: Instant.TimeAmount = .milliseconds(20)
     /// For how long a job waits for the node of a seed, and for that of a further replica.
     private static let seedTimeout: Instant.TimeAmount = .seconds(30)
     private static let replicaTimeout: Instant.TimeAmount = .seconds(10)
@@ -15,14 +17,18 @@ final class RestoreSupervisor: EnvironmentAccess {
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
+    private let survey: ReplicaSurvey
+    /// The job whose replaced replicas are being asked for their locks.
+    private var installing: (job: GroupID, since: Instant)?
     private var unreachableSince: [NodeID: Instant] = [:]
     private var knownStates: [GroupID: RestoreJob.State] = [:]
     @exclusivity(unchecked) private(set) var deadline: Instant = .never
 
-    init(root: RootReplica, host: NamespaceHost) {
+    init(root: RootReplica, host: NamespaceHost, survey: ReplicaSurvey) {
         environment = root.environment
         self.root = root
         self.host = host
+        self.survey = survey
     }
 
     func catalogueChanged() {
@@ -46,6 +52,7 @@ final class RestoreSupervisor: EnvironmentAccess {
             uniqueKeysWithValues: root.services.quorum.unreachableMembers.map {
                 ($0, unreachableSince[$0] ?? now)
             })
+        if let since = installing?.since, now - since > ReplicaSurvey.timeout * 3 { installing = nil }
         for job in jobs {
             if let action = job.state == .loading ? step(ofLoading: job) : step(ofCopying: job) {
                 root.submit(action)
@@ -83,11 +90,36 @@ final class RestoreSupervisor: EnvironmentAccess {
         action.unreachable = unreachableSince.keys.sorted()
         do throws(Rejection) {
             _ = try root.core.keyspace.entries(installing: job, unreachable: action.unreachable)
-            return action
+            guard root.level >= .safeRestore else { return action }
+            install(job, action)
+            return nil
         } catch {
             let problem: Problem = HTTPAPI.problem(ofRestore: error)
             return AdvanceRestore(job, failure: RestoreJob.Failure(problem.code, problem.detail))
         }
+    }
+
+    /// Installs the seeds once the replicas that they replace have reported their locks.
+    private func install(_ job: RestoreJob, _ base: AdvanceRestore) {
+        let current: (job: GroupID, since: Instant) = installing ?? (job.id, now)
+        installing = current
+        guard current.job == job.id else { return }
+        let replaced: [Namespace] = host.catalogue.values.filter { job.replaced.contains($0.group) }
+        let peers: Set<NodeID> = Set(replaced.flatMap(\.replicas).map(\.node)).subtracting(base.unreachable)
+        let nodes: [NodeID: NodeObservation] = survey.observe(
+            peers, since: current.since, restoring: job.name)
+        guard !nodes.values.contains(.silent) else {
+            deadline = now + Self.surveyInterval
+            return
+        }
+        installing = nil
+        var action: InstallRestore = InstallRestore()
+        action.base = base
+        for replica in nodes.sorted(by: { $0.key < $1.key }).compactMap(\.value.report).flatMap(\.details)
+        where job.replaced.contains(replica.group) {
+            action.delay.formUnion(replica.lockDelay)
+        }
+        root.submit(action)
     }
 
     private func step(ofCopying job: RestoreJob) -> AdvanceRestore? {

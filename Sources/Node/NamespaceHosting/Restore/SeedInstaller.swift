@@ -34,6 +34,8 @@ struct SeedInstaller {
         return .ready(checkpoint)
     }
 
+    func isPreparing(_ directory: ReplicaDirectory) -> Bool { running?.directory == directory }
+
     /// Drops a result that no replica will use.
     mutating func discard(unless isNeeded: (ReplicaDirectory) -> Bool) {
         if let (directory, task) = running, !isNeeded(directory), task.result != nil { running = nil }

@@ -330,6 +330,9 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     private func waitForCreation(of namespace: Namespace, _ pending: NamespaceRequest) -> Bool {
+        if namespace.awaitsHosts {
+            return expire(pending, "was restored, and waits for a host with enough memory")
+        }
         let nodes = namespace.replicas.map(\.nodeName).joined(separator: ", ")
         let work: String = namespace.isRestoring ? "restored" : "created"
         return expire(pending, "is still being \(work), which needs all of \(nodes)")

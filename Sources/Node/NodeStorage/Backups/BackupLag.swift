@@ -77,6 +77,12 @@ package struct BackupLag {
     /// Adopts the result of a listing, which is lower than ``restorable`` if files have been deleted.
     package mutating func recordListing(lastRestorable index: LogIndex?) { move(to: index ?? .zero) }
 
+    /// Records that files have vanished, so that the incremental files written so far prove nothing.
+    package mutating func recordLoss(lastRestorable index: LogIndex?) {
+        chain = nil
+        recordListing(lastRestorable: index)
+    }
+
     private mutating func move(to index: LogIndex) {
         var end: LogIndex = index
         if let chain, end > .zero, chain.after <= end { end = max(end, chain.last) }

@@ -78,7 +78,8 @@ package struct BackupScheduler {
         BackupStats(
             destination: plan.destination, interval: plan.interval, failure: failure,
             age: lastSuccess.map { now - $0 },
-            uptime: now - start, retentionFailure: retentionFailure, lag: lag)
+            uptime: now - start, retentionFailure: retentionFailure, lag: lag,
+            incrementalInterval: plan.incrementalInterval)
     }
 }
 
@@ -86,6 +87,7 @@ package struct BackupScheduler {
 package struct BackupMetrics {
     private let failed, retentionFailed, age, interval: Metrics.Gauge
     private let lag: Metrics.Gauge
+    private let incrementalInterval: Metrics.Gauge
 
     package init(_ metrics: inout Metrics) {
         failed = metrics.gauge(
@@ -103,6 +105,9 @@ package struct BackupMetrics {
             help: "Time since the last backup, or since the node started; 0 if scheduled backups are off.")
         interval = metrics.gauge(
             "parley_backup_interval_seconds", help: "Time between scheduled backups; 0 if they are off.")
+        incrementalInterval = metrics.gauge(
+            "parley_backup_incremental_interval_seconds",
+            help: "Time between incremental backups; 0 if they are off.")
         lag = metrics.gauge(
             "parley_backup_lag_seconds",
             help: "Age of the oldest applied write that the backups lack; 0 if they have all, or are off.")
@@ -115,6 +120,7 @@ package struct BackupMetrics {
         metrics.set(failed, to: scheduler.failure != nil || scheduler.isOverdue ? 1 : 0)
         metrics.set(retentionFailed, to: scheduler.retentionFailure != nil ? 1 : 0)
         metrics.set(age, to: (now - (scheduler.lastSuccess ?? start)).seconds)
+        metrics.set(incrementalInterval, to: scheduler.plan.incrementalInterval.seconds)
         metrics.set(lag, to: oldest.seconds)
         metrics.set(interval, to: scheduler.plan.interval.seconds)
     }

@@ -1,3 +1,4 @@
+package import BackupStorage
 package import Platform
 package import Primitives
 
@@ -20,6 +21,8 @@ package struct BackupSource: Equatable, Sendable {
     /// The age of the oldest write that the backups lack; nil unless the replica has just run. It is not
     /// saved.
     package var lag: Instant.TimeAmount?
+    /// Nil unless the replica has just run. It is not saved.
+    package var manifest: BackupManifest?
 
     package init(
         namespace: String? = nil, history: HistoryID? = nil, committed: LogIndex = .zero,

@@ -46,6 +46,7 @@ package struct FinalBackup: Sendable {
             node: node, writer: BackupOwner.writer(of: directory, salt: identity.salt),
             history: try saveSource(of: replica).history)
         let destination: any BackupDestination = try plan.open()
+        try source.manifest?.write(to: destination)
         let start: LogIndex = try ensureFullBackup(of: replica, for: owner, in: destination)
         try replica.forEachBatch(after: start, upTo: replica.committed) {
             try write($0, of: replica, for: owner, to: destination)
@@ -68,7 +69,7 @@ package struct FinalBackup: Sendable {
     ) {
         guard let history = owner.history, index >= source.committed else { return }
         let claim: BackupMarker.Claim = .init(history: history, index: index, until: source.completeUntil)
-        plan.claims.record(claim)
+        plan.claims.record(claim, at: claim.until)
         try? BackupMarker(history: history, claims: [claim]).write(to: destination, node: node, isFinal: true)
     }
 
@@ -78,6 +79,7 @@ package struct FinalBackup: Sendable {
         var complete: BackupSource = source
         complete.copied = nil
         complete.lag = nil
+        complete.manifest = nil
         complete.history = source.history ?? saved?.history
         if complete.history == nil, source.namespace != nil {
             complete.history = try replica.loadState().historyID

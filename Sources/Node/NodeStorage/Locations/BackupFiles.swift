@@ -1,7 +1,9 @@
 import BackupStorage
 import Cryptography
+import Platform
 import Primitives
 import Store
+import Synchronization
 
 /// A full backup or an incremental file in a location.
 struct StoredFile {
@@ -9,34 +11,62 @@ struct StoredFile {
     let path: String
     let name: BackupFileName
     let bytes: Int
+
+    func contains(entryAfter index: UInt64) -> Bool { name.last > index && name.first <= index + 1 }
 }
 
 /// Reads and decodes the files of a location.
 ///
 /// A method throws if the location is unavailable. It returns a failure if only its file is unusable, because
 /// another node's copy or an older backup may replace that.
-final class BackupFiles {
+final class BackupFiles: Sendable {
     typealias Outcome<Value> = Result<Value, BackupReadError>
 
-    let location: String
-    private let source: any BackupFileSource
-    private let identities: [AgeIdentity]
-    private var snapshotHeaders: [String: Outcome<CheckpointHeader>] = [:]
+    // Safe, because a thread takes the connection out of the pool while it uses it.
+    private struct Connection: @unchecked Sendable { let source: any BackupFileSource }
 
-    init(_ target: BackupTarget, identities: [AgeIdentity]) {
-        location = target.text
-        source = target.openForReading()
+    private static let requestsPerBucket: Int = 8
+
+    private let target: BackupTarget
+    private let identities: [AgeIdentity]
+    /// Reading is cancelled when the process uses more memory.
+    private let maxMemory: Int?
+    private let idleConnections: Mutex<[Connection]> = Mutex([])
+    private let snapshotHeaders: Mutex<[String: Outcome<CheckpointHeader>]> = Mutex([:])
+
+    init(_ target: BackupTarget, identities: [AgeIdentity], maxMemory: Int? = nil) {
+        self.target = target
         self.identities = identities
+        self.maxMemory = maxMemory
+    }
+
+    var location: String { target.text }
+    /// The number of requests that one reader keeps in flight.
+    var concurrency: Int { target.isBucket ? Self.requestsPerBucket : 1 }
+
+    private func withSource<Value>(_ body: (any BackupFileSource) throws -> Value) rethrows -> Value {
+        let connection: Connection =
+            idleConnections.withLock { $0.popLast() } ?? Connection(source: target.openForReading())
+        defer { idleConnections.withLock { $0.append(connection) } }
+        return try body(connection.source)
+    }
+
+    func checkMemory() throws(BackupReadError) {
+        guard let maxMemory, Memory.used() > maxMemory else { return }
+        Memory.trim()
+        if Memory.used() > maxMemory {
+            throw BackupReadError(.cancelled, "it does not fit into the memory limit")
+        }
     }
 
     func listing(of directory: String) throws(BackupReadError) -> BackupListing? {
-        do { return try source.listing(of: directory) } catch {
+        do { return try withSource { try $0.listing(of: directory) } } catch {
             throw BackupReadError(.unavailable, "can't list \(location): \(error)")
         }
     }
 
     func snapshotHeader(of file: StoredFile) throws(BackupReadError) -> Outcome<CheckpointHeader> {
-        if let known = snapshotHeaders[file.path] { return known }
+        if let known = snapshotHeaders.withLock({ $0[file.path] }) { return known }
         let header: Outcome<CheckpointHeader> = try read(file.path) { stream in
             let header: CheckpointHeader = try BackupReader(stream).snapshotHeader()
             guard header.index.rawValue == file.name.last else {
@@ -44,7 +74,7 @@ final class BackupFiles {
             }
             return header
         }
-        snapshotHeaders[file.path] = header
+        snapshotHeaders.withLock { $0[file.path] = header }
         return header
     }
 
@@ -53,6 +83,7 @@ final class BackupFiles {
     {
         try read(file.path) { stream in
             stream.progress = progress
+            stream.readsAll = true
             var reader: BackupReader = try BackupReader(stream)
             return try reader.load()
         }
@@ -69,6 +100,7 @@ final class BackupFiles {
         try read(file.path) { stream in
             // Nodes end a file at 8 MiB, plus one batch of entries. Only a tail has no fixed limit.
             let limit: Int = file.name.isCommitted ? 256 << 20 : 1 << 30
+            stream.readsAll = true
             guard let contents = IncrementalFile(try stream.read(upTo: limit), named: file.name) else {
                 throw ByteReaderError.malformed
             }
@@ -80,13 +112,18 @@ final class BackupFiles {
         try read(path) { try BackupMarker(decoding: try $0.read(upTo: BackupMarker.maxBytes)) }
     }
 
+    func manifest(at path: String) throws(BackupReadError) -> Outcome<BackupManifest> {
+        try read(path) { try BackupManifest(decoding: try $0.read(upTo: BackupManifest.maxBytes)) }
+    }
+
     private func read<Value>(_ path: String, _ decode: (BackupStream) throws -> Value) throws(BackupReadError)
         -> Outcome<Value>
     {
         let stream: BackupStream = BackupStream(name: path, identities: identities) {
-            [source] offset, count in
+            [self] offset, count in
+            if offset > 0 { try checkMemory() }
             let bytes: [UInt8]?
-            do { bytes = try source.read(path, at: offset, count: count) } catch {
+            do { bytes = try withSource { try $0.read(path, at: offset, count: count) } } catch {
                 throw BackupReadError(
                     error is S3Error ? .unavailable : .damaged, "can't read \(path): \(error)")
             }

@@ -1,11 +1,11 @@
 import BackupStorage
-package import Primitives
+import Primitives
 import Store
 
 /// The files that all nodes have written for one log of one store, from a bootstrap or a restore onwards.
 struct BackupHistory {
     /// A restore by a release without history IDs shows only as a jump of the revision.
-    private static let restoreJump: UInt64 = Keyspace.countersBetweenHistories / 2
+    static let restoreJump: UInt64 = Keyspace.countersBetweenHistories / 2
     /// The number of full backups that are tried to learn a history's cluster.
     private static let maxProbes: Int = 8
 
@@ -17,6 +17,13 @@ struct BackupHistory {
     private(set) var isIdentified: Bool = false
     private(set) var files: [StoredFile] = []
     private(set) var claims: [BackupMarker.Claim] = []
+    /// The newest one; nil if an earlier release wrote the files, or if it is lost.
+    private(set) var manifest: BackupManifest?
+    private(set) var clockSteps: [ClockStep] = []
+    /// The history of the store's cluster, if it is known.
+    private(set) var lineage: ClusterLineage?
+    /// False for the group of a restore that was never completed.
+    private(set) var hasServed: Bool = true
     /// Whether a replica has closed after the last entry, as all do when their namespace is deleted.
     var isClosed: Bool = false
     /// When the first file was written, rounded down to seconds.
@@ -33,31 +40,78 @@ struct BackupHistory {
     }
 
     /// Groups files into histories, oldest first.
-    static func all(of files: [StoredFile], claims: [BackupMarker.Claim], in location: BackupFiles)
+    static func all(in contents: DirectoryContents, markers: [BackupMarker], in location: BackupFiles)
         throws(BackupReadError) -> [BackupHistory]
     {
-        let files: [StoredFile] = files.sorted {
+        let files: [StoredFile] = contents.files.sorted {
             ($0.name.time, $0.name.last, $0.path) < ($1.name.time, $1.name.last, $1.path)
         }
-        var histories: [BackupHistory] = try tagged(files, in: location)
+        var histories: [BackupHistory] = try tagged(files, contents.manifests, in: location)
         for index in histories.indices {
-            let own: [BackupMarker.Claim] = claims.filter { $0.history == histories[index].id }
-            histories[index].claims = own
-            histories[index].end = own.map(\.until).reduce(histories[index].end, max)
-            if !own.isEmpty { histories[index].isIdentified = true }
+            try histories[index].describe(with: contents.manifests, markers, in: location)
         }
         histories += try untagged(files.filter { $0.name.tag == nil }, in: location)
         return histories.sorted { ($0.start, $0.end, $0.id) < ($1.start, $1.end, $1.id) }
     }
 
-    private static func tagged(_ files: [StoredFile], in location: BackupFiles) throws(BackupReadError)
+    private mutating func describe(
+        with manifests: [BackupManifest], _ markers: [BackupMarker], in location: BackupFiles
+    )
+        throws(BackupReadError)
+    {
+        let own: [BackupManifest] = manifests.filter { $0.history == id }
+        claims = markers.flatMap(\.claims).filter { $0.history == id }
+        manifest = own.max { $0.index < $1.index }
+        if manifest != nil || !claims.isEmpty { isIdentified = true }
+        if let manifest {
+            clockSteps = manifest.clockSteps
+            lineage = manifest.store.lineage
+            hasServed = own.contains { $0.store.settings?.isRestoring != true }
+        }
+        // Without the manifest of the last writer, only the state knows all steps.
+        let writer: String? = files.max { $0.name.last < $1.name.last }?.name.node
+        let isCurrent: Bool = own.contains { $0.node == writer }
+        if !isCurrent, markers.contains(where: { $0.hasManifests && $0.claims.contains { $0.history == id } })
+        {
+            try describeFromState(in: location)
+        }
+        let lastStep: UInt64 = clockSteps.last?.index.rawValue ?? 0
+        let times: [WallTime] =
+            files.filter { $0.name.last >= lastStep }.map(\.name.time)
+            + claims.filter { $0.index.rawValue >= lastStep }.map(\.until)
+        end = times.max() ?? end
+    }
+
+    private mutating func describeFromState(in location: BackupFiles) throws(BackupReadError) {
+        for base in files.filter(\.name.isFull).sorted(by: { $0.name.last > $1.name.last }).prefix(
+            Self.maxProbes)
+        {
+            guard var state = try? location.snapshot(base, progress: { _ in true }).get().keyspace else {
+                continue
+            }
+            var replay: LogReplay = LogReplay(files, cluster: cluster, history: id, in: location)
+            do throws(BackupReadError) { _ = try replay.run(on: &state) } catch {
+                guard error.kind != .unavailable else { throw error }
+            }
+            if state.appliedIndex >= manifest?.index ?? .zero { clockSteps = state.clockSteps }
+            // Only the files of `default` are in no subdirectory.
+            if base.path == base.name.text { lineage = ClusterLineage(of: state) }
+            return
+        }
+    }
+
+    private static func tagged(_ files: [StoredFile], _ manifests: [BackupManifest], in location: BackupFiles)
+        throws(BackupReadError)
         -> [BackupHistory]
     {
         // Until a history has its ID, a node tags files with its own. Its next incremental file has both.
         var historyOfWriter: [UInt64: HistoryID] = [:]
         var clusters: [UInt64: ClusterID] = [:]
         var probed: [UInt64: Set<String>] = [:]
-        for file in files where !file.name.isFull {
+        for manifest in manifests { clusters[manifest.history.rawValue] = manifest.cluster }
+        let described: Set<UInt64> = Set(clusters.keys)
+        let needsProbes: Bool = !files.compactMap(\.name.tag).allSatisfy(described.contains)
+        for file in files where needsProbes && !file.name.isFull {
             guard let tag = file.name.tag, probed[tag, default: []].insert(file.name.node).inserted,
                 case .success(let header) = try location.incrementalHeader(of: file)
             else { continue }
@@ -74,7 +128,8 @@ struct BackupHistory {
         for var history in histories.values.sorted(by: { $0.id < $1.id }) {
             history.isIdentified = historyOfWriter.values.contains(history.id)
             history.cluster = clusters[history.id.rawValue]
-            for file in history.files.filter(\.name.isFull).suffix(maxProbes).reversed() {
+            for file in history.files.filter(\.name.isFull).suffix(maxProbes).reversed()
+            where !described.contains(history.id.rawValue) {
                 guard case .success(let header) = try location.snapshotHeader(of: file) else { continue }
                 history.cluster = header.cluster
                 break
@@ -122,50 +177,7 @@ struct BackupHistory {
         }
         return histories
     }
-}
 
-/// Chooses among the histories of a store.
-package struct HistoryChoice {
-    /// The histories that the operator has named. They are used whatever the time.
-    package var required: [HistoryID] = []
-    /// The history to take if several were written at the same time, such as that of the running cluster.
-    package var preferred: HistoryID?
-
-    package init() {}
-
-    /// Returns the history that was current at a time, or the first if none had begun. `histories` is sorted.
-    func current(of histories: [BackupHistory], at time: RestoreTime) throws(BackupReadError)
-        -> BackupHistory?
-    {
-        if let named = histories.last(where: { required.contains($0.id) }) { return named }
-        let begun: [BackupHistory] = histories.filter { $0.start <= time.limit }
-        guard let newest = begun.last ?? histories.first else { return nil }
-        func isRival(_ other: BackupHistory) -> Bool {
-            other.id != newest.id
-                && (other.cluster != newest.cluster || other.isIdentified && newest.isIdentified)
-        }
-        // Names have whole seconds, so a successor may seem to begin within its predecessor's last second.
-        let second: Int64 = 1_000
-        let rivals: [BackupHistory] = begun.filter {
-            isRival($0) && $0.end.milliseconds >= newest.start.milliseconds + second
-        }
-        guard rivals.isEmpty else {
-            if let own = (rivals + [newest]).first(where: { $0.id == preferred }) { return own }
-            let choices: [String] = (rivals + [newest]).map {
-                "\($0.id) (nodes \(Set($0.files.map(\.name.node)).sorted().joined(separator: ", ")), "
-                    + "last written \($0.end.rfc3339))"
-            }
-            throw BackupReadError(
-                .foreign,
-                "several clusters have written to this location at the same time; choose one with "
-                    + "--history ID: \(choices.joined(separator: "; "))")
-        }
-        let copies: [BackupHistory] = begun.filter { !isRival($0) && $0.end >= newest.start }
-        return copies.max { ($0.end, $0.lastIndex) < ($1.end, $1.lastIndex) } ?? newest
-    }
-}
-
-extension BackupHistory {
     /// The last entry that is known to have been committed. A tail follows such an entry.
     var lastIndex: UInt64 {
         files.map { $0.name.isCommitted ? $0.name.last : max($0.name.first, 1) - 1 }.max() ?? 0

@@ -3,17 +3,17 @@ import Primitives
 import Store
 
 /// Finds the histories in a location: those of `default` at its top, and the others in `ns-NAME`.
-final class BackupIndex {
+struct BackupIndex {
     private static let prefix: String = "ns-"
 
     let files: BackupFiles
     /// The histories of `default`, oldest first.
-    private(set) var roots: [BackupHistory] = []
+    let roots: [BackupHistory]
     /// The names of the namespaces and shards that have a directory.
     let stores: [String]
-    private let choice: HistoryChoice
+    let choice: HistoryChoice
     /// The markers of the nodes.
-    private var markers: [BackupMarker] = []
+    private let markers: [BackupMarker]
 
     init(_ files: BackupFiles, choice: HistoryChoice) throws(BackupReadError) {
         guard let listing = try files.listing(of: "") else {
@@ -23,40 +23,35 @@ final class BackupIndex {
         self.choice = choice
         stores = listing.directories.filter { $0.hasPrefix(Self.prefix) }
             .map { String($0.dropFirst(Self.prefix.count)) }.sorted()
-        let contents = try read(listing, in: "")
+        var contents: DirectoryContents = DirectoryContents()
+        try contents.add(listing, at: "", in: files)
         markers = contents.markers
-        roots = try BackupHistory.all(of: contents.files, claims: markers.flatMap(\.claims), in: files)
+        roots = try BackupHistory.all(in: contents, markers: markers, in: files)
     }
 
-    private func read(_ listing: BackupListing, in directory: String) throws(BackupReadError)
-        -> (files: [StoredFile], markers: [BackupMarker])
-    {
-        var stored: [StoredFile] = []
-        var markers: [BackupMarker] = []
-        for (name, bytes) in listing.files.sorted(by: { $0.key < $1.key }) {
-            if let parsed = BackupFileName(name) {
-                stored.append(StoredFile(path: directory + name, name: parsed, bytes: bytes))
-            } else if BackupMarker.isMarker(name),
-                case .success(let marker) = try files.marker(at: directory + name)
-            {
-                markers.append(marker)
-            }
+    /// Reads the directories of these stores.
+    func contents(of names: [String]) throws(BackupReadError) -> DirectoryContents {
+        var contents: DirectoryContents = DirectoryContents()
+        for name in names where stores.contains(name) || name == Namespace.defaultName {
+            let directory: String = name == Namespace.defaultName ? "" : Self.prefix + name
+            guard let listing = try files.listing(of: directory) else { continue }
+            try contents.add(listing, at: directory.isEmpty ? "" : "\(directory)/", in: files)
         }
-        return (stored, markers)
+        return contents
     }
 
     /// Returns the histories in the directories of these stores, oldest first.
     func histories(of names: [String]) throws(BackupReadError) -> [BackupHistory] {
-        var stored: [StoredFile] = []
-        var finalClaims: [BackupMarker.Claim] = []
-        for name in names where stores.contains(name) {
-            guard let listing = try files.listing(of: Self.prefix + name) else { continue }
-            let contents = try read(listing, in: "\(Self.prefix)\(name)/")
-            stored += contents.files
-            finalClaims += contents.markers.flatMap(\.claims)
-        }
-        let claims: [BackupMarker.Claim] = markers.flatMap(\.claims) + finalClaims
-        return try BackupHistory.all(of: stored, claims: claims, in: files).map { history in
+        try histories(in: try contents(of: names))
+    }
+
+    func histories(in contents: DirectoryContents, withOwnMarkers: Bool = true) throws(BackupReadError)
+        -> [BackupHistory]
+    {
+        let finalClaims: [BackupMarker.Claim] = contents.markers.flatMap(\.claims)
+        return try BackupHistory.all(
+            in: contents, markers: markers + (withOwnMarkers ? contents.markers : []), in: files
+        ).map { history in
             var marked: BackupHistory = history
             marked.isClosed = finalClaims.contains {
                 $0.history == history.id && $0.index.rawValue >= history.lastIndex
@@ -69,7 +64,7 @@ final class BackupIndex {
     func root(at time: RestoreTime, where isEligible: (BackupHistory) -> Bool = { _ in true })
         throws(BackupReadError) -> BackupHistory
     {
-        guard let root = try choice.current(of: roots.filter(isEligible), at: time) else {
+        guard let root = try choice.select(from: roots.filter(isEligible), at: time, in: files) else {
             throw BackupReadError(.notFound, "\(files.location) has no scheduled backups")
         }
         return root
@@ -79,10 +74,28 @@ final class BackupIndex {
     func history(of store: String, cluster: ClusterID, under root: BackupHistory?, at time: RestoreTime)
         throws(BackupReadError) -> BackupHistory
     {
-        // A replica whose namespace is unknown writes to a directory that is named after its group.
-        let all: [BackupHistory] = try histories(of: [store] + stores.filter { $0.hasPrefix("_") })
-        return try history(among: all, cluster: cluster, under: root, at: time)
+        try history(
+            among: try histories(of: [store] + unnamedStores), cluster: cluster, under: root, at: time)
     }
+
+    /// Returns the history of a store's group, in whichever history of its cluster has it.
+    func history(of store: String, cluster: ClusterID, at time: RestoreTime) throws(BackupReadError)
+        -> BackupHistory
+    {
+        if store == Namespace.defaultName { return try root(at: time) { $0.cluster == cluster } }
+        let all: [BackupHistory] = try histories(of: [store] + unnamedStores)
+        do throws(BackupReadError) {
+            if all.contains(where: { $0.cluster == cluster && $0.lineage == nil }),
+                let own = try? history(among: all, cluster: cluster, under: try root(at: time), at: time)
+            {
+                return own
+            }
+            return try history(among: all, cluster: cluster, under: nil, at: time)
+        } catch { throw error.about(store) }
+    }
+
+    /// A replica whose namespace is unknown writes to a directory that is named after its group.
+    var unnamedStores: [String] { stores.filter { $0.hasPrefix("_") } }
 
     func history(
         among all: [BackupHistory], cluster: ClusterID, under root: BackupHistory?, at time: RestoreTime
@@ -95,7 +108,7 @@ final class BackupIndex {
         }
         // A history without a readable file may be the right one, and its span has the cause.
         guard
-            let history = try choice.current(of: candidates, at: time)
+            let history = try choice.select(from: candidates, at: time, in: files)
                 ?? all.last(where: { $0.cluster == nil })
         else { throw BackupReadError(.notFound, "it has no backup in \(files.location)") }
         return history
@@ -104,7 +117,8 @@ final class BackupIndex {
     /// Cluster IDs come from names, so a restored single node or a namesake repeats those of all its groups.
     private func narrow(_ histories: [BackupHistory], to root: BackupHistory) -> [BackupHistory] {
         func owners(of history: BackupHistory) -> [HistoryID] {
-            markers.filter { $0.claims.contains { $0.history == history.id } }.map(\.history)
+            history.lineage.map { [$0.id] }
+                ?? markers.filter { $0.claims.contains { $0.history == history.id } }.map(\.history)
         }
         let own: [BackupHistory] = histories.filter { owners(of: $0).contains(root.id) }
         guard own.isEmpty else { return own }

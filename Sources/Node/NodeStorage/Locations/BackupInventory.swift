@@ -4,8 +4,8 @@ package import Primitives
 import Store
 
 /// The restorable times of one history of a namespace or shard.
-package struct StoreInventory {
-    package enum State: String {
+package struct StoreInventory: Sendable {
+    package enum State: String, Sendable {
         /// It was in use when its cluster last wrote a backup.
         case current
         case deleted
@@ -17,6 +17,8 @@ package struct StoreInventory {
     package let shard: Int?
     /// Nil for a store that is in the catalogue, but has no files.
     package let history: HistoryID?
+    /// The history that this one was restored from, if that is known.
+    package let parent: HistoryID?
     package let state: State
     package let nodes: [String]
     /// The restorable periods in order. There is a gap between each two.
@@ -24,6 +26,8 @@ package struct StoreInventory {
     package let bytes: Int
     /// Why the newest files can't be restored; nil if they can.
     package let problem: String?
+
+    package var name: String { namespace + (shard.map { ".\($0)" } ?? "") }
 }
 
 extension BackupRepository {
@@ -31,6 +35,11 @@ extension BackupRepository {
     package func inventory() throws(BackupReadError) -> (stores: [StoreInventory], warnings: [String]) {
         var inventory: Inventory = Inventory(index: try index())
         try inventory.build()
+        if let unknown = choice.required.first(where: { id in !inventory.rows.contains { $0.history == id } })
+        {
+            throw BackupReadError(
+                .notFound, "--history \(unknown) is no history in \(inventory.index.files.location)")
+        }
         return (inventory.rows, inventory.warnings)
     }
 }
@@ -48,21 +57,36 @@ private struct Inventory {
         guard !index.roots.isEmpty || !index.stores.isEmpty else {
             throw BackupReadError(.notFound, "\(index.files.location) has no scheduled backups")
         }
+        let current: [HistoryID] = HistoryChoice.newest(of: index.roots).map(\.id)
         for root in index.roots {
-            var choice: HistoryChoice = HistoryChoice()
-            choice.preferred = root.id
-            let isCurrent: Bool = (try? choice.current(of: index.roots, at: .latest))?.id == root.id
-            try add(root, of: Namespace.defaultName, state: isCurrent ? .current : .replaced)
+            let isCurrent: Bool = current.contains(root.id)
+            if isSelected([root.id]) {
+                rows.append(try row(root, of: Namespace.defaultName, state: isCurrent ? .current : .replaced))
+            }
             if isCurrent { try readCatalogue(of: root) }
         }
         let names: [String] = Set(index.stores).union(groups.keys).sorted {
             let (a, b) = (Namespace.split($0), Namespace.split($1))
             return (a.namespace, a.shard ?? -1) < (b.namespace, b.shard ?? -1)
         }
-        for name in names { try addStore(name) }
+        let stores: [[StoreInventory]] = try names.concurrentMap(limit: index.files.concurrency) { [self] in
+            try rows(of: $0)
+        }
+        rows += stores.joined()
+    }
+
+    private func isSelected(_ ids: [HistoryID]) -> Bool {
+        index.choice.required.isEmpty || ids.contains(where: index.choice.required.contains)
     }
 
     private mutating func readCatalogue(of root: BackupHistory) throws(BackupReadError) {
+        if let manifest = root.manifest {
+            for group in manifest.store.groups {
+                groups[group.name, default: []].append(
+                    (Namespace.clusterID(of: group.id, in: manifest.cluster), root))
+            }
+            return
+        }
         do throws(BackupReadError) {
             let time: RestoreTime = try RestorableSpan(of: root, in: index.files).nearest(to: .latest)
             let backup: LoadedBackup = try StoreSelection(root, at: time, in: index.files).load(progress: {
@@ -78,44 +102,44 @@ private struct Inventory {
         }
     }
 
-    private mutating func addStore(_ name: String) throws(BackupReadError) {
+    private func rows(of name: String) throws(BackupReadError) -> [StoreInventory] {
         let histories: [BackupHistory] = try index.histories(of: [name])
-        let current: [HistoryID?] = (groups[name] ?? []).map {
-            (try? index.history(among: histories, cluster: $0.cluster, under: $0.root, at: .latest))?.id
+        let current: [(id: HistoryID?, root: HistoryID)] = (groups[name] ?? []).map {
+            (
+                (try? index.history(among: histories, cluster: $0.cluster, under: $0.root, at: .latest))?.id,
+                $0.root.id
+            )
         }
+        var rows: [StoreInventory] = []
         for history in histories {
+            let root: HistoryID? = current.first { $0.id == history.id }?.root
+            guard isSelected([history.id, root ?? history.clusterHistory]) else { continue }
             let former: StoreInventory.State = groups[name] == nil ? .deleted : .replaced
-            try add(history, of: name, state: current.contains(history.id) ? .current : former)
+            rows.append(try row(history, of: name, state: root == nil ? former : .current))
         }
-        guard current.contains(nil) else { return }
+        guard current.contains(where: { $0.id == nil && isSelected([$0.root]) }) else { return rows }
         let (namespace, shard) = Namespace.split(name)
-        rows.append(
+        return rows + [
             StoreInventory(
-                namespace: namespace, shard: shard, history: nil, state: .current, nodes: [], spans: [],
-                bytes: 0,
-                problem: "it has no backup"))
+                namespace: namespace, shard: shard, history: nil, parent: nil, state: .current, nodes: [],
+                spans: [],
+                bytes: 0, problem: "it has no backup")
+        ]
     }
 
-    private mutating func add(_ history: BackupHistory, of name: String, state: StoreInventory.State)
-        throws(BackupReadError)
+    private func row(_ history: BackupHistory, of name: String, state: StoreInventory.State)
+        throws(BackupReadError) -> StoreInventory
     {
         let span: RestorableSpan = try RestorableSpan(of: history, in: index.files)
-        var spans: [ClosedRange<WallTime>] = []
-        for segment in span.segments {
-            // A store that has applied no command yet has no time.
-            let start: WallTime =
-                segment.start.milliseconds > 0 ? segment.start : min(history.start, segment.end)
-            if let last = spans.last, start <= last.upperBound {
-                spans[spans.count - 1] = last.lowerBound...max(last.upperBound, segment.end)
-            } else {
-                spans.append(start...segment.end)
-            }
+        // A store that has applied no command yet has no time.
+        let spans: [ClosedRange<WallTime>] = span.ranges.map {
+            $0.lowerBound.milliseconds > 0 ? $0 : min(history.start, $0.upperBound)...$0.upperBound
         }
         let (namespace, shard) = Namespace.split(name)
-        rows.append(
-            StoreInventory(
-                namespace: namespace, shard: shard, history: history.id, state: state,
-                nodes: Set(history.files.map(\.name.node)).sorted(), spans: spans,
-                bytes: history.files.reduce(0) { $0 + $1.bytes }, problem: span.endFailure?.message))
+        return StoreInventory(
+            namespace: namespace, shard: shard, history: history.id, parent: history.manifest?.parent,
+            state: state,
+            nodes: Set(history.files.map(\.name.node)).sorted(), spans: spans,
+            bytes: history.files.reduce(0) { $0 + $1.bytes }, problem: span.endFailure?.message)
     }
 }

@@ -1,9 +1,11 @@
 // Restores a whole cluster from the directory or bucket of its scheduled backups.
 import BackupStorage
+import Cryptography
 package import NodeSettings
 import Platform
 package import Primitives
 import Store
+import Synchronization
 
 /// What a restore from a location is going to read for one store.
 package struct PlannedStore {
@@ -29,7 +31,7 @@ package struct PlannedStore {
     }
 }
 
-/// Creates the data directory of a member of a new cluster from a location. It writes nothing before it has
+/// Creates the data directory of a member of a new cluster from a location. It writes no data before it has
 /// found the files of every namespace, and has passed them to `onPlan`.
 package func restoreLocation(
     _ repository: BackupRepository, into configuration: NodeConfiguration, _ options: RestoreOptions,
@@ -37,71 +39,112 @@ package func restoreLocation(
 ) throws(StartError) -> BackupSummary {
     try asStartError {
         let memberList: MemberList = try MemberList(configuration)
-        try NamespaceRestore.checkUnused(configuration)
-        repository.choice.required = options.histories
-        let restore: LocationRestore = LocationRestore(index: try repository.index(), options: options)
-        let (history, notes) = try restore.rootHistory(for: memberList, node: configuration.name)
-        let rootFiles: StoreSelection = try restore.select(history)
-        var root: LoadedBackup = try load(rootFiles, named: Namespace.defaultName, progress)
+        return try RestoreMarker.protect(configuration) {
+            try LocationRestore(
+                index: try repository.index(), options: options, identities: repository.identities
+            )
+            .run(into: configuration, memberList, onPlan: onPlan, progress: progress)
+        }
+    }
+}
+
+/// The bytes that have been read of each store.
+private final class LoadProgress: Sendable {
+    let bytes: Mutex<[String: Int]> = Mutex([:])
+}
+
+private func load(_ files: StoreSelection, named name: String, _ progress: @escaping (Int) -> Void)
+    throws(BackupReadError) -> LoadedBackup
+{
+    do throws(BackupReadError) {
+        return try files.load(progress: { bytes in
+            progress(bytes)
+            return true
+        })
+    } catch { throw error.about(name) }
+}
+
+/// Chooses and loads the files of each store.
+private struct LocationRestore {
+    private typealias SelectedStore = (entry: Namespace, files: StoreSelection)
+
+    /// For this long after a restored cluster's first backup, one of its nodes may still be restoring.
+    private static let lateNodeMilliseconds: Int64 = 3_600_000
+
+    let index: BackupIndex
+    let options: RestoreOptions
+    let identities: [AgeIdentity]
+
+    var time: RestoreTime { options.time ?? .latest }
+
+    func run(
+        into configuration: NodeConfiguration, _ memberList: MemberList, onPlan: ([PlannedStore]) -> Void,
+        progress: @escaping BackupProgressHandler
+    ) throws -> BackupSummary {
+        let (history, notes) = try rootHistory(for: memberList, node: configuration.name)
+        let rootFiles: StoreSelection = try select(history)
+        var root: LoadedBackup = try load(rootFiles, named: Namespace.defaultName) {
+            [total = rootFiles.bytes] in
+            progress("\(Namespace.defaultName): read", $0, total)
+        }
         let jobs: [RestoreJob] = root.keyspace.restoreJobs
-        let namespaces: NamespaceRestore = try NamespaceRestore(
-            &root, options.namespaces, configuration, memberList)
+        var namespaces: NamespaceRestore = try NamespaceRestore(&root, options, configuration, memberList)
         let entries: [Namespace] = root.keyspace.namespaces().filter {
-            namespaces.needs($0.name) && options.namespaces.files[$0.name] == nil
+            $0.isReady && options.namespaces.files[$0.name] == nil
         }
-        let stores: [(name: String, files: StoreSelection)] = try entries.map {
-            ($0.name, try restore.select($0, of: root.header.cluster, under: history, jobs: jobs))
+        let stores: [SelectedStore] = try entries.concurrentMap(limit: index.files.concurrency) {
+            [cluster = root.header.cluster] in
+            ($0, try select($0, of: cluster, under: history, jobs: jobs))
         }
+        for store in stores { namespaces.budget.raiseSize(of: store.entry.group, to: store.files.stateBytes) }
+        try namespaces.place(&root)
         let plan: [PlannedStore] =
             [PlannedStore(Namespace.defaultName, rootFiles, isHosted: true)]
-            + stores.map { PlannedStore($0.name, $0.files, isHosted: namespaces.isHosted($0.name)) }
-        if let unused = options.histories.first(where: { id in !plan.contains { $0.history == id } }) {
+            + stores.map {
+                PlannedStore($0.entry.name, $0.files, isHosted: namespaces.isHosted($0.entry.name))
+            }
+        if let unused = index.choice.required.first(where: { id in !plan.contains { $0.history == id } }) {
             throw StartError.usage(
                 "--history \(unused) is no history of this cluster: see parley backup list")
         }
         onPlan(plan)
         var summary: BackupSummary = root.summary
         summary.warnings += notes
-        try namespaces.write(root: &root, progress) {
-            let point: RestorePoint = RestorePoint(
-                time: restore.time, assumesIdle: options.assumesIdle, identities: repository.identities)
-            try namespaces.restoreFiles(options, to: point, repository.identities, into: &summary, progress)
-            for (name, files) in stores {
-                guard namespaces.isHosted(name) else {
-                    namespaces.skip(name)
-                    continue
-                }
-                let part: LoadedBackup = try load(files, named: name, progress)
-                summary.add(part.summary, named: name)
-                try namespaces.restore(name, from: part) { progress("\(name): \($0)", $1, $2) }
-            }
-        }
+        let point: RestorePoint = RestorePoint(
+            time: time, assumesIdle: options.assumesIdle, identities: identities)
+        try namespaces.restoreFiles(options, to: point, identities, into: &summary, progress)
+        try write(stores, to: &namespaces, &summary, progress)
+        try namespaces.finish(root: &root, progress)
         return summary
     }
-}
 
-private func load(_ files: StoreSelection, named name: String, _ progress: @escaping BackupProgressHandler)
-    throws(BackupReadError) -> LoadedBackup
-{
-    let total: Int = files.bytes
-    progress("\(name): read", 0, total)
-    do throws(BackupReadError) {
-        return try files.load(progress: { bytes in
-            progress("\(name): read", bytes, total)
-            return true
-        })
-    } catch { throw error.about(name) }
-}
-
-/// Chooses the files of each store.
-private struct LocationRestore {
-    /// For this long after a restored cluster's first backup, one of its nodes may still be restoring.
-    private static let lateNodeMilliseconds: Int64 = 3_600_000
-
-    let index: BackupIndex
-    let options: RestoreOptions
-
-    var time: RestoreTime { options.time ?? .latest }
+    private func write(
+        _ stores: [SelectedStore], to namespaces: inout NamespaceRestore, _ summary: inout BackupSummary,
+        _ progress: @escaping BackupProgressHandler
+    ) throws(BackupReadError) {
+        let hosted: [SelectedStore] = stores.filter { namespaces.isHosted($0.entry.name) }
+        let total: Int = hosted.reduce(0) { $0 + $1.files.bytes }
+        let read: LoadProgress = LoadProgress()
+        let report: () -> Void = {
+            progress("namespaces: read", read.bytes.withLock { $0.values.reduce(0, +) }, total)
+        }
+        let results: [(summary: BackupSummary, bytes: Int)] = try hosted.concurrentMap(
+            limit: namespaces.budget.concurrency, onWait: report
+        ) { [namespaces] entry, files in
+            let part: LoadedBackup = try load(files, named: entry.name) { bytes in
+                read.bytes.withLock { $0[entry.name] = bytes }
+            }
+            let summary: BackupSummary = part.summary
+            return (summary, try namespaces.write(entry.name, from: part) { _, _, _ in })
+        }
+        for (store, result) in zip(hosted, results) {
+            summary.add(result.summary, named: store.entry.name)
+            namespaces.complete(store.entry.name, bytes: result.bytes)
+        }
+        for store in stores where namespaces.needs(store.entry.name) {
+            namespaces.complete(store.entry.name, bytes: 0)
+        }
+    }
 
     /// Returns the history of `default`, and warnings about the choice.
     func rootHistory(for memberList: MemberList, node: String) throws(BackupReadError) -> (
@@ -112,12 +155,22 @@ private struct LocationRestore {
         let own: [HistoryID] = index.roots.dropFirst().filter { history in
             memberList.members.count > 1 && history.cluster == memberList.cluster
                 && now - history.start.milliseconds < Self.lateNodeMilliseconds
-                && !history.files.contains { $0.name.node == node } && !options.histories.contains(history.id)
+                && !history.files.contains { $0.name.node == node }
+                && !index.choice.required.contains(history.id)
         }.map(\.id)
         let root: BackupHistory = try index.root(at: time) { !own.contains($0.id) }
-        return (
-            root, own.map { "the history \($0) was ignored: the new cluster's other nodes have written it" }
-        )
+        var warnings: [String] = own.map {
+            "the history \($0) was ignored: the new cluster's other nodes have written it"
+        }
+        let related: [HistoryID] = own + [root.id] + (root.lineage?.ancestors ?? [])
+        let others: [String] = index.roots.filter { !related.contains($0.id) && $0.hasEnded(before: root) }
+            .map { "\($0.id)" }
+        if !others.isEmpty, !index.choice.required.contains(root.id) {
+            warnings.append(
+                "the history \(root.id) is not known to continue \(others.joined(separator: ", ")): "
+                    + "if it lacks data, choose an earlier one with --history")
+        }
+        return (root, warnings)
     }
 
     func select(_ history: BackupHistory) throws(BackupReadError) -> StoreSelection {
@@ -128,6 +181,11 @@ private struct LocationRestore {
         throws(BackupReadError) -> StoreSelection
     {
         do throws(BackupReadError) {
+            // A namespace that still waited for hosts is only in the backups that the cluster came from.
+            guard !namespace.isDeferred else {
+                throw BackupReadError(
+                    .notFound, "it was waiting for hosts, so it needs parley ns restore afterwards")
+            }
             let group: ClusterID = Namespace.clusterID(of: namespace.group, in: cluster)
             return try select(try index.history(of: namespace.name, cluster: group, under: root, at: time))
         } catch {

@@ -8,11 +8,15 @@ package struct RecentBackups: Sendable {
     private static let maxLagMilliseconds: Int64 = 90_000
     /// For how long the replicas of a deleted namespace may take to write their final backups.
     private static let closingMilliseconds: Int64 = 10_000
+    /// For how long the nodes may take to write the files that a restore has asked for.
+    private static let flushMilliseconds: Int64 = 5_000
     private static let maxClockSkewMilliseconds: Int64 = 2_000
 
     let name: String
     let time: RestoreTime
     private let isDeleted: Bool
+    /// Whether the nodes are asked to back up the namespace now.
+    package var isFlushing: Bool = false
     private let start: Int64 = Clock.wallTime().milliseconds
 
     package init(namespace: String, at time: RestoreTime, isDeleted: Bool = false) {
@@ -23,14 +27,17 @@ package struct RecentBackups: Sendable {
 
     /// Returns nil while the files for a recent time, or a deleted namespace's final backups, are expected.
     func tryPlan(in repository: BackupRepository) throws(BackupReadError) -> NamespacePlan? {
+        let elapsed: Int64 = Clock.wallTime().milliseconds - start
+        let awaitsFlush: Bool = isFlushing && !isDeleted && elapsed < Self.flushMilliseconds
         let plan: NamespacePlan
         do throws(BackupReadError) { plan = try repository.plan(namespace: name, at: time) } catch {
-            guard error.isAfterEnd, isRecent(time.limit) else { throw error }
+            guard error.isAfterEnd, awaitsFlush || isRecent(time.limit) else { throw error }
             return nil
         }
-        let mayBeClosing: Bool =
-            isDeleted && time == .latest && Clock.wallTime().milliseconds < start + Self.closingMilliseconds
-        return mayBeClosing && plan.stores.compactMap(\.openUntil).contains(where: isRecent) ? nil : plan
+        guard time == .latest else { return plan }
+        let open: [WallTime] = plan.stores.compactMap(\.openUntil)
+        if awaitsFlush, open.contains(where: { $0.milliseconds < start }) { return nil }
+        return isDeleted && elapsed < Self.closingMilliseconds && open.contains(where: isRecent) ? nil : plan
     }
 
     /// Blocks until the expected files exist. `onWait` is called once if they don't yet.

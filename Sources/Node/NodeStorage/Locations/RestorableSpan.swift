@@ -5,19 +5,23 @@ import Store
 /// The times to which a history can be restored, judged by the names and a few headers of its files.
 ///
 /// A segment begins with the last change in a full backup. It ends at the last time for which an incremental
-/// file or a marker confirms that the files up to there contain every committed entry.
+/// file or a marker confirms that the files up to there contain every committed entry. A step of the clock
+/// also ends one segment and begins another.
 struct RestorableSpan {
     struct Segment {
         let start: WallTime
         let end: WallTime
         /// The log indexes from the first full backup to the end of the incremental files that follow it.
         let indexes: ClosedRange<UInt64>
+        let period: ClockPeriod
+
+        func contains(_ time: WallTime) -> Bool { start <= time && time <= end }
     }
 
     /// The number of incremental files that are tried to learn where a segment ends.
     private static let maxProbes: Int = 16
 
-    /// The segments in order. Between two of them, incremental files are missing.
+    /// The segments in log order.
     private(set) var segments: [Segment] = []
     /// Why later files than those of the last segment can't be used; nil if there are none.
     private(set) var endFailure: BackupReadError?
@@ -36,7 +40,7 @@ struct RestorableSpan {
             case .success(let header):
                 if segments.isEmpty { startFailure = unreadable }
                 unreadable = nil
-                try addSegment(from: header, files: files, claims: history.claims, in: location)
+                try addSegments(from: header, files: files, of: history, in: location)
             }
         }
         guard let last = segments.last else {
@@ -54,8 +58,8 @@ struct RestorableSpan {
             "\(cause); the files before it can be restored with --at \(last.end.rfc3339)")
     }
 
-    private mutating func addSegment(
-        from header: CheckpointHeader, files: [StoredFile], claims: [BackupMarker.Claim],
+    private mutating func addSegments(
+        from header: CheckpointHeader, files: [StoredFile], of history: BackupHistory,
         in location: BackupFiles
     ) throws(BackupReadError) {
         let first: UInt64 = header.index.rawValue
@@ -63,9 +67,31 @@ struct RestorableSpan {
         for file in files where !file.name.isFull && file.name.last > last && file.name.first <= last + 1 {
             last = min(file.name.last, .max - 1)
         }
-        var end: WallTime = claims.filter { $0.index.rawValue <= last }.map(\.until).reduce(
-            header.lastTime, max)
-        let newestFirst: [StoredFile] = files.filter { (first...last).contains($0.name.last) }.sorted {
+        endFailure = nil
+        for period in ClockPeriod.all(between: history.clockSteps) where period.indexes.overlaps(first...last)
+        {
+            let start: WallTime =
+                period.indexes.contains(first) ? max(period.start, header.lastTime) : period.start
+            var end: WallTime = period.end
+            if last < period.indexes.upperBound {
+                let known: ClosedRange<UInt64> = max(first, period.indexes.lowerBound)...last
+                let claims: [WallTime] = history.claims.filter { known.contains($0.index.rawValue) }.map(
+                    \.until)
+                end = min(
+                    end, try confirmedEnd(of: known, from: claims.reduce(start, max), files, in: location))
+            }
+            segments.append(
+                Segment(
+                    start: period.time(of: start), end: period.time(of: end), indexes: first...last,
+                    period: period))
+        }
+    }
+
+    private mutating func confirmedEnd(
+        of indexes: ClosedRange<UInt64>, from start: WallTime, _ files: [StoredFile], in location: BackupFiles
+    ) throws(BackupReadError) -> WallTime {
+        var end: WallTime = start
+        let newestFirst: [StoredFile] = files.filter { indexes.contains($0.name.last) }.sorted {
             ($0.name.last, $0.path) > ($1.name.last, $1.path)
         }
         var failure: BackupReadError?
@@ -84,26 +110,54 @@ struct RestorableSpan {
                 confirmed = file.name.last
             }
         }
-        endFailure = confirmed < last ? failure : nil
-        segments.append(Segment(start: header.lastTime, end: end, indexes: first...last))
+        endFailure = confirmed < indexes.upperBound ? failure : nil
+        return end
+    }
+
+    func contains(_ time: WallTime) -> Bool { segments.contains { $0.contains(time) } }
+
+    private func isAmbiguous(_ time: WallTime) -> Bool {
+        let matches: [Segment] = segments.filter { $0.contains(time) }
+        return matches.first?.period != matches.last?.period
+    }
+
+    /// The restorable times in order. There is a gap between each two ranges.
+    var ranges: [ClosedRange<WallTime>] {
+        let bounds: [Int64] = Set(segments.flatMap { [$0.start.milliseconds, $0.end.milliseconds + 1] })
+            .sorted()
+        var ranges: [ClosedRange<WallTime>] = []
+        for (low, high) in zip(bounds, bounds.dropFirst()) {
+            var start: WallTime = WallTime(milliseconds: low)
+            guard contains(start), !isAmbiguous(start) else { continue }
+            if ranges.last?.upperBound.milliseconds == low - 1 { start = ranges.removeLast().lowerBound }
+            ranges.append(start...WallTime(milliseconds: high - 1))
+        }
+        return ranges
     }
 
     /// Returns the segment that restores a time. `assumesIdle` extends the last one indefinitely.
     func segment(for time: RestoreTime, assumesIdle: Bool) throws(BackupReadError) -> Segment {
         let limit: WallTime = time.limit
-        if let match = segments.last(where: { $0.start <= limit && limit <= $0.end }) { return match }
-        if let next = segments.firstIndex(where: { $0.start > limit }) {
-            let start: String = segments[next].start.rfc3339
-            guard next > 0 else {
+        guard !isAmbiguous(limit) else { throw .ambiguous(time) }
+        if let match = segments.last(where: { $0.contains(limit) }) { return match }
+        if let last = segments.last, limit < last.start {
+            guard let previous = segments.lastIndex(where: { $0.start <= limit }) else {
                 throw startFailure
                     ?? BackupReadError(
-                        .outsideSpan, "\(time) is outside the span: the backups begin at \(start)")
+                        .outsideSpan,
+                        "\(time) is outside the span: the backups begin at \(segments[0].start.rfc3339)")
             }
-            let previous: Segment = segments[next - 1]
+            let before: Segment = segments[previous]
+            let after: Segment = segments[previous + 1]
+            let cause: String =
+                before.indexes == after.indexes
+                ? "the cluster's clock has skipped that period"
+                : "the incremental file with log entry \(before.indexes.upperBound + 1) is missing"
             throw BackupReadError(
                 .outsideSpan,
-                "\(time) is in a gap of the backups from \(previous.end.rfc3339) to \(start): the "
-                    + "incremental file with log entry \(previous.indexes.upperBound + 1) is missing")
+                "\(time) is in a gap of the backups from \(before.end.rfc3339) to \(after.start.rfc3339): "
+                    + cause
+            )
         }
         if let endFailure { throw endFailure }
         guard let last = segments.last else { preconditionFailure("an empty span has a failure") }
@@ -117,8 +171,8 @@ struct RestorableSpan {
 
     /// Returns the restorable time that is closest to `time`, preferably a later one.
     func nearest(to time: RestoreTime) -> RestoreTime {
-        if let next = segments.first(where: { time.limit <= $0.end }) {
-            return .time(max(time.limit, next.start))
+        if let next = ranges.first(where: { time.limit <= $0.upperBound }) {
+            return .time(max(time.limit, next.lowerBound))
         }
         guard endFailure != nil, let last = segments.last else { return .latest }
         return .time(last.end)

@@ -27,6 +27,12 @@ package struct BackupReadError: Error, Sendable, Equatable, CustomStringConverti
         self.isAfterEnd = isAfterEnd
     }
 
+    init(_ error: any Error) {
+        self =
+            error as? BackupReadError
+            ?? BackupReadError(.unavailable, (error as? StartError)?.message ?? "\(error)")
+    }
+
     package var description: String { message }
 
     /// Whether another file may be readable in place of this one.

@@ -18,6 +18,8 @@ final class BackupStream {
     private(set) var size: Int?
     /// Receives the number of stored bytes read so far, and returns whether to continue.
     var progress: (Int) -> Bool = { _ in true }
+    /// Whether the caller wants more than a header.
+    var readsAll: Bool = false
     private let identities: [AgeIdentity]
     private let fetch: Fetch
     private var decryptor: AgeDecryptor?
@@ -58,7 +60,7 @@ final class BackupStream {
     }
 
     private func refill() throws(BackupReadError) {
-        let count: Int = offset == 0 ? Self.firstFetchBytes : Self.fetchBytes
+        let count: Int = offset == 0 && !readsAll ? Self.firstFetchBytes : Self.fetchBytes
         var chunk: [UInt8]
         do { chunk = try fetch(offset, count) } catch {
             throw error as? BackupReadError
@@ -88,6 +90,10 @@ func readIdentities(from paths: [String]) throws(BackupReadError) -> [AgeIdentit
     let maxFileBytes: Int = 1 << 20
     var identities: [AgeIdentity] = []
     for path in paths {
+        guard !path.uppercased().contains("AGE-SECRET-KEY-1") else {
+            throw BackupReadError(
+                .encrypted, "--identity takes the name of a file, not the secret key itself")
+        }
         do {
             identities += try AgeIdentity.parse(file: try BackupInput(path).read(upTo: maxFileBytes))
         } catch { throw BackupReadError(.encrypted, "--identity: \(error)") }

@@ -42,15 +42,25 @@ package struct LoadedBackup {
         let directory: String = changes ?? location.directory
         guard let point else { return warnOfLaterFiles(than: location.name, in: directory) }
         let instant: WallTime = point.time.limit
-        guard instant > summary.time else { return try rewindKeys(to: instant) }
-        if let completeUntil, instant <= completeUntil { return }
-        var replay: IncrementalReplay = IncrementalReplay(
-            after: header, of: keyspace.historyID, named: location.name, in: directory, until: instant)
-        replay.assumesIdle = point.assumesIdle || point.time == .latest
-        replay.identities = point.identities
-        try replay.run(on: &keyspace)
+        // The directory need not be readable for a time that the file alone restores.
+        let adjacent: Result<AdjacentFiles, any Error> = Result {
+            try AdjacentFiles(
+                after: header, of: keyspace.historyID, named: location.name, in: directory,
+                identities: point.identities)
+        }
+        let period: ClockPeriod = try (try? adjacent.get())?.period(of: point.time) ?? ClockPeriod()
+        if period.indexes.lowerBound <= header.index.rawValue {
+            guard period.indexes.contains(header.index.rawValue) else { return try rewindKeys(to: instant) }
+            let timestamp: WallTime = period.timestamp(at: point.time)
+            guard timestamp > summary.time else { return try rewindKeys(to: timestamp) }
+            if let completeUntil, timestamp <= completeUntil { return }
+        }
+        let end: WallTime? = try asStartError {
+            try adjacent.get().replay(
+                on: &keyspace, to: point.time, assumesIdle: point.assumesIdle || point.time == .latest)
+        }
         updateSummary()
-        if replay.completeUntil < instant { warnOfEnd(at: replay.completeUntil) }
+        if let end { warnOfEnd(at: end) }
     }
 
     mutating func warnOfEnd(at time: WallTime) {

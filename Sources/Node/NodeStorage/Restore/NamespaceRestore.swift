@@ -1,4 +1,3 @@
-import DiskIO
 import NodeCore
 import NodeSettings
 import Platform
@@ -17,22 +16,21 @@ public struct NamespaceBackups: Sendable {
 }
 
 /// Creates the directories of the namespace replicas that a node of a restored cluster hosts.
-final class NamespaceRestore {
-    /// While this file exists beside the replicas' directories, they belong to an unfinished restore.
-    private static let lockName: String = "restoring"
-
-    private var lock: Descriptor?
-    private var isLocked: Bool = false
+struct NamespaceRestore {
+    var budget: RestoreBudget
     private let configuration: NodeConfiguration
     private let memberList: MemberList
     /// The namespaces whose data is still needed, with their new replicas.
     private var pending: [String: Namespace] = [:]
+    /// The memory of the replicas that were written, and that of the largest deferred one.
+    private var residentBytes: Int = 0
+    private var deferredBytes: Int = 0
     /// The namespace to which each cluster ID belonged in the backup's cluster.
     private var origins: [ClusterID: String]
 
-    /// Places the namespaces of `root` on the new members. Every node computes the same placement.
+    /// Removes the namespaces that are left out from `root`.
     init(
-        _ root: inout LoadedBackup, _ choices: NamespaceBackups, _ configuration: NodeConfiguration,
+        _ root: inout LoadedBackup, _ options: RestoreOptions, _ configuration: NodeConfiguration,
         _ memberList: MemberList
     ) throws(StartError) {
         guard memberList.members.count == 1 || root.header.cluster != memberList.cluster else {
@@ -43,6 +41,10 @@ final class NamespaceRestore {
         }
         self.configuration = configuration
         self.memberList = memberList
+        let choices: NamespaceBackups = options.namespaces
+        budget = RestoreBudget(
+            root: root.keyspace, local: configuration.memory,
+            sharedLimit: memberList.members.count == 1 ? configuration.memory.limit : options.memoryLimit)
         origins = [root.header.cluster: Namespace.defaultName]
         for namespace in root.keyspace.namespaces() {
             origins[Namespace.clusterID(of: namespace.group, in: root.header.cluster)] = namespace.name
@@ -65,80 +67,59 @@ final class NamespaceRestore {
             }
             root.keyspace.removeNamespace(name)
         }
-        let members = memberList.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }
-        if let name = root.keyspace.placeRestoredNamespaces(on: members) {
-            throw .usage(
-                "no node has room for the namespace '\(name)', because each hosts at most "
-                    + "\(Store.Limits.replicasPerNode) replicas: restore to more nodes")
+    }
+
+    /// Places the namespaces of `root` on the new members. Every node computes the same placement.
+    mutating func place(_ root: inout LoadedBackup) throws(StartError) {
+        let members: [ClusterMember] = memberList.members.map {
+            ClusterMember(id: $0.id, name: $0.name, url: $0.url)
         }
+        budget.placer(for: members).place(in: &root.keyspace)
         for namespace in root.keyspace.namespaces() where namespace.isReady {
             pending[namespace.name] = namespace
         }
+        let deferred: String = Set(pending.values.filter(\.isDeferred).map(\.baseName)).sorted().joined(
+            separator: ", ")
+        guard !deferred.isEmpty else { return }
+        guard configuration.maxFormatLevel >= .safeRestore else {
+            throw .usage(
+                "the members have no room for \(deferred): restore to more nodes, or without --max-level")
+        }
+        root.summary.warnings.append(
+            "the members have too little memory for \(deferred), which will serve once hosts have joined "
+                + "(parley serve --join URL --as host)")
     }
 
     var names: [String] { pending.keys.sorted() }
-    private var parent: String { ReplicaDirectory.parent(in: configuration.dataDirectory) }
 
-    /// Creates the data directory. `body` restores the namespaces. A restore that has failed or was killed
-    /// can be repeated.
-    func write(
-        root: inout LoadedBackup, _ progress: BackupProgressHandler, _ body: () throws -> Void
-    ) throws {
-        if !pending.isEmpty || (try? Files.list(parent))?.isEmpty == false { try begin() }
-        do {
-            try body()
-            try checkComplete()
-            // The root replica comes last, so that a node never starts from half a restore.
-            let settings: RestoreSettings = RestoreSettings(
-                configuration, cluster: memberList.cluster, localID: memberList.localID,
-                voters: memberList.members.map(\.id))
-            try root.seed(settings, maxLevel: configuration.maxFormatLevel, progress)
-        } catch {
-            if isLocked { try? Files.removeRecursively(parent) }
-            throw error
-        }
-        if isLocked { try? Files.remove("\(parent)/\(Self.lockName)") }
-    }
-
-    /// Throws unless the data directory is unused, or has only the replicas of an unfinished restore.
-    static func checkUnused(_ configuration: NodeConfiguration) throws(StartError) {
-        let directory: String = configuration.dataDirectory
-        let replicas: [String] = (try? Files.list(ReplicaDirectory.parent(in: directory))) ?? []
-        let isInitializing: Bool = (try? Files.list(directory))?.contains("identity.tmp") ?? false
-        let hasLog: Bool = (try? Files.list("\(directory)/log"))?.contains { $0.hasSuffix(".log") } ?? false
-        guard replicas.isEmpty || replicas.contains(lockName), !hasLog || isInitializing,
-            try owner(of: configuration, on: PosixDisk()) == nil
-        else { throw .failure("the data directory \(directory) contains data; use an empty one") }
-    }
-
-    /// Locks the replicas' directory, and deletes what an unfinished restore has left in it.
-    private func begin() throws(StartError) {
-        try Self.checkUnused(configuration)
-        do throws(SystemError) {
-            try Files.createDirectory(parent)
-            let file: Descriptor = try Files.open("\(parent)/\(Self.lockName)", .createOrUpdate)
-            if try file.lock() {
-                try Files.syncDirectory(parent)
-                for name in try Files.list(parent) where name != Self.lockName {
-                    try Files.removeRecursively("\(parent)/\(name)")
-                }
-                lock = consume file
-                isLocked = true
-            }
-        } catch { throw .failure("can't prepare \(parent): \(error)") }
-        if !isLocked { throw .failure("another restore is writing to \(configuration.dataDirectory)") }
+    /// Writes the root replica, after all others.
+    func finish(root: inout LoadedBackup, _ progress: BackupProgressHandler) throws(StartError) {
+        try checkComplete()
+        let settings: RestoreSettings = RestoreSettings(
+            configuration, cluster: memberList.cluster, localID: memberList.localID,
+            voters: memberList.members.map(\.id))
+        root.keyspace.discardHistory()
+        try budget.check(needing: root.keyspace.memoryUsage.total + residentBytes + deferredBytes)
+        try root.seed(settings, maxLevel: configuration.maxFormatLevel, progress)
     }
 
     func needs(_ name: String) -> Bool { pending[name] != nil }
 
     func isHosted(_ name: String) -> Bool { pending[name]?.replica(on: memberList.localID) != nil }
 
-    /// Accepts a namespace without its data, which only other nodes need.
-    func skip(_ name: String) { pending[name] = nil }
+    /// Records that a namespace is done, and the memory that it needs on this node.
+    mutating func complete(_ name: String, bytes: Int) {
+        if pending.removeValue(forKey: name)?.isDeferred == true {
+            deferredBytes = max(deferredBytes, bytes)
+        } else {
+            residentBytes += bytes
+        }
+    }
 
-    func restore(
+    /// Writes this node's replica of a namespace, if it has one, and returns the memory that it needs.
+    func write(
         _ name: String, from backup: consuming LoadedBackup, _ progress: BackupProgressHandler
-    ) throws(StartError) {
+    ) throws(StartError) -> Int {
         guard let origin = origins[backup.header.cluster] else {
             throw .usage(
                 "the backup given for the namespace '\(name)' is that of another cluster, or of an earlier "
@@ -147,16 +128,20 @@ final class NamespaceRestore {
         guard origin == name else {
             throw .usage("the backup given for the namespace '\(name)' is that of '\(origin)'")
         }
-        guard let namespace = pending.removeValue(forKey: name),
+        guard let namespace = pending[name],
             let replica = namespace.replica(on: memberList.localID)
-        else { return }
+        else { return 0 }
         let directory = ReplicaDirectory(
             group: namespace.group, replica: replica.id, in: configuration.dataDirectory)
         let settings = RestoreSettings(
             configuration.forReplica(of: name, in: directory),
             cluster: Namespace.clusterID(of: namespace.group, in: memberList.cluster), localID: replica.id,
             voters: namespace.founders)
-        try backup.seed(settings, maxLevel: .newest, progress)
+        try asStartError {
+            try Files.createDirectory(ReplicaDirectory.parent(in: configuration.dataDirectory))
+        }
+        try backup.seed(settings, maxLevel: max(configuration.maxFormatLevel, .namespaces), progress)
+        return backup.keyspace.memoryUsage.total
     }
 
     /// Throws if a namespace got no data. Restoring it as empty would hide the loss.

@@ -24,11 +24,6 @@ public struct RecoveredDirectory: Sendable {
     /// The cluster's ID.
     public let cluster: ClusterID
 
-    /// The namespaces that the state lists, each with the number of its Raft group.
-    public var namespaces: [(name: String, group: UInt64)] {
-        keyspace.namespaces().filter(\.isReady).map { ($0.name, $0.group.rawValue) }
-    }
-
     let keyspace: Keyspace
     let evidence: RecoveryEvidence
 

@@ -28,7 +28,7 @@ public struct BackupSummary: Sendable {
 public typealias BackupProgressHandler = (_ work: String, _ bytes: Int, _ total: Int?) -> Void
 
 /// The options of `parley restore`. They must be the same on all nodes.
-package struct RestoreOptions {
+package struct RestoreOptions: Sendable {
     /// Nil restores a file as it is, and a location to its latest state.
     package var time: RestoreTime?
     /// The directory with the incremental files that follow a single file.
@@ -38,8 +38,8 @@ package struct RestoreOptions {
     package var namespaces: NamespaceBackups = NamespaceBackups()
     /// The files with the keys of encrypted backups.
     package var identityFiles: [String] = []
-    /// The histories to use where a location has several.
-    package var histories: [HistoryID] = []
+    /// The memory limit of every member.
+    package var memoryLimit: Int?
 
     package init() {}
 }
@@ -82,13 +82,13 @@ package func restoreBackup(
         let point: RestorePoint? = options.time.map {
             RestorePoint(time: $0, assumesIdle: options.assumesIdle, identities: identities)
         }
-        var reader: BackupReader = try openBackup(path, identities, progress)
-        var root: LoadedBackup = try reader.load()
-        try root.move(to: point, from: path, changes: options.changes, completeUntil: reader.archivedAt)
-        let namespaces: NamespaceRestore = try NamespaceRestore(
-            &root, options.namespaces, configuration, memberList)
-        var summary: BackupSummary = root.summary
-        try namespaces.write(root: &root, progress) {
+        return try RestoreMarker.protect(configuration) {
+            var reader: BackupReader = try openBackup(path, identities, progress)
+            var root: LoadedBackup = try reader.load()
+            try root.move(to: point, from: path, changes: options.changes, completeUntil: reader.archivedAt)
+            var namespaces: NamespaceRestore = try NamespaceRestore(&root, options, configuration, memberList)
+            try namespaces.place(&root)
+            var summary: BackupSummary = root.summary
             try namespaces.restoreFiles(options, to: point, identities, into: &summary, progress)
             while let name = reader.nextPart?.name {
                 var part: LoadedBackup = try reader.load()
@@ -98,16 +98,17 @@ package func restoreBackup(
                     namespace: name, to: point, from: path,
                     changes: changes ?? directory(of: name, beside: path), completeUntil: reader.archivedAt)
                 summary.add(part.summary, named: name)
-                try namespaces.restore(name, from: part, progress)
+                namespaces.complete(name, bytes: try namespaces.write(name, from: part, progress))
             }
+            try namespaces.finish(root: &root, progress)
+            return summary
         }
-        return summary
     }
 }
 
 extension NamespaceRestore {
     /// Restores the namespaces for which the operator has named files.
-    func restoreFiles(
+    mutating func restoreFiles(
         _ options: RestoreOptions, to point: RestorePoint?, _ identities: [AgeIdentity],
         into summary: inout BackupSummary, _ progress: BackupProgressHandler
     ) throws {
@@ -116,7 +117,7 @@ extension NamespaceRestore {
             let changes: String? = options.changes.map { "\($0)/ns-\(name)" }
             try part.move(namespace: name, to: point, from: file, changes: changes, completeUntil: nil)
             summary.add(part.summary, named: name)
-            try restore(name, from: part, progress)
+            complete(name, bytes: try write(name, from: part, progress))
         }
     }
 }

@@ -34,12 +34,9 @@ package struct NamespaceExport {
         return all.filter { $0.value > 0 }
     }
 
-    package func load(_ store: StorePlan, progress: (_ bytes: Int) -> Void) throws(BackupReadError) -> Backup
+    package func load(_ store: StorePlan, progress: (_ bytes: Int) -> Bool) throws(BackupReadError) -> Backup
     {
-        var backup: LoadedBackup = try repository.load(store, at: time) {
-            progress($0)
-            return true
-        }
+        var backup: LoadedBackup = try repository.load(store, at: time, progress: progress)
         backup.keyspace.discardHistory()
         return Backup(
             warnings: backup.summary.warnings,

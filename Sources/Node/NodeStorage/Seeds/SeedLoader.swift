@@ -13,14 +13,14 @@ package struct SeedLoader: Sendable {
     private let node: NodeConfiguration
     private let cluster: ClusterID
     private let level: FormatLevel
-    private let history: HistoryID?
+    private let lineage: ClusterLineage?
     private let maxMemory: Int
 
     package init(node: NodeConfiguration, cluster: ClusterID, root: Keyspace, memory: MemoryBudget) {
         self.node = node
         self.cluster = cluster
         level = root.agreedLevel
-        history = root.historyID
+        lineage = ClusterLineage(of: root)
         maxMemory = memory.restoreLimit(using: Memory.used())
     }
 
@@ -29,21 +29,19 @@ package struct SeedLoader: Sendable {
             for: ReplicaDirectory(group: shard.entry.group, replica: shard.seed.id, in: node.dataDirectory))
     }
 
-    /// Finds a namespace in the node's backup location. That loads a copy of `default`, of about `rootBytes`.
+    /// Finds a namespace in the node's backup location.
     /// Returns nil if the search is to be repeated, because more files are expected.
-    package func plan(restoring target: String, from source: RecentBackups, rootBytes: Int) throws(Failure)
+    package func plan(restoring target: String, from source: RecentBackups) throws(Failure)
         -> RestoreJob?
     {
-        guard Memory.used() + rootBytes < maxMemory else {
-            throw Failure(
-                .memoryFull,
-                "\(node.name) has too little memory to search its backups, which loads a second copy of "
-                    + "'default': add --from with the backups' location, so that the command searches them")
-        }
         let repository: BackupRepository = try repository()
         let found: NamespacePlan?
         do throws(BackupReadError) { found = try source.tryPlan(in: repository) } catch {
-            throw Failure(error)
+            guard error.kind == .cancelled else { throw Failure(error) }
+            throw Failure(
+                .memoryFull,
+                "\(node.name) has too little memory to search backups without a manifest: add --from with "
+                    + "their location, so that the command searches them")
         }
         guard let plan = found else { return nil }
         guard plan.stores.count == 1 || Namespace.split(target).shard == nil else {
@@ -56,6 +54,39 @@ package struct SeedLoader: Sendable {
         return job
     }
 
+    /// Makes a recovery take each shard from the backups if they reach beyond its survivor's log.
+    package func preferringNewerBackups(_ recovery: RestoreJob, survivors: [GroupID: SurvivorLog])
+        -> RestoreJob
+    {
+        var job: RestoreJob = recovery
+        guard let backups = node.scheduledBackups else { return job }
+        let files: BackupFiles = BackupFiles(backups.target, identities: [])
+        let areNewer: [Bool]
+        do throws(BackupReadError) {
+            areNewer = try job.shards.concurrentMap(limit: files.concurrency) { shard in
+                survivors[shard.lostGroup]?.isBehind(try files.listing(of: "ns-\(shard.sourceName)"))
+                    ?? false
+            }
+        } catch {
+            job.warnings.append("the backups may be newer, but \(error)")
+            return job
+        }
+        for index in job.shards.indices where areNewer[index] {
+            let shard: RestoreJob.Shard = job.shards[index]
+            var action: String = "so the recovery takes their data"
+            if backups.recipients.isEmpty {
+                job.shards[index].sourceCluster = Namespace.clusterID(of: shard.lostGroup, in: cluster)
+            } else {
+                action =
+                    "but encrypted; to keep their writes, use parley ns restore \(shard.sourceName) --from "
+                    + "\(backups.destination) --identity FILE --history "
+                    + "\(survivors[shard.lostGroup]?.history ?? .zero)"
+            }
+            job.warnings.append("the backups of \(shard.sourceName) are newer than its replicas, \(action)")
+        }
+        return job
+    }
+
     /// Builds a seed from the backup location or from an old replica, unless it exists.
     package func build(
         _ shard: RestoreJob.Shard, of job: RestoreJob, pacer: BulkPacer, isCancelled: () -> Bool
@@ -63,7 +94,24 @@ package struct SeedLoader: Sendable {
         if let existing = ReplicaSeed.loadCheckpoint(in: seed(of: shard).path) {
             return RestoreJob.Contents(of: existing.keyspace)
         }
-        if let survivor = shard.survivor { return try write(try read(survivor), as: shard) }
+        var warnings: [String] = []
+        guard let survivor = shard.survivor else { return try load(shard, of: job, pacer, isCancelled) }
+        if shard.sourceCluster != .zero {
+            do throws(Failure) { return try load(shard, of: job, pacer, isCancelled) } catch {
+                warnings.append(
+                    "the newer backups could not be loaded, so the replica was used: \(error.detail)")
+            }
+        }
+        var contents: RestoreJob.Contents = try write(try read(survivor), as: shard)
+        contents.warnings = warnings
+        return contents
+    }
+
+    private func load(
+        _ shard: RestoreJob.Shard, of job: RestoreJob, _ pacer: BulkPacer, _ isCancelled: () -> Bool
+    )
+        throws(Failure) -> RestoreJob.Contents
+    {
         let repository: BackupRepository = try repository()
         let backup: LoadedBackup
         var loadedBytes: Int = 0
@@ -93,7 +141,7 @@ package struct SeedLoader: Sendable {
         guard keyspace.agreedLevel <= level else {
             throw Failure(.upgradeUnfinished, "the backup has a later format level than the cluster")
         }
-        keyspace.becomeRestoredNamespace()
+        keyspace.becomeRestoredNamespace(maxLevel: level)
         do { try seed(of: shard).write(keyspace, of: shard.entry.name, node: node, cluster: cluster) } catch {
             throw Failure(.backupUnavailable, "\(node.name) can't write the restored data: \(error)")
         }
@@ -127,7 +175,8 @@ package struct SeedLoader: Sendable {
                 "\(node.name) has no --backup-to: upload a backup instead, as parley ns restore --from does")
         }
         let repository: BackupRepository = BackupRepository(backups.target)
-        repository.choice.preferred = history
+        repository.choice.preferred = lineage.map { [$0.id] + $0.ancestors } ?? []
+        repository.maxMemory = maxMemory
         return repository
     }
 }

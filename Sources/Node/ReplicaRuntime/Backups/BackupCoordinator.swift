@@ -1,4 +1,4 @@
-import BackupStorage
+package import BackupStorage
 import Consensus
 package import Diagnostics
 import NodeCore
@@ -32,6 +32,14 @@ package final class BackupCoordinator: LoopComponent {
     /// When the root replica next writes the node's marker.
     private var nextMarker: Instant = .zero
     private var wasRemoved: Bool = false
+    private let clockSteps: ClockStepRecorder
+    private let manifest: ManifestWriter = ManifestWriter()
+    private var auditor: BackupAuditor = BackupAuditor()
+    /// The entry after which the incremental files must be written again, because some have vanished.
+    private var lostAfter: LogIndex?
+    private var sharedLocation: SharedLocationStats?
+    /// What the catalogue says about this store; nil until the root group has a history ID.
+    package var description: StoreDescription?
 
     init(
         services: RequestServices, mailbox: Mailbox<ReplicaInput>, diskQueue: WorkQueue<LogCommand>,
@@ -40,6 +48,7 @@ package final class BackupCoordinator: LoopComponent {
     ) {
         environment = services.environment
         core = services.core
+        clockSteps = ClockStepRecorder(services: services)
         self.mailbox = mailbox
         self.diskQueue = diskQueue
         self.backupQueue = backupQueue
@@ -61,6 +70,7 @@ package final class BackupCoordinator: LoopComponent {
 
     package func register(with scheduler: TurnScheduler) {
         guard schedule != nil else { return }
+        clockSteps.register(with: scheduler)
         lag?.register(with: scheduler)
         scheduler.addDeadline { [self] in min(schedule?.next ?? .never, incremental?.next ?? .never) }
         scheduler.on(.timers) { [self] in
@@ -78,7 +88,10 @@ package final class BackupCoordinator: LoopComponent {
     }
 
     package var stats: [any DiagnosticCheck] {
-        schedule.map { [$0.stats(since: environment.startedAt, at: now, lag: lag?.age ?? .zero)] } ?? []
+        let checks: [(any DiagnosticCheck)?] = [
+            schedule?.stats(since: environment.startedAt, at: now, lag: lag?.age ?? .zero), sharedLocation,
+        ]
+        return checks.compactMap { $0 }
     }
 
     /// Under load, the next compaction could drop entries before they are due to be backed up.
@@ -90,14 +103,24 @@ package final class BackupCoordinator: LoopComponent {
     /// Starts the next incremental file without waiting for its interval.
     package func flush() { incremental?.expedite(at: now) }
 
+    /// Makes the files confirm the present time, because a restore waits for them.
+    package func confirmNow() {
+        flush()
+        recordClaim()
+        nextMarker = .zero
+        if schedule?.written != nil { schedule?.next = .zero }
+    }
+
     /// The input of the replica's final backup.
     package var source: BackupSource {
         let isIntact: Bool = schedule.map { $0.written != nil && !$0.isCopying && $0.failure == nil } ?? false
-        return BackupSource(
+        var source: BackupSource = BackupSource(
             namespace: configuration.namespace, history: core.keyspace.historyID,
             committed: core.keyspace.appliedIndex,
             completeUntil: currentAsOf ?? WallTime(milliseconds: 0),
             copied: isIntact ? incremental?.last : nil, lag: lag?.age)
+        source.manifest = currentManifest
+        return source
     }
 
     /// The last time at which the replica is known to have applied everything that was committed.
@@ -111,14 +134,58 @@ package final class BackupCoordinator: LoopComponent {
             node: configuration.name, writer: clock.writer, history: core.keyspace.historyID)
     }
 
-    /// Records how far this replica's files are complete. The root replica writes that down for all replicas.
-    private func advanceMarker(_ clock: BackupScheduler) {
-        guard clock.written != nil, let history = core.keyspace.historyID, let copied = incremental?.last
+    private var currentManifest: BackupManifest? {
+        description.flatMap {
+            BackupManifest(
+                of: core.keyspace, cluster: memberList.cluster, store: $0, node: configuration.name)
+        }
+    }
+
+    private func updateManifest() {
+        let old: BackupManifest? = manifest.current
+        guard let new = currentManifest, manifest.update(new) else { return }
+        if new.store != old?.store { auditor.expedite() }
+        if new.clockSteps != old?.clockSteps ?? [] { flush() }
+    }
+
+    /// Checks that the destination can still restore what was written, and repairs it otherwise.
+    private func audit(_ clock: inout BackupScheduler) {
+        guard clock.written != nil, let expected = lag?.restorable,
+            let (audit, isBroken) = auditor.advance(
+                clock.plan, for: owner(clock), manifest: manifest, expecting: expected, on: uploads, at: now)
         else { return }
-        let plan: ScheduledBackups = clock.plan
+        if configuration.namespace == nil, core.keyspace.historyID != nil, core.keyspace.history.origin == nil
+        {
+            let shared: SharedLocationStats = SharedLocationStats(
+                destination: clock.plan.destination, histories: audit.otherHistories.map(\.description))
+            if !audit.otherHistories.isEmpty, shared.detail != sharedLocation?.detail {
+                report(.warning(shared.detail))
+            }
+            sharedLocation = shared
+        }
+        guard isBroken else { return }
+        report(.warning("backup files have vanished from \(clock.plan.destination): writing a full backup"))
+        lag?.recordLoss(leaving: audit.coverage)
+        lostAfter = audit.coverage.lastRestorable
+        clock.copyFailure = "earlier files have vanished"
+        clock.due = now
+        flush()
+    }
+
+    /// Records how far this replica's files are complete.
+    private func recordClaim() {
+        guard schedule?.written != nil, let history = core.keyspace.historyID, let copied = incremental?.last
+        else { return }
         let until: WallTime? = copied >= core.keyspace.appliedIndex ? currentAsOf : nil
-        plan.claims.record(.init(history: history, index: copied, until: until ?? WallTime(milliseconds: 0)))
-        guard configuration.namespace == nil, !core.isRemoved, nextMarker <= now,
+        schedule?.plan.claims.record(
+            .init(history: history, index: copied, until: until ?? WallTime(milliseconds: 0)), at: wall)
+    }
+
+    /// The root replica writes down the claims of all replicas.
+    private func advanceMarker(_ clock: BackupScheduler) {
+        let plan: ScheduledBackups = clock.plan
+        guard configuration.namespace == nil, !core.isRemoved, nextMarker <= now, clock.written != nil,
+            let history = core.keyspace.historyID,
             let marker = plan.claims.beginWrite(for: history)
         else { return }
         nextMarker = now + plan.incrementalInterval
@@ -135,6 +202,8 @@ package final class BackupCoordinator: LoopComponent {
         guard let next = schedule?.next, next <= now, var clock = schedule else { return }
         defer { schedule = clock }
         clock.next = now + .seconds(1)
+        updateManifest()
+        recordClaim()
         advanceMarker(clock)
         let isOverdue = clock.stats(since: environment.startedAt, at: now).isOverdue
         if isOverdue, !clock.isOverdue, clock.failure == nil {
@@ -153,6 +222,7 @@ package final class BackupCoordinator: LoopComponent {
             return
         }
         guard !clock.isCopying else { return }
+        audit(&clock)
         guard clock.due <= now else {
             clock.next = min(clock.next, clock.due)
             return
@@ -175,7 +245,8 @@ package final class BackupCoordinator: LoopComponent {
             position: newest, plan: clock.plan, owner: owner(clock), directory: configuration.dataDirectory,
             members: Set(memberList.members.map(\.name)), time: clock.dueSince.time,
             changesSince: incremental?.writingSince
-                ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000))
+                ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000), manifest: manifest)
+        auditor.ignoreRunning()
         backupQueue.deliver(.copyScheduled(job))
     }
 
@@ -247,13 +318,17 @@ package final class BackupCoordinator: LoopComponent {
         var clock = IncrementalScheduler(after: base.id, at: now)
         let logBase: LogIndex = LogIndex(core.raft.firstIndex.rawValue - 1)
         if let last = coverage?.gap(before: logBase) { reportGap(after: last, "the log was compacted") }
-        if let start = coverage?.resumeIndex(logBase: logBase), start < clock.last,
-            let term = core.raft.term(at: start)
-        {
-            clock.last = start
-            clock.link = start > logBase ? nil : IncrementalFile.PreviousEntry(term: term, fingerprint: nil)
-        }
+        if let start = coverage?.resumeIndex(logBase: logBase) { rewind(&clock, to: start) }
         incremental = clock
+    }
+
+    /// Continues after an earlier entry, if the log still has it.
+    private func rewind(_ clock: inout IncrementalScheduler, to start: LogIndex) {
+        guard start < clock.last, start.next >= core.raft.firstIndex, let term = core.raft.term(at: start)
+        else { return }
+        clock.last = start
+        clock.link =
+            start >= core.raft.firstIndex ? nil : IncrementalFile.PreviousEntry(term: term, fingerprint: nil)
     }
 
     /// Starts reading the log entries that have not been copied yet.
@@ -263,6 +338,7 @@ package final class BackupCoordinator: LoopComponent {
         // Incremental files can only be restored on top of a full backup, so stop if there is none.
         guard full.base != nil else { return stopIncremental() }
         defer { incremental = clock }
+        if clock.target == nil, let start = lostAfter.take() { rewind(&clock, to: start) }
         let target = clock.target ?? (core.keyspace.appliedIndex, currentAsOf)
         guard clock.last < target.index else {
             clock.next = now + full.plan.incrementalInterval
@@ -310,11 +386,13 @@ package final class BackupCoordinator: LoopComponent {
             changes: IncrementalFile(
                 header: IncrementalFile.Header(cluster: memberList.cluster, until: until, origin: origin),
                 entries: clock.gathered),
-            name: name, plan: full.plan, reserve: base.bytes + BackupBase.spareBytes, reports: mailbox)
+            name: name, plan: full.plan, reserve: base.bytes + BackupBase.spareBytes, reports: mailbox,
+            manifest: manifest)
         (clock.gathered, clock.bytes, clock.target) = ([], 0, nil)
         (clock.writingSince, clock.writingLink) = (name.time, IncrementalFile.PreviousEntry(last))
         clock.isUrgent = clock.isUrgent || !isComplete
         incremental = clock
+        updateManifest()
         uploads.run { copy.run() }
     }
 

@@ -26,6 +26,7 @@ struct BackupJob: Sendable {
     /// Partial incremental files dated at or after this time may still be being written, and must not be
     /// deleted.
     let changesSince: WallTime
+    var manifest: ManifestWriter = ManifestWriter()
 }
 
 /// Copies one snapshot to the backup destination.
@@ -107,9 +108,13 @@ struct BackupCopy: ~Copyable, PoolWorker {
         var upload: SnapshotUpload?
         // If the destination could not be listed, the backup is uploaded again, because a bucket lifecycle
         // rule may have deleted the earlier copy.
-        if !ownFiles.contains(where: { $0.content == name.content }) || !job.recipients.isCurrent {
+        if !ownFiles.contains(where: { $0.content == name.content && job.isFresh($0) })
+            || !job.recipients.isCurrent
+        {
             job.recipients.beginChange()
             try freeSpace(in: destination, among: &ownFiles)
+            job.manifest.invalidate()
+            try job.manifest.flush(to: destination)
             upload = try SnapshotUpload(name.text, in: destination)
             if !ownFiles.contains(name) { ownFiles.append(name) }
         }
@@ -169,6 +174,10 @@ struct BackupCopy: ~Copyable, PoolWorker {
 extension BackupJob {
     var recipients: RecipientsRecord { RecipientsRecord(in: directory, for: plan) }
 
+    func isFresh(_ file: BackupFileName) -> Bool {
+        abs(time.milliseconds - file.time.milliseconds) <= plan.retention.refreshAge
+    }
+
     func spanBase(among files: [BackupFileName]) -> BackupFileName? {
         plan.retention.spanBase(among: files, tag: owner.tag, at: time)
     }
@@ -179,9 +188,13 @@ extension BackupJob {
         return plan.retention.isSuperseded(file, by: base, at: time)
     }
 
-    /// Whether this is the marker of a former replica whose other files have all expired.
+    /// Whether this is the marker or the manifest of a former replica whose other files have all expired.
     func isOrphanMarker(_ name: String, among files: [BackupFileName]) -> Bool {
-        guard let node = BackupMarker.node(ofFinal: name, in: HistoryID(owner.tag)) else { return false }
+        let history: HistoryID = HistoryID(owner.tag)
+        let writer: String? = BackupManifest.parse(name: name).flatMap {
+            $0.history == history ? $0.node : nil
+        }
+        guard let node = writer ?? BackupMarker.node(ofFinal: name, in: history) else { return false }
         return !members.contains(node) && !files.contains { $0.tag == owner.tag && $0.node == node }
     }
 

@@ -71,6 +71,15 @@ package final class BackupLagMonitor: LoopComponent {
         saveWatermark()
     }
 
+    /// The last entry that the destination should be able to restore.
+    var restorable: LogIndex { lag.restorable }
+
+    func recordLoss(leaving coverage: BackupCoverage) {
+        lag.recordLoss(lastRestorable: coverage.lastRestorable)
+        if let full = coverage.newestFull { lag.addBound(after: LogIndex(full.last), instant(of: full.time)) }
+        saveWatermark()
+    }
+
     func recordIncremental(after previous: LogIndex, upTo last: LogIndex) {
         lag.recordIncremental(after: previous, upTo: last)
         saveWatermark()

@@ -17,6 +17,7 @@ struct IncrementalCopy: Sendable {
     /// has succeeded.
     let reserve: Int
     let reports: Mailbox<ReplicaInput>
+    var manifest: ManifestWriter = ManifestWriter()
 
     func run() {
         do {
@@ -32,6 +33,7 @@ struct IncrementalCopy: Sendable {
                 "no space left: \(free) bytes are free, but the incremental file needs \(bytes.count) "
                     + "bytes and the next full backup needs \(reserve) bytes")
         }
+        try manifest.flush(to: destination)
         try destination.write(name.text, bytes: bytes)
     }
 }

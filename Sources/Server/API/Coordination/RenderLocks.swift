@@ -89,7 +89,8 @@ extension HTTPAPI {
         switch block.lock.kind {
         case .lock:
             let holder = block.holder.map { $0.owner.isEmpty ? "an unnamed owner" : "'\($0.owner)'" }
-            let state = holder.map { "is held by \($0)" } ?? "is in its lock delay after a lease expired"
+            let state =
+                holder.map { "is held by \($0)" } ?? "is in its lock delay after a lease expired or a restore"
             problem = Problem(.lockHeld, "lock '\(name)' \(state); \(position)")
         case .election:
             let leader = block.holder.map { "'\($0.owner)' is the leader" } ?? "there is no leader yet"

@@ -334,7 +334,7 @@ groups:
           action: The node's log gives the reason. Check the --backup-to destination.
       # Incremental files are due sixty times per interval, so this allows for three of them and a minute.
       - alert: ParleyBackupLag
-        expr: parley_backup_lag_seconds > parley_backup_interval_seconds / 20 + 60
+        expr: parley_backup_lag_seconds > 3 * parley_backup_incremental_interval_seconds + 60
         for: 5m
         labels: {severity: warning}
         annotations:

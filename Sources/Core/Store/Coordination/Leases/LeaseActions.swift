@@ -89,7 +89,8 @@ package struct RenewLease: LeaseAction {
             let terms = LeaseSettings(id: id, timeToLive: timeToLive ?? 1_000)
             return .renewed(state.grantLease(terms, isPrivate: false))
         }
-        guard let lease = state.renewLease(id, timeToLive: timeToLive) else {
+        guard !state.predatesRestore(lease: id), let lease = state.renewLease(id, timeToLive: timeToLive)
+        else {
             throw .coordination(.leaseNotFound(id))
         }
         return .renewed(lease)
@@ -113,7 +114,9 @@ package struct RevokeLease: LeaseAction {
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> LeaseOutcome {
-        guard state.lease(id) != nil else { throw .coordination(.leaseNotFound(id)) }
+        guard state.endDelays(proof: id) || state.lease(id) != nil else {
+            throw .coordination(.leaseNotFound(id))
+        }
         let ended = state.endLeases([id])
         return .revoked(keys: ended.keys, holds: ended.holds, revision: state.revision)
     }

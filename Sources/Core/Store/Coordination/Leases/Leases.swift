@@ -121,6 +121,7 @@ extension Keyspace {
             if let shard: UInt64 = coordination.value(RowKey(.shardIndex)) { generated += ".\(shard)" }
             if !coordination.contains(RowKey(.lease, generated)) { id = generated }
         }
+        if !isPrivate { recordLockLease(milliseconds: settings.timeToLive) }
         let name = id ?? ""
         let lease = Lease(
             id: name, settings: settings,
@@ -139,6 +140,7 @@ extension Keyspace {
         coordination.disarm(lease.timer)
         if let timeToLive, timeToLive != lease.settings.timeToLive {
             lease.settings.timeToLive = timeToLive
+            if canHoldLock(lease) { recordLockLease(milliseconds: timeToLive) }
             // Notify any keep-alive connection that the time to live has changed.
             coordination.notifications.append(.changed(RowKey(.lease, id)))
         }

@@ -20,6 +20,8 @@ enum TimerTarget: Equatable, Sendable {
     case lockDelay(RowKey)
     /// The lock delay in this row has ended, so a session can acquire its key again.
     case keyLockDelay(RowKey)
+    /// The lock delay after a restore in this row has ended.
+    case restoreDelay(RowKey)
     /// An hour has passed, so old stored outcomes of idempotent requests may expire.
     case outcomes
     /// A queue timer.
@@ -61,6 +63,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case 10: target = .lockWait(RowKey(bytes: [UInt8](try reader.sized())))
         case 11: target = .lockDelay(RowKey(bytes: [UInt8](try reader.sized())))
         case 170: target = .keyLockDelay(RowKey(bytes: [UInt8](try reader.sized())))
+        case 45: target = .restoreDelay(RowKey(bytes: [UInt8](try reader.sized())))
         case 40: target = .outcomes
         case 20...29: target = .queue(try QueueTimer(code, reading: &reader))
         case 30...39: target = .barrier(try BarrierTimer(code, reading: &reader))
@@ -82,6 +85,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case .lockWait(let row): writer.tagged(10, row.bytes)
         case .lockDelay(let row): writer.tagged(11, row.bytes)
         case .keyLockDelay(let row): writer.tagged(170, row.bytes)
+        case .restoreDelay(let row): writer.tagged(45, row.bytes)
         case .outcomes: writer.byte(40)
         case .queue(let timer): timer.encode(into: &writer)
         case .barrier(let timer): timer.encode(into: &writer)

@@ -40,7 +40,9 @@ package struct AcquireLock: LockAction {
 
     package func apply(in state: inout Keyspace, for id: RequestID) throws(Rejection) -> LockOutcome {
         if let known = state.lockOutcome(of: id) { return known }
-        if let lease = request.lease, state.lease(lease) == nil { throw .coordination(.leaseNotFound(lease)) }
+        if let lease = request.lease, state.lease(lease) == nil || state.predatesRestore(lease: lease) {
+            throw .coordination(.leaseNotFound(lease))
+        }
         let stored = state.coordination.lock(lock)
         if lock.kind == .semaphore {
             guard let stored else { throw .lock(.notFound(lock)) }
@@ -52,7 +54,7 @@ package struct AcquireLock: LockAction {
         let (row, user, time) = (stored ?? LockRow(), state.sender?.principal.user, state.lastTime)
         var isFirst = row.waiters == 0
         if isPlanted(.readerOvertakes), request.mode == .read { isFirst = true }
-        if isFirst, row.admits(lock.kind, request.mode, permits: request.permits) {
+        if isFirst, row.admits(lock.kind, request.mode, permits: request.permits), !state.isDelayed(lock) {
             return .granted(state.grant(lock, LockWaiterRow(request, id, at: time), .granted, user: user))
         }
         let last = Int(row.waiters) + 1
@@ -81,6 +83,7 @@ package struct ReleaseLock: LockAction {
     package var permission: RequiredPermission { RequiredPermission(.acquire, lock) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> LockOutcome {
+        state.endDelays(of: lock, proof: "\(token)")
         guard let hold = state.hold(lock, token) else {
             // Released tokens are not stored, so a repeated release cannot be recognized exactly. Treat any
             // number issued so far as already released, unless it is the current token of another lock.
@@ -110,7 +113,9 @@ package struct RenewLock: LockAction {
     package var permission: RequiredPermission { RequiredPermission(.acquire, lock) }
 
     package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> LockOutcome {
-        guard let hold = state.hold(lock, token) else { throw .lock(.notHolder(lock, token: token)) }
+        guard let hold = state.hold(lock, token), !state.predatesRestore(lease: hold.lease) else {
+            throw .lock(.notHolder(lock, token: token))
+        }
         _ = try? RenewLease(id: hold.lease, timeToLive: nil).apply(in: &state, for: request)
         return .renewed(state.grant(lock, token, hold))
     }
@@ -158,7 +163,8 @@ package struct BreakLock: LockAction {
     package var permission: RequiredPermission { RequiredPermission(.write, lock) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> LockOutcome {
-        guard var row = state.coordination.lock(lock) else { throw .lock(.notFound(lock)) }
+        let delayed: LockRow? = state.endDelays(of: lock) ? LockRow() : nil
+        guard var row = state.coordination.lock(lock) ?? delayed else { throw .lock(.notFound(lock)) }
         let (holders, waiters) = (Int(row.holders), Int(row.waiters))
         if lock.kind == .semaphore {
             for key in state.coordination.keys(lock.queue) {

@@ -11,7 +11,10 @@ extension Keyspace {
     ) -> LockGrant {
         let lease =
             waiter.lease ?? grantLease(LeaseSettings(timeToLive: waiter.timeToLive), isPrivate: true).id
-        if waiter.lease == nil { coordination.setOwner(user, ofLease: lease) }
+        if waiter.lease == nil {
+            coordination.setOwner(user, ofLease: lease)
+            recordLockLease(milliseconds: waiter.timeToLive)
+        }
         if isPlanted(.tokenRepeats) { coordination.lastNumber -= 1 }
         let token = coordination.nextNumber()
         let hold = LockHolderRow(
@@ -75,7 +78,9 @@ extension Keyspace {
                     row, .tooManyPermits(lock, requested: waiter.permits, permits: state.permits))
                 continue
             }
-            guard state.admits(lock.kind, waiter.mode, permits: waiter.permits) else { return }
+            guard state.admits(lock.kind, waiter.mode, permits: waiter.permits), !isDelayed(lock) else {
+                return
+            }
             let user = coordination.owner(ofWaiter: row)
             coordination.removeWaiter(row, nil)
             let grant = grant(lock, waiter, .turn, user: user)

@@ -25,6 +25,19 @@ package struct ReplicaAssignment: FieldCodable, Equatable {
     }
 }
 
+/// What a restored group needs until it serves clients.
+package struct RestoredGroup: FieldCodable, Equatable {
+    package var lockDelay: LockDelay = LockDelay()
+    /// The size of a seed for which no node had room, so that it is only on a disk; otherwise 0.
+    package var deferredBytes: Int = 0
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&lockDelay)
+        try f.hidden(&deferredBytes)
+    }
+}
+
 /// A store with its own Raft group, on some of the cluster's nodes: a namespace, or one of its shards.
 package struct Namespace: FieldCodable, Equatable {
     package static let defaultName = "default"
@@ -50,6 +63,7 @@ package struct Namespace: FieldCodable, Equatable {
     package var isReady = false
     /// Whether the group was seeded by a restore, and does not have all of its replicas yet.
     package var isRestoring: Bool = false
+    package var restored: RestoredGroup = RestoredGroup()
     /// Whether revisions and fencing tokens must start above those of an earlier namespace of this name.
     package var continuesCounters = false
     package var createdAt = WallTime(milliseconds: 0)
@@ -71,7 +85,7 @@ package struct Namespace: FieldCodable, Equatable {
         try f.hidden(&lastReplicaID)
         try f.hidden(&version)
         try f.hidden(&settledVersion)
-        try f.hidden(&isReady)
+        try f.hidden(&isReady, extendedBy: &restored, unless: RestoredGroup())
         try f.hidden(&continuesCounters, extendedBy: &isRestoring, unless: false)
         try f.hidden(&createdAt)
         try f.hidden(&sharding)
@@ -88,6 +102,9 @@ package struct Namespace: FieldCodable, Equatable {
 
     /// A restored group waits for its replicas, so that no write is acknowledged by its seed alone.
     package var servesClients: Bool { isReady && !isRestoring }
+    /// Whether a voter keeps the restored data on its disk, in order to pass it on to hosts.
+    package var isDeferred: Bool { restored.deferredBytes > 0 }
+    package var awaitsHosts: Bool { isDeferred && desiredReplicas.isEmpty }
     /// The replicas that are not being removed.
     package var desiredReplicas: [ReplicaAssignment] { replicas.filter { !$0.isLeaving } }
     package var voters: [ReplicaAssignment] { replicas.filter(\.isVoter) }

@@ -6,7 +6,8 @@ enum NamespaceActions {
     static let all: [any Action.Type] = [
         PutNamespace.self, DeleteNamespace.self, SettleNamespace.self, SetReplicas.self, MirrorAccess.self,
         ChangePlacement.self, DrainNode.self, ReportNode.self, MoveReplica.self, ReportCapacity.self,
-        SetSizeLimit.self, BeginRestore.self, CancelRestore.self, AdvanceRestore.self,
+        SetSizeLimit.self, BeginRestore.self, CancelRestore.self, AdvanceRestore.self, InstallRestore.self,
+        DelayLocks.self,
     ]
 }
 
@@ -183,6 +184,7 @@ package struct SettleNamespace: NamespaceAction {
         if namespace.version == version, namespace.settledVersion < version {
             let isNew = !namespace.isReady
             let wasRestoring: Bool = exchange(&namespace.isRestoring, with: false)
+            namespace.restored = RestoredGroup()
             (namespace.isReady, namespace.settledVersion) = (true, version)
             // The group removes the old replicas when it adopts the next version.
             if namespace.replicas.contains(where: \.isLeaving) { namespace.version += 1 }

@@ -33,7 +33,7 @@ package struct PlacementPlanner {
         (settings, self.silence, self.warmingUp) = (state.placementSettings, silence, warmingUp)
         self.failing = failing
         placer = ReplicaPlacer(state, namespaces: namespaces, unreachable: silence.keys)
-        for namespace in namespaces where namespace.isReady {
+        for namespace in namespaces where namespace.isReady && !namespace.awaitsHosts {
             guard namespace.voters.count(where: isReachable) * 2 > namespace.voters.count else { continue }
             groups.append(namespace)
             // A move that waits for an unreachable or failing node causes no load, and must not block other

@@ -85,23 +85,25 @@ struct ReplicaPlacer {
     /// Below ``FormatLevel/nodeCapacity``, the state machine places replicas whether or not they fit.
     private var checksCapacity: Bool = false
 
-    /// Creates a placer for new members, about which nothing has been reported.
-    init(members: [ClusterMember]) {
+    /// Creates a placer for members without replicas.
+    init(members: [ClusterMember], zone: (ClusterMember) -> String) {
         candidates = members.map { Candidate(member: $0) }
-        for (index, member) in members.enumerated() { indices[member.id] = index }
-    }
-
-    init(_ state: Keyspace, namespaces: some Sequence<Namespace>, unreachable: some Sequence<NodeID> = []) {
-        self.init(members: state.memberList.active)
-        checksCapacity = state.agreedLevel >= .nodeCapacity
         var domains: [[Substring]: Int] = [:]
-        for index in candidates.indices {
-            let placement = state.placement(of: candidates[index].id)
-            let parts = placement.report.zone.split(separator: "/")
+        for (index, member) in members.enumerated() {
+            indices[member.id] = index
+            let parts: [Substring] = zone(member).split(separator: "/")
             for prefix in parts.indices.map({ Array(parts[...$0]) }) {
                 domains[prefix] = domains[prefix] ?? domains.count
                 candidates[index].domains.append(domains[prefix, default: 0])
             }
+        }
+    }
+
+    init(_ state: Keyspace, namespaces: some Sequence<Namespace>, unreachable: some Sequence<NodeID> = []) {
+        self.init(members: state.memberList.active) { state.placement(of: $0.id).report.zone }
+        checksCapacity = state.agreedLevel >= .nodeCapacity
+        for index in candidates.indices {
+            let placement = state.placement(of: candidates[index].id)
             candidates[index].isDraining = placement.isDraining
             candidates[index].memoryLimit = placement.report.memoryLimit
             for port in placement.report.ports {
@@ -118,10 +120,20 @@ struct ReplicaPlacer {
             }
         }
         for node in unreachable { if let index = indices[node] { candidates[index].isReachable = false } }
+        // A voter loads each deferred seed to pass it on, so it keeps room for the largest.
+        var reserves: [NodeID: Int] = [:]
         for namespace in namespaces {
+            if namespace.isDeferred, let seed = namespace.voters.first {
+                let bytes: Int = max(size(of: namespace.group), namespace.restored.deferredBytes)
+                setSize(bytes, of: namespace.group)
+                if seed.isLeaving { reserves[seed.node] = max(bytes, reserves[seed.node, default: 0]) }
+            }
             for replica in namespace.replicas where !replica.isLeaving {
                 adjustLoad(of: replica.node, by: 1, for: namespace.group)
             }
+        }
+        for (node, bytes) in reserves {
+            if let index = indices[node] { candidates[index].memoryUsed += bytes }
         }
     }
 
@@ -141,7 +153,8 @@ struct ReplicaPlacer {
 
     /// Whether the state machine may assign a replica to a node. A leaving replica already has its room.
     private func mayAssign(_ namespace: Namespace, to node: Candidate) -> Bool {
-        !checksCapacity || namespace.replica(on: node.id)?.isVoter == true || fits(namespace, on: node)
+        !checksCapacity || namespace.replica(on: node.id)?.isVoter == true && !namespace.isDeferred
+            || fits(namespace, on: node)
     }
 
     func checkCapacity(of node: Candidate, for namespace: Namespace) throws(Rejection) {
@@ -278,25 +291,5 @@ extension Keyspace {
             }
             if namespace != old { set(namespace) }
         }
-    }
-
-    /// Distributes the namespaces over the members of a cluster that is restored from a backup. Returns the
-    /// name of a namespace for which no node has room, if there is one.
-    package mutating func placeRestoredNamespaces(on members: [ClusterMember]) -> String? {
-        var placer = ReplicaPlacer(members: members)
-        for job in restoreJobs { removeRestoreJob(of: job.name) }
-        for var namespace in namespaces() {
-            namespace.isRestoring = false
-            (namespace.replicas, namespace.isPinned) = ([], false)
-            let nodes = placer.nodes(for: namespace)
-            guard !nodes.isEmpty else { return namespace.name }
-            namespace.reset(to: nodes)
-            for index in namespace.replicas.indices { namespace.replicas[index].isVoter = namespace.isReady }
-            // A restored group advances its own counters. One that was still being created has no backup.
-            namespace.continuesCounters = !namespace.isReady
-            set(namespace)
-        }
-        _ = takeNotifications()
-        return nil
     }
 }

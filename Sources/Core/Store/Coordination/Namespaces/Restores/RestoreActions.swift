@@ -117,7 +117,7 @@ package struct AdvanceRestore: Action, Equatable {
         case skipUnreachable
     }
 
-    private var name: String = ""
+    fileprivate var name: String = ""
     private var id: GroupID = .first
     private var expectedState: RestoreJob.State = .loading
     private var step: Step = .loaded
@@ -185,6 +185,35 @@ package struct AdvanceRestore: Action, Equatable {
             .map(\.node)
         entry.assign(to: state.memberList.active.filter { kept.contains($0.id) }, because: .repair)
         state.set(entry)
+    }
+}
+
+/// Puts a job's groups into the catalogue, with the lock delay of those that they replace.
+package struct InstallRestore: Action {
+    package static let code: ActionCode = ActionCode(121, 15)
+    package static let minLevel: FormatLevel = .safeRestore
+    package var base: AdvanceRestore = AdvanceRestore()
+    package var delay: LockDelay = LockDelay()
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&base)
+        try f.hidden(&delay)
+    }
+
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
+        nil  // Only nodes propose this action.
+    }
+
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> NamespaceChange
+    {
+        let old: [GroupID] = state.shards(of: base.name).map(\.group)
+        let change: NamespaceChange = try base.apply(in: &state, for: request)
+        for var entry in state.shards(of: base.name) where !old.contains(entry.group) {
+            entry.restored.lockDelay = delay
+            state.set(entry)
+        }
+        return change
     }
 }
 

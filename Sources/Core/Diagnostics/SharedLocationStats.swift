@@ -1,0 +1,26 @@
+/// The backups of other clusters in the location of one that was not restored from them.
+package struct SharedLocationStats: DiagnosticCheck {
+    private let destination: String
+    private let histories: [String]
+
+    package init(destination: String, histories: [String]) {
+        self.destination = destination
+        self.histories = histories
+    }
+
+    package var detail: String {
+        "\(destination) has the backups of another history (\(formatList(histories))), from which "
+            + "this cluster was not restored"
+    }
+
+    package func findings(by _: ReportingNode) -> [Finding] {
+        guard !histories.isEmpty else { return [] }
+        return [
+            Finding(
+                .backupLocationShared, .warning, "\(detail).", [Evidence("place", destination)],
+                effect: "If this cluster has replaced a lost one, it lacks that data. The other backups are "
+                    + "kept, and a restore needs --history.",
+                next: "parley backup list \(destination)  # then restore, or choose another --backup-to")
+        ]
+    }
+}

@@ -1,0 +1,215 @@
+// A restore forgets who has acquired a lock since the backup. So no earlier lease can be renewed, and no lock
+// is granted until the earlier holders must have noticed that.
+
+package import Primitives
+
+/// For how long the clients of a replaced state may believe that they hold locks.
+package struct LockDelay: FieldCodable, Equatable {
+    /// A holder whose lease is too long to delay all locks.
+    fileprivate struct Holder: FieldCodable, Equatable {
+        /// A hash of the lock's name.
+        var lock: UInt64 = 0
+        /// The fencing token or the lease with which the holder would release the lock.
+        var proof: String = ""
+        var milliseconds: Int64 = 0
+
+        mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+            try f.hidden(&lock)
+            try f.hidden(&proof)
+            try f.hidden(&milliseconds)
+        }
+    }
+
+    // Changing one of these three would make replicas diverge.
+    /// A lease with this time to live or more delays only the locks that it holds.
+    static let longLease: Int64 = 300_000
+    /// For how long a restored session without a time to live lasts.
+    static let unlimitedSession: Int64 = 60_000
+    /// Lets the restored leases end before the delay does.
+    static let margin: Int64 = 1_000
+    /// These limit a catalogue entry's size, and the search. Beyond them, all locks wait for ``longLease``.
+    private static let maxHolders: Int = 256
+    private static let maxSearched: Int = 100_000
+
+    /// The delay of all locks.
+    fileprivate var milliseconds: Int64 = 0
+    fileprivate var holders: [Holder] = []
+    package init() {}
+
+    /// Examines the leases of a state that is about to be replaced.
+    package init(after state: Keyspace) {
+        let leases: [Lease] = state.leases(limit: Self.maxSearched)
+        milliseconds = leases.count < Self.maxSearched ? state.longestLease : Self.longLease
+        for lease in leases where lease.delay >= Self.longLease {
+            for row in state.holds(ofLease: lease.id, limit: Self.maxHolders + 1)
+            where row.kind == .lockHolder {
+                add(
+                    Holder(
+                        lock: LockID(of: row).delayHash, proof: "\(row.lastNumber)", milliseconds: lease.delay
+                    ))
+            }
+            guard !lease.isPrivate else { continue }
+            for key in state.keys(ofLease: lease.id, limit: Self.maxHolders + 1) {
+                let name: ArraySlice<UInt8> = lockName(of: key, lease: lease.id)
+                guard name.count < key.count || state.hasSession(lease.id) else { continue }
+                add(Holder(lock: fnv1a(name), proof: lease.id, milliseconds: lease.delay))
+            }
+        }
+    }
+
+    package mutating func formUnion(_ other: LockDelay) {
+        milliseconds = max(milliseconds, other.milliseconds)
+        for holder in other.holders where !holders.contains(holder) { add(holder) }
+    }
+
+    private mutating func add(_ holder: Holder) {
+        if holders.count < Self.maxHolders { holders.append(holder) } else { milliseconds = Self.longLease }
+    }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&milliseconds)
+        try f.hidden(&holders)
+    }
+}
+
+/// Sets a restored group's first replicas, and starts the lock delay of the group that it replaces.
+package struct DelayLocks: Action {
+    package static let code: ActionCode = ActionCode(121, 16)
+    package static let minLevel: FormatLevel = .safeRestore
+    package var base: SetReplicas = SetReplicas()
+    package var delay: LockDelay = LockDelay()
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&base)
+        try f.hidden(&delay)
+    }
+
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
+        nil  // Only the namespace's leader proposes this action.
+    }
+
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> ClusterMembers {
+        if state.memberList.version == 0 { state.start(delay) }
+        return try base.apply(in: &state, for: request)
+    }
+}
+
+/// etcd's clients queue for a lock with the key `NAME/LEASE`. Any other key is its own lock.
+private func lockName(of key: [UInt8], lease: String) -> ArraySlice<UInt8> {
+    let suffix: [UInt8] = Array("/\(String(LeaseNumber.number(of: lease), radix: 16))".utf8)
+    return key.suffix(suffix.count).elementsEqual(suffix) ? key.dropLast(suffix.count) : key[...]
+}
+
+extension LockID {
+    fileprivate var delayHash: UInt64 { fnv1a(row.bytes) }
+}
+
+extension Lease {
+    /// For how long a client may rely on the lease after its last renewal.
+    fileprivate var delay: Int64 { timer == Self.noTimer ? LockDelay.unlimitedSession : settings.timeToLive }
+}
+
+extension Keyspace {
+    private static let allLocks: RowKey = RowKey(.restoreDelay, "")
+
+    /// It never decreases, because a backup may have been taken between two uses of a lock.
+    fileprivate var longestLease: Int64 { coordination.value(RowKey(.longestLease)) ?? 0 }
+
+    /// Records the time to live of a lease under which a lock can be held.
+    mutating func recordLockLease(milliseconds: Int64) {
+        guard agreedLevel >= .safeRestore, milliseconds < LockDelay.longLease, milliseconds > longestLease
+        else { return }
+        coordination.set(RowKey(.longestLease), milliseconds)
+    }
+
+    mutating func recordLongestLease() {
+        for lease in leases(limit: .max) where canHoldLock(lease) {
+            recordLockLease(milliseconds: lease.delay)
+        }
+    }
+
+    func canHoldLock(_ lease: Lease) -> Bool {
+        !lease.isPrivate || holds(ofLease: lease.id, limit: 1).first?.kind == .lockHolder
+    }
+
+    /// Whether a lease can only expire, because its client may hold a lock that a restore has forgotten.
+    func predatesRestore(lease id: String) -> Bool {
+        guard let origin = restoreOrigin, let lease = lease(id) else { return false }
+        return lease.grantedRevision <= origin.revision && canHoldLock(lease)
+    }
+
+    mutating func delayLocksAfterRestore() {
+        for session in sessions where lease(session.id)?.timer == Lease.noTimer {
+            _ = renewLease(session.id, timeToLive: LockDelay.unlimitedSession)
+        }
+        start(LockDelay())
+        _ = takeNotifications()
+    }
+
+    fileprivate mutating func start(_ delay: LockDelay) {
+        // A second restore must wait as long.
+        recordLockLease(milliseconds: delay.milliseconds)
+        startDelay(in: Self.allLocks, milliseconds: max(delay.milliseconds, longestLease))
+        for holder in delay.holders {
+            startDelay(
+                in: RowKey(.restoreDelay, names: ["\(holder.lock)", holder.proof]),
+                milliseconds: holder.milliseconds)
+        }
+    }
+
+    private mutating func startDelay(in row: RowKey, milliseconds: Int64) {
+        guard milliseconds > 0 else { return }
+        if let earlier: UInt64 = coordination.value(row) { coordination.disarm(earlier) }
+        let timer: UInt64 = coordination.arm(
+            .restoreDelay(row), milliseconds: milliseconds + LockDelay.margin)
+        coordination.set(row, timer)
+    }
+
+    var hasRestoreDelay: Bool { history.origin != nil && coordination.first(RowKey(.restoreDelay)) != nil }
+
+    func isDelayed(_ lock: LockID) -> Bool { hasRestoreDelay && isDelayed(hash: lock.delayHash) }
+
+    func isDelayed(key: [UInt8], lease: String) -> Bool {
+        hasRestoreDelay && isDelayed(hash: fnv1a(lockName(of: key, lease: lease)))
+    }
+
+    private func isDelayed(hash: UInt64) -> Bool {
+        coordination.contains(Self.allLocks) || coordination.first(RowKey(.restoreDelay, "\(hash)")) != nil
+    }
+
+    /// Ends the delays for the long leases of a lock, or of a holder. Returns whether there were any.
+    @discardableResult
+    mutating func endDelays(of lock: LockID? = nil, proof: @autoclosure () -> String? = nil) -> Bool {
+        guard hasRestoreDelay else { return false }
+        let proof: String? = proof()
+        let prefix: RowKey = lock.map { RowKey(.restoreDelay, "\($0.delayHash)") } ?? RowKey(.restoreDelay)
+        let rows: [RowKey] = coordination.keys(prefix).filter {
+            $0 != Self.allLocks && (proof == nil || $0.lastName == proof)
+        }
+        for row in rows { endDelay(in: row) }
+        return !rows.isEmpty
+    }
+
+    mutating func endDelay(in row: RowKey) {
+        if let timer: UInt64 = coordination.value(row) { coordination.disarm(timer) }
+        coordination.remove(row)
+        for lock in coordination.keys(RowKey(.lock)) { coordination.markDirty(LockID(of: lock)) }
+    }
+
+    /// Rejects a transaction that could acquire a lock too early: a conditional put with a lease.
+    func checkLockDelay(of transaction: RangeTransaction) throws(Rejection) {
+        guard history.origin != nil, !transaction.comparisons.isEmpty else { return }
+        var rejection: CoordinationRejection?
+        transaction.forEachStep { step in
+            guard case .put(let put) = step, case .existing(let id)? = put.lease else { return }
+            if predatesRestore(lease: id) {
+                rejection = .leaseNotFound(id)
+            } else if isDelayed(key: put.key, lease: id) {
+                rejection = .lock(
+                    .held(LockConflict(lock: LockID(.lock, id), holder: nil, position: 1, available: 0)))
+            }
+        }
+        if let rejection { throw .coordination(rejection) }
+    }
+}

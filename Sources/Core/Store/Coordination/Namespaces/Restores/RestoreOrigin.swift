@@ -1,0 +1,32 @@
+package import Primitives
+
+/// What a state was restored from.
+struct RestoreOrigin: FieldCodable {
+    static let maxAncestors: Int = 32
+
+    /// The earlier histories, the parent first.
+    var ancestors: [HistoryID] = []
+    /// The parent's last revision.
+    var revision: Revision = .zero
+
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&ancestors)
+        try f.hidden(&revision)
+    }
+}
+
+extension Keyspace {
+    var restoreOrigin: RestoreOrigin? {
+        history.origin == nil ? nil : coordination.value(RowKey(.restoreOrigin))
+    }
+
+    /// The histories that this one was restored from, the parent first. Restores below level 5 record none.
+    package var ancestors: [HistoryID] { restoreOrigin?.ancestors ?? [] }
+
+    mutating func recordRestoreOrigin() {
+        let all: [HistoryID] = (history.id.map { [$0] } ?? []) + ancestors
+        coordination.set(
+            RowKey(.restoreOrigin),
+            RestoreOrigin(ancestors: Array(all.prefix(RestoreOrigin.maxAncestors)), revision: revision))
+    }
+}

@@ -1,0 +1,125 @@
+import BackupStorage
+import Primitives
+import Store
+
+/// Finds the stores of a namespace or of one shard as of a time, by their manifests.
+struct NamespaceSearch {
+    let name: String
+    let time: RestoreTime
+    let index: BackupIndex
+
+    func plan() throws(BackupReadError) -> NamespacePlan {
+        let histories: [BackupHistory] =
+            name == Namespace.defaultName ? index.roots : try index.histories(of: [name, "\(name).0"])
+        let plan: NamespacePlan = try plan(among: histories)
+        let used: [HistoryID] = plan.stores.flatMap { [$0.history, $0.clusterHistory] }.compactMap(\.self)
+        let isKnown: Bool = plan.stores.allSatisfy { $0.clusterHistory != nil }
+        for id in index.choice.required
+        where !used.contains(id) && (isKnown || !index.roots.contains { $0.id == id }) {
+            throw BackupReadError(
+                .notFound, "--history \(id) is no history of '\(name)': see parley backup list")
+        }
+        return plan
+    }
+
+    private func plan(among histories: [BackupHistory]) throws(BackupReadError) -> NamespacePlan {
+        guard name != Namespace.defaultName else { return try planAlone(try index.root(at: time)) }
+        guard !histories.isEmpty else { throw missing(name) }
+        let choice: Result<BackupHistory?, BackupReadError> = Result { () throws(BackupReadError) in
+            try index.choice.select(from: histories, at: time, in: index.files)
+        }
+        if let first = try? choice.get(), let store = first.manifest?.store, let settings = store.settings {
+            return try plan(from: first, store, settings)
+        }
+        let isNamed: Bool = histories.contains { index.choice.required.contains($0.id) }
+        if histories.contains(where: { $0.manifest == nil }),
+            let plan = try CatalogueSearch(name: name, time: time, index: index, histories: histories).plan(),
+            !isNamed || plan.stores.first?.history == (try? choice.get())?.id
+        {
+            return plan
+        }
+        // In a shared location the files could be another cluster's.
+        guard let first = try choice.get(), isNamed || HistoryChoice.newest(of: index.roots).count == 1,
+            first.files.allSatisfy({ $0.path.hasPrefix("ns-\(name)/") })
+        else {
+            throw BackupReadError(
+                .notFound,
+                "no backup of the catalogue has the namespace '\(name)'; if it had shards, restore each one "
+                    + "under another name")
+        }
+        return try planAlone(first)
+    }
+
+    private func planAlone(_ history: BackupHistory) throws(BackupReadError) -> NamespacePlan {
+        NamespacePlan(settings: nil, stores: [try StorePlan(name, from: history, at: time, in: index.files)])
+    }
+
+    private func plan(from first: BackupHistory, _ store: StoreDescription, _ settings: Namespace)
+        throws(BackupReadError) -> NamespacePlan
+    {
+        if let own = index.roots.first(where: { $0.id == index.choice.preferred.first }),
+            !index.choice.preferred.contains(store.lineage.id), !first.hasEnded(before: own)
+        {
+            throw BackupReadError(
+                .notFound,
+                "only another cluster has backups of '\(name)': to use them, add --from with the location")
+        }
+        let root: BackupHistory? = index.roots.first { $0.id == store.lineage.id }
+        let isNamed: Bool = index.choice.required.contains(first.id)
+        let live: [StoreDescription.Group] =
+            time == .latest && !isNamed ? root?.manifest?.store.groups ?? [] : []
+        let shards: [StoreDescription.Group] = store.groups.filter {
+            settings.name != name || $0.name == name
+        }
+        let stores: [StorePlan] = try shards.concurrentMap(limit: index.files.concurrency) { shard in
+            let isFirst: Bool = shard.name == settings.name
+            let history: BackupHistory =
+                isFirst ? first : try self.history(of: shard, beside: store, root, isExact: isNamed)
+            // An earlier namespace of this name must not stand in for one whose backups are missing.
+            let group: GroupID = history.manifest?.store.settings?.group ?? shard.id
+            let names: [String] = isFirst ? [name, "\(name).0"] : [shard.name]
+            if live.contains(where: { names.contains($0.name) && $0.id > group && !$0.isRestoring }) {
+                throw missing(shard.name)
+            }
+            return try StorePlan(shard.name, from: history, at: time, in: index.files)
+        }
+        return NamespacePlan(settings: settings, stores: stores)
+    }
+
+    /// A shard has several histories beside one of the first if it was restored or recovered alone.
+    private func history(
+        of shard: StoreDescription.Group, beside first: StoreDescription, _ root: BackupHistory?,
+        isExact: Bool
+    )
+        throws(BackupReadError) -> BackupHistory
+    {
+        let all: [BackupHistory] = try index.histories(of: [shard.name])
+        let candidates: [BackupHistory] = all.filter { history in
+            guard let store = history.manifest?.store, let settings = store.settings,
+                store.lineage.id == first.lineage.id
+            else { return false }
+            guard time != .latest else {
+                return isExact ? settings.group == shard.id : settings.group >= shard.id
+            }
+            // The shards of an earlier or later namespace have no group in common with these.
+            return store.groups.contains { other in first.groups.contains { $0.id == other.id } }
+        }
+        if let history = try index.choice.select(from: candidates, at: time, in: index.files) {
+            return history
+        }
+        guard let cluster = root?.cluster else { throw missing(shard.name) }
+        do throws(BackupReadError) {
+            return try index.history(
+                among: all, cluster: Namespace.clusterID(of: shard.id, in: cluster), under: root, at: time)
+        } catch { throw error.kind == .notFound ? missing(shard.name) : error }
+    }
+
+    private func missing(_ store: String) -> BackupReadError {
+        let isExpected: Bool = index.roots.contains { root in
+            root.manifest?.store.groups.contains { [store, "\(store).0"].contains($0.name) } ?? false
+        }
+        return BackupReadError(
+            .notFound, "\(index.files.location) has no backups of the namespace '\(store)'",
+            isAfterEnd: isExpected)
+    }
+}

@@ -1,0 +1,53 @@
+import Primitives
+import Synchronization
+
+/// Holds a replica's manifest. Each upload writes it first if it has changed, so that it describes all files.
+package final class ManifestWriter: Sendable {
+    private struct State {
+        var current: BackupManifest?
+        var written: BackupManifest?
+    }
+
+    /// The size is updated when it has changed by an eighth, and by this much.
+    private static let minSizeChange: Int = 1 << 20
+    private static let sizeSteps: Int = 8
+    private static let maxWrites: Int = 3
+
+    private let state: Mutex<State> = Mutex(State())
+
+    package init() {}
+
+    package var current: BackupManifest? { state.withLock { $0.current } }
+
+    /// Returns whether the manifest has changed enough to be written again.
+    @discardableResult
+    package func update(_ new: BackupManifest) -> Bool {
+        state.withLock { state in
+            if let old = state.current, old.store == new.store, old.clockSteps == new.clockSteps,
+                abs(new.bytes - old.bytes) <= max(Self.minSizeChange, old.bytes / Self.sizeSteps)
+            {
+                return false
+            }
+            state.current = new
+            return true
+        }
+    }
+
+    /// Makes the next flush write the manifest, unless it is among these files.
+    package func invalidate(unlessAmong names: [String] = []) {
+        state.withLock { state in
+            if let written = state.written, !names.contains(written.name) { state.written = nil }
+        }
+    }
+
+    package func flush(to destination: any BackupDestination) throws {
+        // This write may have replaced a newer one of another thread.
+        for _ in 0..<Self.maxWrites {
+            guard let manifest = state.withLock({ $0.current == $0.written ? nil : $0.current }) else {
+                return
+            }
+            try manifest.write(to: destination)
+            state.withLock { $0.written = manifest }
+        }
+    }
+}

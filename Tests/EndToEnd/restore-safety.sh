@@ -1,0 +1,81 @@
+#!/usr/bin/env bash
+# A restore returns the right data or refuses: after a clock step, lost files, an empty redeployment and a lost root
+# replica. It gives no lock twice.
+# shellcheck source=Tests/EndToEnd/lib.sh
+. "$(dirname "$0")/lib.sh"
+NODES=1
+backups=$WORK/backups
+parley() { "$PARLEY_BIN" "$@" --endpoints "$(url 1)" </dev/null; }
+write() { get -X PUT "$(url 1)/ns/$1/kv/$2" -d v >/dev/null; }
+now() { sleep 0.05; date -u +%FT%T.%3NZ; sleep 0.05; }
+says() { grep -qE -- "$1" <<<"$("${@:2}" 2>&1 || true)"; } # says PATTERN COMMAND...
+is_saved() { says '^parley_backup_lag_seconds 0$' get "$(url 1)/metrics"; }
+verifies() { "$PARLEY_BIN" backup verify "$backups" >/dev/null 2>&1; }
+restore() { rm -rf "$WORK/restored"; "$PARLEY_BIN" restore "$@" --name n1 --data-dir "$WORK/restored"; }
+keys_at() { parley ns restore orders --at "$1" --as copy --confirm copy >/dev/null 2>&1 && parley count --ns copy; }
+set_clock() { echo "$1" >"$WORK/clock.new"; mv "$WORK/clock.new" "$WORK/clock"; sleep 3; }
+
+echo +0 >"$WORK/clock"
+# libfaketime changes the environment, in which the program could then not find its arguments.
+printf '#!/bin/sh\nexec "%s" "$@"\n' "$PARLEY_BIN" >"$WORK/wrapper"
+chmod +x "$WORK/wrapper"
+PARLEY_BIN=$WORK/wrapper LD_PRELOAD=$(compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1') FAKETIME_TIMESTAMP_FILE=$WORK/clock FAKETIME_CACHE_DURATION=1 \
+    FAKETIME_DONT_FAKE_MONOTONIC=1 start 1 --backup-to "$backups" --backup-every 24h --backup-incremental-every 1h
+wait_ready
+parley ns create orders >/dev/null
+within 20 compgen -G "$backups/ns-orders/*.parley"
+write orders a
+before=$(now)
+set_clock -2h
+write orders b
+during=$(now)
+write orders c
+set_clock +0
+write orders d
+after=$(now)
+write orders e
+same "a restore flushes the log, and finds the times around a clock step" "1 2 4" \
+    "$(keys_at "$before") $(keys_at "$during") $(keys_at "$after")"
+parley compact --keep 0 --ns copy >/dev/null
+compacted=$(now)
+write copy mistake
+check "a time after a compaction can be reverted to" parley revert --ns copy --all --to "$compacted" --yes
+end TERM 1
+
+start 1 --backup-to "$backups" --backup-incremental-every 1s
+wait_ready
+get -X POST "$(url 1)/ns/orders/leases?id=early&ttl=10m" >/dev/null
+before=$(now)
+get -X POST "$(url 1)/ns/orders/locks/job/acquire?lease=early" >/dev/null
+parley ns restore orders --at "$before" --confirm orders >/dev/null 2>&1
+same "an earlier lease cannot be renewed" lease_not_found "$(curl -s -X POST "$(url 1)/ns/orders/leases/early/renew" | jq -r .code)"
+same "and its lock is not granted again" lock_held "$(curl -s -X POST "$(url 1)/ns/orders/locks/job/acquire" | jq -r .code)"
+get -X DELETE "$(url 1)/ns/orders/leases/early" >/dev/null
+check "until its holder has given it up" get -X POST "$(url 1)/ns/orders/locks/job/acquire"
+
+check "the location is verified" within 20 verifies
+rm -r "$backups/ns-orders"
+check "lost files are noticed" within 30 grep -q 'vanished from .*ns-orders' "$WORK/n1.log"
+check "and replaced" within 30 verifies
+write orders f
+within 20 is_saved
+original=$(get "$(url 1)/cluster" | jq -r .history)
+end KILL 1
+cp -r "$backups" "$WORK/damaged"
+truncate -s -1 "$WORK"/damaged/ns-orders/*.changes
+check "a damaged file fails the verification" exits_with 1 "$PARLEY_BIN" backup verify "$WORK/damaged"
+
+"$PARLEY_BIN" recover "$WORK/n1" --backup "$WORK/recovered" >/dev/null
+check "a recovery includes the namespaces" says 'namespace orders: 6 keys' restore "$WORK/recovered"
+
+find "$WORK/n1" -mindepth 1 -maxdepth 1 ! -name groups -exec rm -r {} +
+start 1 --backup-to "$backups"
+wait_ready
+parley ns create new --shards 8 >/dev/null
+same "a new cluster adopts no old replica" "0 2" "$(parley count --ns new) $(grep -c 'replica of another history' "$WORK/n1.log")"
+check "its doctor reports the other history" within 20 says "backup_location_shared.*$original" get "$(url 1)/doctor"
+check "and so does its log" grep -q "another history ($original)" "$WORK/n1.log"
+end TERM 1
+check "a restore asks which one to take" says "--history ID: .*$original" restore "$backups"
+check "and takes that one" says 'namespace orders: 6 keys' restore "$backups" --history "$original"
+check "a secret key is not repeated" omits QQQQ sh -c '"$@" 2>&1; true' - "$PARLEY_BIN" backup list "$backups" AGE-SECRET-KEY-1QQQQ

@@ -1,0 +1,176 @@
+import Consensus
+import Cryptography
+import DiskIO
+import Platform
+import Primitives
+import Store
+import Testing
+import WAL
+import Workers
+
+@testable import BackupStorage
+@testable import NodeSettings
+@testable import NodeStorage
+@testable import ReplicaRuntime
+
+/// A virtual clock that can be set, and that remembers when it has shown what.
+final class ModelClock {
+    static let day: Int64 = 86_400_000
+
+    private(set) var real: Int64 = 1_800_000_000_000
+    private(set) var settings: [(since: Int64, offset: Int64)] = [(0, 0)]
+
+    var offset: Int64 { settings[settings.count - 1].offset }
+    var wall: WallTime { WallTime(milliseconds: real + offset) }
+
+    func advance(by milliseconds: Int64) { real += milliseconds }
+    func set(offset: Int64) { settings.append((real, offset)) }
+
+    /// Returns the real times at which the clock has shown a time, or would have without an undone step.
+    func moments(of time: WallTime) -> Set<Int64> {
+        var moments: Set<Int64> = []
+        for (index, setting) in settings.enumerated() {
+            let next = settings.dropFirst(index + 1).first
+            var offsets = [setting.offset]
+            if index > 0, let next, next.offset == settings[index - 1].offset { offsets.append(next.offset) }
+            let period = setting.since..<(next?.since ?? real + 1)
+            moments.formUnion(offsets.map { time.milliseconds - $0 }.filter { period.contains($0) })
+        }
+        return moments
+    }
+}
+
+/// One history of a store: a real state and the real backup workers, beside a model of its keys.
+final class ModelStore {
+    typealias Keys = [UInt8: UInt8]
+
+    let name: String
+    let history: HistoryID
+    var description = StoreDescription()
+    private(set) var state: Keyspace
+    private(set) var closedAt = Int64.max
+    private var versions: [(since: Int64, keys: Keys)]
+    private let cluster: ClusterID
+    private let clock: ModelClock
+    private let directory: TemporaryDirectory
+    private var node = "n1"
+    private var manifest = ManifestWriter()
+    /// The last entry that was copied, and those after it.
+    private var log: [Entry] = []
+    private var base: BaseID?
+
+    init(_ name: String, history: HistoryID, cluster: ClusterID, clock: ModelClock, parent: ModelStore?)
+        throws
+    {
+        self.name = name
+        self.history = history
+        self.cluster = cluster
+        self.clock = clock
+        directory = try TemporaryDirectory()
+        state = parent?.state ?? Keyspace()
+        versions = [(clock.real, parent?.keys ?? [:])]
+        if parent != nil { state.beginNewHistory() }
+        apply(.coordinate(.agree(.newest)))
+        apply(.act(IdentifyHistory { $0.id = history }))
+    }
+
+    var keys: Keys { versions[versions.count - 1].keys }
+    var createdAt: Int64 { versions[0].since }
+    var claim: BackupMarker.Claim { .init(history: history, index: state.appliedIndex, until: clock.wall) }
+    private var owner: BackupOwner { BackupOwner(node: node, writer: 1, history: history) }
+
+    func keys(at moment: Int64) -> Keys? {
+        moment > closedAt ? nil : versions.last { $0.since <= moment }?.keys
+    }
+
+    func apply(_ operation: Store.Operation) {
+        let command = Command(requestID: .none, time: clock.wall, operation: operation)
+        let entry = Entry(
+            index: state.appliedIndex.next, term: Term(1), kind: .command, payload: command.encode())
+        state.replay(entry)
+        log.append(entry)
+    }
+
+    func put(_ key: UInt8, _ value: UInt8) {
+        apply(.put(key: [key], value: [value], guard: nil, returnPrevious: false))
+        versions.append((clock.real, keys.merging([key: value]) { $1 }))
+    }
+
+    /// Proposes what a leader does when its clock has been set.
+    func recordStep(from time: WallTime) {
+        if state.lastTime > clock.wall { apply(.coordinate(.timers(.rewind(term: Term(1), to: clock.wall)))) }
+        var step = RecordClockStep()
+        step.from = time
+        step.to = clock.wall
+        apply(.act(step))
+    }
+
+    func backUp(to location: ScheduledBackups, isFull: Bool = false, audits: Bool = false) throws {
+        let plan = plan(in: location)
+        let destination = try plan.open()
+        manifest.update(
+            try #require(BackupManifest(of: state, cluster: cluster, store: description, node: node)))
+        try manifest.flush(to: destination)
+        if let base, log.count > 1 {
+            let origin = IncrementalFile.Origin(
+                writer: 1, history: history, base: base, previous: .init(log[0]))
+            try IncrementalCopy(
+                changes: .init(
+                    header: .init(cluster: cluster, until: clock.wall, origin: origin),
+                    entries: Array(log[1...])),
+                name: owner.name(
+                    .changes(first: log[1].index.rawValue, last: state.appliedIndex.rawValue),
+                    at: clock.wall),
+                plan: plan, reserve: 0, reports: try Mailbox(capacity: 1), manifest: manifest
+            ).write(to: destination)
+        }
+        log.removeFirst(log.count - 1)
+        let audit = audits ? try BackupAudit(of: destination, for: owner, manifest: manifest) : nil
+        if isFull || base == nil || audit?.coverage.reaches(state.appliedIndex) == false {
+            try writeFull(plan)
+        }
+    }
+
+    func move(to other: String, in location: ScheduledBackups) throws {
+        try writeFinal(location)
+        node = other
+        manifest = ManifestWriter()
+        try backUp(to: location, isFull: true)
+    }
+
+    func close(in location: ScheduledBackups) throws {
+        try writeFinal(location)
+        closedAt = clock.real
+    }
+
+    private func plan(in location: ScheduledBackups) -> ScheduledBackups {
+        name == Namespace.defaultName ? location : location.inSubdirectory("ns-\(name)")
+    }
+
+    private func writeFinal(_ location: ScheduledBackups) throws {
+        try backUp(to: location)
+        try BackupMarker(history: history, claims: [claim]).write(
+            to: plan(in: location).open(), node: node, isFinal: true)
+    }
+
+    private func writeFull(_ plan: ScheduledBackups) throws {
+        let checkpoints = CheckpointStore(disk: PosixDisk(), directory: directory.path)
+        let position = LogPosition(index: state.appliedIndex, term: Term(1))
+        if base?.position != position {
+            var writer = Store.CheckpointWriter(state, cluster: cluster)
+            var file = try checkpoints.write(position, from: .own)
+            while let chunk = writer.next() { try file.append(chunk) }
+            _ = try file.finish()
+        }
+        let job = BackupJob(
+            position: position, plan: plan, owner: owner, directory: directory.path, members: [node],
+            time: clock.wall, changesSince: clock.wall, manifest: manifest)
+        let copy = BackupCopy(
+            source: try checkpoints.read(position), job: job, reports: try Mailbox(capacity: 4),
+            pacer: BulkPacer())
+        var transfer = try copy.begin(in: plan.open())
+        while try transfer.upload?.advance(from: copy.source) != nil {}
+        _ = copy.finish(transfer)
+        base = transfer.base.id
+    }
+}

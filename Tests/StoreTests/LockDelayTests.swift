@@ -1,0 +1,118 @@
+import Primitives
+import Testing
+
+@testable import Store
+
+extension LockFixture {
+    /// Restores this state, in place of `live` if there is one.
+    fileprivate mutating func restore(over live: LockFixture? = nil) {
+        keyspace.becomeRestoredNamespace()
+        apply(.act(IdentifyHistory { $0.id = HistoryID(7) }))
+        if let live { apply(.act(DelayLocks { $0.delay = LockDelay(after: live.keyspace) })) }
+    }
+
+    fileprivate var delays: [Int64] {
+        var durations: [Int64] = []
+        keyspace.coordination.forEach(RowKey(.timer)) { _, value in
+            let timer: TimerRow = Coordination.decode(value)
+            if case .restoreDelay = timer.target { durations.append(timer.duration) }
+            return true
+        }
+        return durations
+    }
+
+    fileprivate mutating func endDelays() { fire { if case .restoreDelay = $0 { true } else { false } } }
+
+    fileprivate mutating func lockWithEtcd(_ name: String, lease number: Int64, ttl: Int64 = 5_000) -> Bool {
+        let lease = LeaseNumber.id(of: number)
+        let key = Array("\(name)/\(number)".utf8)
+        apply(.act(GrantLease(LeaseSettings(id: lease, timeToLive: ttl))))
+        let transaction = RangeTransaction(
+            if: [.init(.only(key), .equal, .createRevision(0))],
+            then: [.put(.init(key: key, value: [], lease: .existing(lease)))])
+        return apply(.act(ApplyRangeTransaction(transaction))).output(RangeTransactionResult.self) != nil
+    }
+
+    fileprivate mutating func lockWithConsul(session: String) -> KeyOperation.Failure? {
+        apply(.act(CreateSession { $0.session.id = session }))
+        var step = KeyOperation(.lock, [1])
+        step.session = session
+        return apply(.act(ApplyKeyOperations { $0.operations = [step] })).output(KeyOperationResults.self)?
+            .failures.first?.reason
+    }
+}
+
+@Suite struct LockDelayTests {
+    private var scene = LockFixture()
+
+    init() { scene.apply(.coordinate(.agree(.newest))) }
+
+    @Test mutating func `a store that has never had a lease grants locks at once`() {
+        scene.restore(over: scene)
+        #expect(scene.lock("a") == "has it")
+    }
+
+    @Test(arguments: [FormatLevel.onlineRestore, .newest])
+    func `earlier leases and locks stay, but can only expire`(level: FormatLevel) {
+        var scene = LockFixture()
+        scene.apply(.coordinate(.agree(level)))
+        scene.grantLease("old")
+        #expect(scene.lock("a") == "has it")
+        scene.restore()
+        #expect(scene.delays == [31_000])
+        scene.endDelays()
+        #expect(scene.text() == "a | ")
+        #expect(scene.lock(RenewLock(LockID(.lock, "x"), token: scene.token())) == "not the holder")
+        #expect(
+            scene.apply(.act(RenewLease(id: "old", timeToLive: nil)))
+                == .rejected(.coordination(.leaseNotFound("old"))))
+        #expect(scene.lock("b", lease: "old", "y") == #"leaseNotFound("old")"#)
+        scene.grantLease("new")
+        #expect(scene.apply(.act(RenewLease(id: "new", timeToLive: nil))).output(LeaseOutcome.self) != nil)
+    }
+
+    @Test mutating func `no API grants a lock until a lease that the backup lacks has expired`() {
+        var live = scene
+        live.grantLease("later")
+        scene.restore(over: live)
+        #expect(scene.delays == [6_000])
+        #expect(scene.lock("a", wait: 60_000) == "waits at 1")
+        #expect(scene.campaign("b", wait: 0) == "held by nobody, place 1")
+        #expect(scene.lockWithEtcd("job", lease: 1) == false)
+        #expect(scene.lockWithConsul(session: "s") == .lockDelay)
+        scene.endDelays()
+        #expect(scene.takeNotifications() == "a has it")
+        #expect(scene.lockWithEtcd("job", lease: 1) == true)
+        #expect(scene.lockWithConsul(session: "s") == nil)
+    }
+
+    @Test mutating func `a client can't take back the etcd lock that it held in the backup`() {
+        #expect(scene.lockWithEtcd("job", lease: 1) == true)
+        scene.restore()
+        scene.endDelays()
+        #expect(scene.lockWithEtcd("job", lease: 1) == false)
+    }
+
+    @Test mutating func `a session without a time to live ends before the delay`() {
+        #expect(scene.lockWithConsul(session: "s") == nil)
+        scene.restore()
+        #expect(scene.keyspace.lease("s")?.settings.timeToLive == 60_000 && scene.delays == [61_000])
+        scene.expire("s")
+        #expect(scene.keyspace.session("s") == nil)
+    }
+
+    @Test mutating func `a long lease delays only its own locks, until its holder releases them`() {
+        var live = scene
+        live.lock(AcquireLock(LockRequest(LockID(.lock, "x"), timeToLive: 3_600_000)))
+        #expect(live.lockWithEtcd("job", lease: 1, ttl: 600_000) == true)
+        scene.restore(over: live)
+        #expect(scene.delays.sorted() == [601_000, 3_601_000])
+        #expect(scene.lock("a", .write, "other") == "has it")
+        #expect(scene.lockWithEtcd("other", lease: 2) == true)
+        #expect(scene.lock("a", wait: 60_000) == "waits at 1")
+        #expect(scene.lockWithEtcd("job", lease: 2) == false)
+        scene.lock(ReleaseLock(LockID(.lock, "x"), token: live.token()))
+        scene.apply(.act(RevokeLease(id: LeaseNumber.id(of: 1))))
+        #expect(scene.takeNotifications() == "a has it" && scene.delays.isEmpty)
+    }
+}
