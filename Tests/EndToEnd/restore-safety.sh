@@ -23,7 +23,7 @@ PARLEY_BIN=$WORK/wrapper LD_PRELOAD=$(compgen -G '/usr/lib/*/faketime/libfaketim
     FAKETIME_DONT_FAKE_MONOTONIC=1 start 1 --backup-to "$backups" --backup-every 24h --backup-incremental-every 1h
 wait_ready
 parley ns create orders >/dev/null
-within 20 compgen -G "$backups/ns-orders/*.parley"
+within 20 compgen -G "$backups/ns-orders/*.parley" >/dev/null
 write orders a
 before=$(now)
 set_clock -2h

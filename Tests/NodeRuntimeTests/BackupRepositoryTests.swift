@@ -158,6 +158,40 @@ import Testing
         #expect(try load(from: own).keyspace.digest == ours.state(6).digest)
     }
 
+    @Test(arguments: [(true, false, true), (true, true, false), (false, false, false)])
+    func `a later history is the latest only if it continues one that has not seen it`(
+        isRestored: Bool, wasSeen: Bool, isChosen: Bool
+    ) throws {
+        let later = TestLog(label: "later", writer: 2, identity: HistoryID(3), start: 100)
+        for log in [ours, later] {
+            try full(log, 2)
+            var manifest = BackupManifest()
+            manifest.node = log.node
+            manifest.history = try #require(log.identity)
+            manifest.cluster = log.cluster
+            manifest.store.lineage.id = manifest.history
+            if log.label == later.label, isRestored { manifest.store.lineage.ancestors = [HistoryID(9)] }
+            if log.label == ours.label, wasSeen { manifest.seenHistories = [HistoryID(3)] }
+            try manifest.write(to: try BackupDirectory(directory.path))
+        }
+        if isChosen {
+            try expect(later, 2)
+        } else {
+            #expect(failure()?.message.contains("--history") == true)
+        }
+    }
+
+    @Test func `verification finds a full backup that differs from the replayed state`() throws {
+        try full(ours, 2)
+        try changes(ours, 3...6)
+        try full(ours, 4)
+        try full(TestLog(label: "diverged", writer: 1, identity: ours.identity), 6)
+        var results: [VerifiedHistory] = []
+        _ = try repository().verify { results.append($0) }
+        #expect(results.map(\.comparisons) == [1])
+        #expect(results.flatMap(\.problems).map { $0.contains("6-1.n1.parley differs") } == [true])
+    }
+
     @Test func `a backup from before the history ID is continued`() throws {
         try full(TestLog(label: "ours", writer: 1), 2)
         try changes(ours, 3...6)

@@ -101,6 +101,18 @@ extension LockFixture {
         #expect(scene.keyspace.session("s") == nil)
     }
 
+    @Test mutating func `a second restore keeps the delay, and revoking the lease ends it`() {
+        var live = scene
+        var first = scene
+        live.apply(.act(GrantLease(LeaseSettings(id: "long", timeToLive: 600_000))))
+        #expect(live.lock("a", lease: "long") == "has it")
+        first.restore(over: live)
+        scene.restore(over: first)
+        #expect(scene.lock("b", wait: 60_000) == "waits at 1")
+        scene.apply(.act(RevokeLease(id: "long")))
+        #expect(scene.takeNotifications() == "b has it")
+    }
+
     @Test mutating func `a long lease delays only its own locks, until its holder releases them`() {
         var live = scene
         live.lock(AcquireLock(LockRequest(LockID(.lock, "x"), timeToLive: 3_600_000)))

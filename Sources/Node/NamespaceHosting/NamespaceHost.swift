@@ -413,8 +413,8 @@ package final class NamespaceHost: EnvironmentAccess {
                     report: environment.report)
             }
             ownership.replicaOpened(in: directory)
-            describeBackups(of: [replica])
             finalBackups.replicaOpened(in: directory, replica.backups.source)
+            describeBackups(of: [replica])
             untrimmed.insert(directory.group)
             failures[directory] = nil
             if directory.hasDamagedCopy { rebuilding.insert(directory) }

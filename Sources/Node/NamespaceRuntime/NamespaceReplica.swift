@@ -121,7 +121,8 @@ package final class NamespaceReplica: EnvironmentAccess {
         let lock = restored.directory
         workers = ReplicaWorkers(
             log: restored.log, on: shared.workers.namespaceLogs, store: store, services: services,
-            awaitsRestoredData: namespace.isRestoring && !namespace.isSeeded(on: directory.replica))
+            awaitsRestoredData: namespace.isRestoring && !namespace.isDeferred
+                && !namespace.isSeeded(on: directory.replica))
         self.core = core
         handle = ReplicaHandle(components)
         clock = shared.clock

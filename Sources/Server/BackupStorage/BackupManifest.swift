@@ -94,6 +94,10 @@ package struct BackupManifest: FieldCodable, Equatable {
     /// The approximate size of the state in memory.
     package var bytes: Int = 0
     package var clockSteps: [ClockStep] = []
+    /// What a restore to an earlier time must wait for. Only a closed replica lists its long leases.
+    package var lockDelay: LockDelay = LockDelay()
+    /// The histories whose files the running replica has seen. None of them began after this one had ended.
+    package var seenHistories: [HistoryID] = []
     package var store: StoreDescription = StoreDescription()
     package init() {}
 
@@ -105,6 +109,7 @@ package struct BackupManifest: FieldCodable, Equatable {
         index = state.appliedIndex
         bytes = state.memoryUsage.total
         clockSteps = state.clockSteps
+        lockDelay = LockDelay(ofShortLeasesIn: state)
         self.cluster = cluster
         self.store = store
         self.node = node
@@ -124,6 +129,8 @@ package struct BackupManifest: FieldCodable, Equatable {
         try f.hidden(&index)
         try f.hidden(&bytes)
         try f.hidden(&clockSteps)
+        try f.hidden(&lockDelay)
+        try f.hidden(&seenHistories)
         try f.hidden(&store)
     }
 

@@ -24,6 +24,7 @@ package final class ManifestWriter: Sendable {
     package func update(_ new: BackupManifest) -> Bool {
         state.withLock { state in
             if let old = state.current, old.store == new.store, old.clockSteps == new.clockSteps,
+                old.lockDelay == new.lockDelay, old.seenHistories == new.seenHistories,
                 abs(new.bytes - old.bytes) <= max(Self.minSizeChange, old.bytes / Self.sizeSteps)
             {
                 return false

@@ -125,7 +125,7 @@ final class ModelStore {
             ).write(to: destination)
         }
         log.removeFirst(log.count - 1)
-        let audit = audits ? try BackupAudit(of: destination, for: owner, manifest: manifest) : nil
+        let audit = audits ? try BackupAudit(of: plan, for: owner, manifest: manifest) : nil
         if isFull || base == nil || audit?.coverage.reaches(state.appliedIndex) == false {
             try writeFull(plan)
         }

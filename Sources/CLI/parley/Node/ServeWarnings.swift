@@ -22,11 +22,15 @@ extension Serve {
             warnings.append("--allow-host names no host, so requests for any host are accepted")
         }
         let schedulesBackups =
-            backups.backupEvery != nil || backups.backupKeep != nil || backups.backupIncrementalEvery != nil
-            || environment["PARLEY_BACKUP_INCREMENTAL_EVERY"] != nil
+            backups.backupEvery != nil || backups.backupKeep != nil
             || environment["PARLEY_BACKUP_EVERY"] != nil || environment["PARLEY_BACKUP_KEEP"] != nil
         if schedulesBackups, backups.backupTo ?? environment["PARLEY_BACKUP_TO"] == nil {
             warnings.append("no backups are written: --backup-every and --backup-keep need --backup-to")
+        }
+        if backups.backupIncrementalEvery != nil || environment["PARLEY_BACKUP_INCREMENTAL_EVERY"] != nil,
+            backups.backupTo ?? environment["PARLEY_BACKUP_TO"] == nil
+        {
+            warnings.append("no backups are written: --backup-incremental-every needs --backup-to")
         }
         let encryptsBackups: Bool =
             !backups.backupRecipient.isEmpty || backups.backupRecipientsFile != nil

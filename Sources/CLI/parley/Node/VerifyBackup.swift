@@ -18,6 +18,9 @@ struct VerifyBackup: ParsableCommand {
             digests. Problems go to standard error, and make the exit code 1.
             """)
 
+    /// For how many seconds a new namespace may be without its first backup.
+    private static let gracePeriod: Int = 10
+
     @Argument(help: "The file, or the directory or bucket of --backup-to; - for standard input.") var file:
         String
     @Option(
@@ -49,13 +52,19 @@ struct VerifyBackup: ParsableCommand {
         repository.maxMemory =
             MemoryBudget(limit: try Serve.memoryLimit(memoryLimit, .process) ?? Memory.available()).warning
         var count: Int = 0
-        var ends: [WallTime] = []
+        var current: [StoreInventory] = []
         do throws(BackupReadError) {
+            for _ in 0..<Self.gracePeriod {
+                guard
+                    try repository.inventory().stores.contains(where: {
+                        $0.state == .current && $0.spans.isEmpty
+                    })
+                else { break }
+                CurrentThread.sleep(for: .seconds(1))
+            }
             let others: [String] = try repository.verify { result in
                 count += result.problems.count
-                if result.store.state == .current, let span = result.store.spans.last {
-                    ends.append(span.upperBound)
-                }
+                if result.store.state == .current { current.append(result.store) }
                 report(result)
             }
             count += others.count
@@ -64,6 +73,9 @@ struct VerifyBackup: ParsableCommand {
         guard count == 0 else {
             throw CommandFailure(.failure, "the backups have \(formatCount(count, "problem"))")
         }
+        let isAmbiguous: Bool = Set(current.map(\.name)).count < current.count
+        if isAmbiguous { printError("warning: several histories are current, so a restore needs --history") }
+        let ends: [WallTime] = isAmbiguous ? [] : current.compactMap(\.spans.last?.upperBound)
         Terminal.line("valid" + (ends.min().map { ": no write before \($0.rfc3339) is missing" } ?? ""))
     }
 

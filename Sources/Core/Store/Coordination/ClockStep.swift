@@ -13,13 +13,22 @@ package struct ClockStep: FieldCodable, Hashable {
     package var to: WallTime = WallTime(milliseconds: 0)
     /// The state's time at the step, which is set back separately.
     fileprivate var stateTime: WallTime = WallTime(milliseconds: 0)
+    /// Whether no node has seen the step, because it happened during a restart.
+    fileprivate var isInferred: Bool = false
     package init() {}
+
+    package var milliseconds: Int64 { to.milliseconds - from.milliseconds }
+
+    package func undoes(_ other: ClockStep) -> Bool {
+        abs(milliseconds + other.milliseconds) <= Self.tolerance
+    }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&index)
         try f.hidden(&from)
         try f.hidden(&to)
         try f.hidden(&stateTime)
+        try f.hidden(&isInferred)
     }
 }
 
@@ -29,11 +38,14 @@ package struct RecordClockStep: Action {
     package static let minLevel: FormatLevel = .clockSteps
     package var from: WallTime = WallTime(milliseconds: 0)
     package var to: WallTime = WallTime(milliseconds: 0)
+    /// The step that this one undoes, if the leader seems to have started with a fast clock.
+    package var atStart: ClockStep?
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&from)
         try f.hidden(&to)
+        try f.hidden(&atStart)
     }
 
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
@@ -41,7 +53,7 @@ package struct RecordClockStep: Action {
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> Acknowledgement {
-        state.recordClockStep(from: from, to: to)
+        state.recordClockStep(from: from, to: to, undoing: atStart)
         return Acknowledgement()
     }
 }
@@ -50,7 +62,7 @@ extension Keyspace {
     /// The last steps in this history, oldest first.
     package var clockSteps: [ClockStep] { coordination.value(RowKey(.clockSteps)) ?? [] }
 
-    mutating func recordClockStep(from: WallTime, to: WallTime) {
+    mutating func recordClockStep(from: WallTime, to: WallTime, undoing inferred: ClockStep? = nil) {
         guard agreedLevel >= .clockSteps else { return }
         var steps: [ClockStep] = clockSteps
         // The leader's observation and the correction of the state's time report the same backward step.
@@ -66,6 +78,16 @@ extension Keyspace {
             step.to = to
             step.stateTime = lastTime
             steps.append(step)
+        }
+        let last: Int = steps.count - 1
+        if last >= 2, steps[last - 2].isInferred, steps[last].undoes(steps[last - 1]) {
+            // The clock was right at the start after all.
+            steps.remove(at: last - 2)
+        } else if var inferred, inferred.index < steps[last].index,
+            steps[..<last].allSatisfy({ $0.index < inferred.index })
+        {
+            inferred.isInferred = true
+            steps.insert(inferred, at: last)
         }
         coordination.set(RowKey(.clockSteps), Array(steps.suffix(ClockStep.maxCount)))
     }

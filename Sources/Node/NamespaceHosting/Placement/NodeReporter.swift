@@ -86,7 +86,8 @@ final class NodeReporter: EnvironmentAccess {
         report.ports = configuration.namespacePorts
         report.replicas = sizes(of: host.replicas) { $0.memoryBytes }
         if withMemory {
-            report.memoryUsed = root.usedMemory()
+            // The last measurement may predate a replica that has just been loaded.
+            report.memoryUsed = max(root.usedMemory(), report.replicas.reduce(0) { $0 + $1.bytes })
             report.memoryLimit = environment.memoryBudget.limit
         }
         return report

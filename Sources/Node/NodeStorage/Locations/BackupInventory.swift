@@ -81,7 +81,7 @@ private struct Inventory {
 
     private mutating func readCatalogue(of root: BackupHistory) throws(BackupReadError) {
         if let manifest = root.manifest {
-            for group in manifest.store.groups {
+            for group in manifest.store.groups where manifest.store.settings == nil {
                 groups[group.name, default: []].append(
                     (Namespace.clusterID(of: group.id, in: manifest.cluster), root))
             }

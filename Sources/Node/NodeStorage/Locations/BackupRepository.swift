@@ -14,8 +14,9 @@ package struct StorePlan: Equatable, Sendable {
     package let bytes: Int
     /// The size of the full backup. Changes may overwrite each other, so only it predicts the state's.
     package let stateBytes: Int
-    /// The last sign of activity of a store that has not written its final backup.
-    var openUntil: WallTime?
+    /// The last sign of activity in a location, and whether that was a final backup.
+    var activeUntil: WallTime?
+    var isClosed: Bool = false
     /// The histories of the store and of its cluster, if they are known.
     var history: HistoryID?
     var clusterHistory: HistoryID?
@@ -37,7 +38,8 @@ package struct StorePlan: Equatable, Sendable {
         self.init(
             name: name, cluster: source.cluster ?? .zero, bytes: selection.bytes,
             stateBytes: selection.bases.first?.bytes)
-        openUntil = source.isClosed ? nil : max(source.end, selection.segment.end)
+        isClosed = source.isClosed
+        activeUntil = max(source.end, selection.segment.end)
         history = source.id
         clusterHistory = source.lineage?.id
     }

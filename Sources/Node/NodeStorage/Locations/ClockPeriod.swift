@@ -13,13 +13,12 @@ struct ClockPeriod: Equatable {
     static func all(between steps: [ClockStep]) -> [ClockPeriod] {
         var periods: [ClockPeriod] = []
         var current: ClockPeriod = ClockPeriod()
-        var unmatched: Int64?
+        var unmatched: ClockStep?
         for step in steps where step.index.rawValue > current.indexes.lowerBound {
-            let size: Int64 = step.to.milliseconds - step.from.milliseconds
-            if let first = unmatched.take(), abs(first + size) <= ClockStep.tolerance {
-                current.error = first
+            if let first = unmatched.take(), step.undoes(first) {
+                current.error = first.milliseconds
             } else {
-                unmatched = size
+                unmatched = step
             }
             current.indexes = current.indexes.lowerBound...(step.index.rawValue - 1)
             current.end = WallTime(milliseconds: step.from.milliseconds - 1)

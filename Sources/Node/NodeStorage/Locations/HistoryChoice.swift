@@ -94,7 +94,9 @@ extension BackupHistory {
             return (end, lastIndex, id) > (old.end, old.lastIndex, old.id)
         }
         // A parent that has continued to run was only copied, as in a rehearsal.
-        guard old.hasEnded(before: self), old.lineage?.ancestors.contains(clusterHistory) != true else {
+        guard old.hasEnded(before: self), old.manifest?.seenHistories.contains(id) != true,
+            old.lineage?.ancestors.contains(clusterHistory) != true
+        else {
             return false
         }
         if lineage?.ancestors.contains(old.clusterHistory) == true { return true }

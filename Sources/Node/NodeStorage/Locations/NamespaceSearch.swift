@@ -9,6 +9,10 @@ struct NamespaceSearch {
     let index: BackupIndex
 
     func plan() throws(BackupReadError) -> NamespacePlan {
+        if let store = index.roots.last?.manifest?.store.settings?.name {
+            throw BackupReadError(
+                .foreign, "\(index.files.location) has only '\(store)': give its parent directory")
+        }
         let histories: [BackupHistory] =
             name == Namespace.defaultName ? index.roots : try index.histories(of: [name, "\(name).0"])
         let plan: NamespacePlan = try plan(among: histories)

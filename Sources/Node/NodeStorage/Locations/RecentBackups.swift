@@ -31,12 +31,16 @@ package struct RecentBackups: Sendable {
         let awaitsFlush: Bool = isFlushing && !isDeleted && elapsed < Self.flushMilliseconds
         let plan: NamespacePlan
         do throws(BackupReadError) { plan = try repository.plan(namespace: name, at: time) } catch {
+            // The first backups of a new or restored namespace may be on their way.
+            if awaitsFlush, error.kind == .notFound { return nil }
             guard error.isAfterEnd, awaitsFlush || isRecent(time.limit) else { throw error }
             return nil
         }
         guard time == .latest else { return plan }
-        let open: [WallTime] = plan.stores.compactMap(\.openUntil)
-        if awaitsFlush, open.contains(where: { $0.milliseconds < start }) { return nil }
+        let open: [WallTime] = plan.stores.filter { !$0.isClosed }.compactMap(\.activeUntil)
+        if awaitsFlush, plan.stores.compactMap(\.activeUntil).contains(where: { $0.milliseconds < start }) {
+            return nil
+        }
         return isDeleted && elapsed < Self.closingMilliseconds && open.contains(where: isRecent) ? nil : plan
     }
 

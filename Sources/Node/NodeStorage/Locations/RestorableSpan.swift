@@ -51,7 +51,8 @@ struct RestorableSpan {
             return
         }
         let next: UInt64 = last.indexes.upperBound + 1
-        guard history.lastIndex >= next else { return }
+        guard history.lastIndex >= next || endFailure != nil else { return }
+        if history.lastIndex < next { unreadable = endFailure }
         let cause: String = unreadable?.message ?? "the incremental file with log entry \(next) is missing"
         endFailure = BackupReadError(
             unreadable?.kind ?? .damaged,

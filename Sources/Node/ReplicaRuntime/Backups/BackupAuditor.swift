@@ -11,9 +11,16 @@ struct BackupAudit: Sendable {
     let fileCount: Int
 
     /// Also writes the manifest if it is missing or has changed.
-    init(of destination: any BackupDestination, for owner: BackupOwner, manifest: ManifestWriter) throws {
+    init(of plan: ScheduledBackups, for owner: BackupOwner, manifest: ManifestWriter) throws {
+        let destination: any BackupDestination = try plan.open()
         try? manifest.flush(to: destination)
-        let names: [String] = try destination.list()
+        let sizes: [String: Int] = try plan.target.openForReading().listing(of: "")?.files ?? [:]
+        // An emptied file must not stand in for a new one. Some stores report no sizes at all.
+        let emptied: [String] =
+            sizes.values.contains { $0 > 0 }
+            ? sizes.keys.filter { sizes[$0] == 0 && BackupFileName($0)?.tag == owner.tag } : []
+        for name in emptied.sorted() { try? destination.remove(name) }
+        let names: [String] = Set(sizes.keys).subtracting(emptied).sorted()
         manifest.invalidate(unlessAmong: names)
         try? manifest.flush(to: destination)
         let files: [BackupFileName] = names.compactMap { BackupFileName($0) }
@@ -60,7 +67,7 @@ struct BackupAuditor {
             // The backups themselves report a destination that fails, or that may not be listed.
             running = (
                 BackgroundTask(on: pool) { _ in
-                    try? BackupAudit(of: plan.open(), for: owner, manifest: manifest)
+                    try? BackupAudit(of: plan, for: owner, manifest: manifest)
                 }, index
             )
             return nil

@@ -37,7 +37,8 @@ package final class BackupCoordinator: LoopComponent {
     private var auditor: BackupAuditor = BackupAuditor()
     /// The entry after which the incremental files must be written again, because some have vanished.
     private var lostAfter: LogIndex?
-    private var sharedLocation: SharedLocationStats?
+    /// The other histories in the directory at the last audit.
+    private var seenHistories: [HistoryID] = []
     /// What the catalogue says about this store; nil until the root group has a history ID.
     package var description: StoreDescription?
 
@@ -120,6 +121,7 @@ package final class BackupCoordinator: LoopComponent {
             completeUntil: currentAsOf ?? WallTime(milliseconds: 0),
             copied: isIntact ? incremental?.last : nil, lag: lag?.age)
         source.manifest = currentManifest
+        source.manifest?.lockDelay = LockDelay(after: core.keyspace)
         return source
     }
 
@@ -135,16 +137,25 @@ package final class BackupCoordinator: LoopComponent {
     }
 
     private var currentManifest: BackupManifest? {
-        description.flatMap {
-            BackupManifest(
-                of: core.keyspace, cluster: memberList.cluster, store: $0, node: configuration.name)
-        }
+        guard let description else { return nil }
+        var manifest: BackupManifest? = BackupManifest(
+            of: core.keyspace, cluster: memberList.cluster, store: description, node: configuration.name)
+        manifest?.seenHistories = seenHistories
+        return manifest
+    }
+
+    private var sharedLocation: SharedLocationStats? {
+        guard let destination = schedule?.plan.destination, !seenHistories.isEmpty,
+            configuration.namespace == nil,
+            core.keyspace.historyID != nil, core.keyspace.history.origin == nil
+        else { return nil }
+        return SharedLocationStats(destination: destination, histories: seenHistories.map(\.description))
     }
 
     private func updateManifest() {
         let old: BackupManifest? = manifest.current
         guard let new = currentManifest, manifest.update(new) else { return }
-        if new.store != old?.store { auditor.expedite() }
+        if new.store != old?.store || new.seenHistories != old?.seenHistories { auditor.expedite() }
         if new.clockSteps != old?.clockSteps ?? [] { flush() }
     }
 
@@ -154,14 +165,9 @@ package final class BackupCoordinator: LoopComponent {
             let (audit, isBroken) = auditor.advance(
                 clock.plan, for: owner(clock), manifest: manifest, expecting: expected, on: uploads, at: now)
         else { return }
-        if configuration.namespace == nil, core.keyspace.historyID != nil, core.keyspace.history.origin == nil
-        {
-            let shared: SharedLocationStats = SharedLocationStats(
-                destination: clock.plan.destination, histories: audit.otherHistories.map(\.description))
-            if !audit.otherHistories.isEmpty, shared.detail != sharedLocation?.detail {
-                report(.warning(shared.detail))
-            }
-            sharedLocation = shared
+        if exchange(&seenHistories, with: audit.otherHistories) != audit.otherHistories {
+            updateManifest()
+            if let sharedLocation { report(.warning(sharedLocation.detail)) }
         }
         guard isBroken else { return }
         report(.warning("backup files have vanished from \(clock.plan.destination): writing a full backup"))

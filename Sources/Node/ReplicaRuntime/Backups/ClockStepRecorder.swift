@@ -1,3 +1,4 @@
+import Consensus
 import NodeCore
 import Platform
 import Primitives
@@ -10,17 +11,37 @@ final class ClockStepRecorder: LoopComponent {
     private let submitter: CommandSubmitter
     /// The wall clock minus the monotonic clock in the last turn, in milliseconds.
     private var offset: Int64?
+    /// The time from the log's last entry to this replica's start, in which a step is not seen.
+    private var downtime: ClockStep = ClockStep()
+    private var hasCheckedDowntime: Bool = false
 
     init(services: RequestServices) {
         environment = services.environment
         core = services.core
         submitter = services.submitter
+        downtime.index = core.raft.lastIndex.next
+        downtime.from = core.keyspace.lastTime
+        downtime.to = wall
     }
 
     /// The step must precede the writes of its turn.
     func register(with scheduler: TurnScheduler) { scheduler.on(.wake) { [self] in check() } }
 
+    /// A clock that was set back may have been corrected during the downtime, so no time in it is reliable.
+    private func checkDowntime() {
+        hasCheckedDowntime = true
+        let steps: [ClockStep] = core.keyspace.clockSteps
+        guard core.isLeader, let last = steps.last, last.index < downtime.index, downtime.from < last.from,
+            last.from < downtime.to, steps.dropLast().last.map(last.undoes) != true
+        else { return }
+        var step: RecordClockStep = RecordClockStep()
+        step.from = WallTime(milliseconds: downtime.from.milliseconds + 1)
+        step.to = downtime.to
+        submitter.submitInternal(.act(AnyAction(step)))
+    }
+
     private func check() {
+        if !hasCheckedDowntime, core.currentAsOf != nil { checkDowntime() }
         // A replica reads the wall clock when it wakes, which may be long after `now`.
         let current: Int64 = wall.milliseconds - (Clock.now() - .zero).milliseconds
         guard let previous = exchange(&offset, with: current), abs(current - previous) > ClockStep.tolerance,
@@ -29,6 +50,11 @@ final class ClockStepRecorder: LoopComponent {
         var step: RecordClockStep = RecordClockStep()
         step.from = WallTime(milliseconds: wall.milliseconds - (current - previous))
         step.to = wall
+        let correctedStart: WallTime = WallTime(milliseconds: downtime.to.milliseconds + current - previous)
+        if current < previous, downtime.from.milliseconds > 0, downtime.from <= correctedStart {
+            step.atStart = downtime
+            step.atStart?.from = correctedStart
+        }
         submitter.submitInternal(.act(AnyAction(step)))
     }
 }

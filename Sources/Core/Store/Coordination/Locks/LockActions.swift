@@ -83,7 +83,7 @@ package struct ReleaseLock: LockAction {
     package var permission: RequiredPermission { RequiredPermission(.acquire, lock) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> LockOutcome {
-        state.endDelays(of: lock, proof: "\(token)")
+        state.endDelays(of: lock, proof: "#\(token)")
         guard let hold = state.hold(lock, token) else {
             // Released tokens are not stored, so a repeated release cannot be recognized exactly. Treat any
             // number issued so far as already released, unless it is the current token of another lock.

@@ -84,6 +84,9 @@ struct ReplicaPlacer {
     private var sizes: [GroupID: Int] = [:]
     /// Below ``FormatLevel/nodeCapacity``, the state machine places replicas whether or not they fit.
     private var checksCapacity: Bool = false
+    /// The voters that have deferred seeds to pass on, and the size of all of those.
+    private var seedHolders: Set<NodeID> = []
+    private var deferredBytes: Int = 0
 
     /// Creates a placer for members without replicas.
     init(members: [ClusterMember], zone: (ClusterMember) -> String) {
@@ -120,20 +123,18 @@ struct ReplicaPlacer {
             }
         }
         for node in unreachable { if let index = indices[node] { candidates[index].isReachable = false } }
-        // A voter loads each deferred seed to pass it on, so it keeps room for the largest.
-        var reserves: [NodeID: Int] = [:]
         for namespace in namespaces {
             if namespace.isDeferred, let seed = namespace.voters.first {
                 let bytes: Int = max(size(of: namespace.group), namespace.restored.deferredBytes)
                 setSize(bytes, of: namespace.group)
-                if seed.isLeaving { reserves[seed.node] = max(bytes, reserves[seed.node, default: 0]) }
+                if seed.isLeaving {
+                    seedHolders.insert(seed.node)
+                    deferredBytes += bytes
+                }
             }
             for replica in namespace.replicas where !replica.isLeaving {
                 adjustLoad(of: replica.node, by: 1, for: namespace.group)
             }
-        }
-        for (node, bytes) in reserves {
-            if let index = indices[node] { candidates[index].memoryUsed += bytes }
         }
     }
 
@@ -148,6 +149,12 @@ struct ReplicaPlacer {
     func fits(_ namespace: Namespace, on node: Candidate) -> Bool {
         let bytes: Int = size(of: namespace.group)
         if checksCapacity, node.memoryLimit == 0, bytes > 0 { return false }
+        // Such a voter needs its memory to load the seeds, unless it has room to keep them all.
+        if bytes > 0, seedHolders.contains(node.id),
+            node.exceeds(percent: Self.lowMemoryMark, adding: max(bytes, deferredBytes))
+        {
+            return false
+        }
         return node.shortage(forReplica: bytes) == nil
     }
 

@@ -9,7 +9,7 @@ package struct LockDelay: FieldCodable, Equatable {
     fileprivate struct Holder: FieldCodable, Equatable {
         /// A hash of the lock's name.
         var lock: UInt64 = 0
-        /// The fencing token or the lease with which the holder would release the lock.
+        /// The lease, and `#` with the fencing token if there is one, separated by a space.
         var proof: String = ""
         var milliseconds: Int64 = 0
 
@@ -30,28 +30,44 @@ package struct LockDelay: FieldCodable, Equatable {
     /// These limit a catalogue entry's size, and the search. Beyond them, all locks wait for ``longLease``.
     private static let maxHolders: Int = 256
     private static let maxSearched: Int = 100_000
+    /// A long lease with more keys than this only expires data, unless they are named like locks.
+    private static let maxLockKeys: Int = 2
 
     /// The delay of all locks.
     fileprivate var milliseconds: Int64 = 0
     fileprivate var holders: [Holder] = []
     package init() {}
 
+    /// Covers only the short leases, which needs no search and rarely changes.
+    package init(ofShortLeasesIn state: Keyspace) { milliseconds = state.longestLease }
+
     /// Examines the leases of a state that is about to be replaced.
     package init(after state: Keyspace) {
         let leases: [Lease] = state.leases(limit: Self.maxSearched)
         milliseconds = leases.count < Self.maxSearched ? state.longestLease : Self.longLease
+        for row in state.coordination.keys(RowKey(.restoreDelay)) {
+            guard
+                let lock = UInt64(String(decoding: row.bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self)),
+                let number: UInt64 = state.coordination.value(row),
+                let timer: TimerRow = state.coordination.value(RowKey(.timer, number))
+            else { continue }
+            add(Holder(lock: lock, proof: row.lastName, milliseconds: timer.remaining))
+        }
         for lease in leases where lease.delay >= Self.longLease {
             for row in state.holds(ofLease: lease.id, limit: Self.maxHolders + 1)
             where row.kind == .lockHolder {
                 add(
                     Holder(
-                        lock: LockID(of: row).delayHash, proof: "\(row.lastNumber)", milliseconds: lease.delay
+                        lock: LockID(of: row).delayHash, proof: "\(lease.id) #\(row.lastNumber)",
+                        milliseconds: lease.delay
                     ))
             }
             guard !lease.isPrivate else { continue }
-            for key in state.keys(ofLease: lease.id, limit: Self.maxHolders + 1) {
+            let keys: [[UInt8]] = state.keys(ofLease: lease.id, limit: Self.maxHolders + 1)
+            for key in keys {
                 let name: ArraySlice<UInt8> = lockName(of: key, lease: lease.id)
-                guard name.count < key.count || state.hasSession(lease.id) else { continue }
+                guard keys.count <= Self.maxLockKeys || name.count < key.count || state.hasSession(lease.id)
+                else { continue }
                 add(Holder(lock: fnv1a(name), proof: lease.id, milliseconds: lease.delay))
             }
         }
@@ -95,10 +111,12 @@ package struct DelayLocks: Action {
     }
 }
 
-/// etcd's clients queue for a lock with the key `NAME/LEASE`. Any other key is its own lock.
+/// The contenders of an etcd lock or a Consul semaphore write `NAME/LEASE`. Any other key is its own lock.
 private func lockName(of key: [UInt8], lease: String) -> ArraySlice<UInt8> {
-    let suffix: [UInt8] = Array("/\(String(LeaseNumber.number(of: lease), radix: 16))".utf8)
-    return key.suffix(suffix.count).elementsEqual(suffix) ? key.dropLast(suffix.count) : key[...]
+    guard let slash = key.lastIndex(of: UInt8(ascii: "/")) else { return key[...] }
+    let last: String = String(decoding: key[(slash + 1)...], as: UTF8.self)
+    return last == lease || last == String(LeaseNumber.number(of: lease), radix: 16)
+        ? key[..<slash] : key[...]
 }
 
 extension LockID {
@@ -147,7 +165,9 @@ extension Keyspace {
         _ = takeNotifications()
     }
 
-    fileprivate mutating func start(_ delay: LockDelay) {
+    /// Delays the locks that a later state may have granted.
+    package mutating func start(_ delay: LockDelay) {
+        guard agreedLevel >= .safeRestore else { return }
         // A second restore must wait as long.
         recordLockLease(milliseconds: delay.milliseconds)
         startDelay(in: Self.allLocks, milliseconds: max(delay.milliseconds, longestLease))
@@ -185,7 +205,8 @@ extension Keyspace {
         let proof: String? = proof()
         let prefix: RowKey = lock.map { RowKey(.restoreDelay, "\($0.delayHash)") } ?? RowKey(.restoreDelay)
         let rows: [RowKey] = coordination.keys(prefix).filter {
-            $0 != Self.allLocks && (proof == nil || $0.lastName == proof)
+            $0 != Self.allLocks
+                && (proof == nil || $0.lastName.split(separator: " ").contains { String($0) == proof })
         }
         for row in rows { endDelay(in: row) }
         return !rows.isEmpty
