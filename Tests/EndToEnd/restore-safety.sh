@@ -58,6 +58,9 @@ rm -r "$backups/ns-orders"
 check "lost files are noticed" within 30 grep -q 'vanished from .*ns-orders' "$WORK/n1.log"
 check "and replaced" within 30 verifies
 write orders f
+get -X POST "$(url 1)/leases?id=long&ttl=10m" >/dev/null
+before=$(now)
+get -X POST "$(url 1)/locks/site/acquire?lease=long" >/dev/null
 within 20 is_saved
 original=$(get "$(url 1)/cluster" | jq -r .history)
 end KILL 1
@@ -79,3 +82,14 @@ end TERM 1
 check "a restore asks which one to take" says "--history ID: .*$original" restore "$backups"
 check "and takes that one" says 'namespace orders: 6 keys' restore "$backups" --history "$original"
 check "a secret key is not repeated" omits QQQQ sh -c '"$@" 2>&1; true' - "$PARLEY_BIN" backup list "$backups" AGE-SECRET-KEY-1QQQQ
+
+NODES="1 2 3"
+rm -r "$WORK/n1"
+for i in $NODES; do
+    "$PARLEY_BIN" restore "$backups" --history "$original" --at "$before" --assume-idle --name "n$i" --data-dir "$WORK/n$i" \
+        --cluster "$(cluster)" --cluster-name second >/dev/null 2>&1
+done
+start_all --cluster-name second
+wait_ready
+same "a restored site delays only a long lock that was taken after that time" "409 200" \
+    "$(status -X POST "$(url 2)/locks/site/acquire") $(status -X POST "$(url 2)/locks/other/acquire")"

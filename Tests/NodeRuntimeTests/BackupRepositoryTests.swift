@@ -189,7 +189,7 @@ import Testing
         var results: [VerifiedHistory] = []
         _ = try repository().verify { results.append($0) }
         #expect(results.map(\.comparisons) == [1])
-        #expect(results.flatMap(\.problems).map { $0.contains("6-1.n1.parley differs") } == [true])
+        #expect(results.first?.problems.map { $0.contains("6-1.n1.parley differs") } == [true])
     }
 
     @Test func `a backup from before the history ID is continued`() throws {

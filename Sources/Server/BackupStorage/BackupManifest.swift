@@ -94,7 +94,7 @@ package struct BackupManifest: FieldCodable, Equatable {
     /// The approximate size of the state in memory.
     package var bytes: Int = 0
     package var clockSteps: [ClockStep] = []
-    /// What a restore to an earlier time must wait for. Only a closed replica lists its long leases.
+    /// What a restore to an earlier time must wait for.
     package var lockDelay: LockDelay = LockDelay()
     /// The histories whose files the running replica has seen. None of them began after this one had ended.
     package var seenHistories: [HistoryID] = []

@@ -1,4 +1,5 @@
 import Primitives
+package import Store
 import Synchronization
 
 /// Holds a replica's manifest. Each upload writes it first if it has changed, so that it describes all files.
@@ -6,6 +7,8 @@ package final class ManifestWriter: Sendable {
     private struct State {
         var current: BackupManifest?
         var written: BackupManifest?
+        /// The state whose locks the next flush examines, which takes too long for an event loop.
+        var unexamined: Keyspace?
     }
 
     /// The size is updated when it has changed by an eighth, and by this much.
@@ -24,12 +27,14 @@ package final class ManifestWriter: Sendable {
     package func update(_ new: BackupManifest) -> Bool {
         state.withLock { state in
             if let old = state.current, old.store == new.store, old.clockSteps == new.clockSteps,
-                old.lockDelay == new.lockDelay, old.seenHistories == new.seenHistories,
+                old.seenHistories == new.seenHistories,
                 abs(new.bytes - old.bytes) <= max(Self.minSizeChange, old.bytes / Self.sizeSteps)
             {
                 return false
             }
+            let delay: LockDelay = (state.current ?? new).lockDelay
             state.current = new
+            state.current?.lockDelay = delay
             return true
         }
     }
@@ -41,7 +46,15 @@ package final class ManifestWriter: Sendable {
         }
     }
 
+    /// With `onlyIfPending`, it replaces a state that waits for a slow destination, and so frees its memory.
+    package func recordLocks(of keyspace: Keyspace, onlyIfPending: Bool = false) {
+        state.withLock { if !onlyIfPending || $0.unexamined != nil { $0.unexamined = keyspace } }
+    }
+
     package func flush(to destination: any BackupDestination) throws {
+        if let delay = state.withLock({ $0.unexamined.take() }).map({ LockDelay(after: $0) }) {
+            state.withLock { $0.current?.lockDelay = delay }
+        }
         // This write may have replaced a newer one of another thread.
         for _ in 0..<Self.maxWrites {
             guard let manifest = state.withLock({ $0.current == $0.written ? nil : $0.current }) else {

@@ -113,7 +113,10 @@ package final class BackupRepository {
             let index: BackupIndex = try index(requiring: store.history)
             let history: BackupHistory = try index.history(of: store.name, cluster: store.cluster, at: time)
             do throws(BackupReadError) {
-                return try StoreSelection(history, at: time, in: index.files).load(progress: progress)
+                var backup: LoadedBackup = try StoreSelection(history, at: time, in: index.files).load(
+                    progress: progress)
+                backup.keyspace.start(backup.laterLocks)
+                return backup
             } catch { throw error.about(store.name) }
         }
     }

@@ -71,7 +71,7 @@ struct StoreSelection {
             guard var backup = try loadBase(base, skipped: &skipped, progress) else { continue }
             onCatalogue(backup.keyspace)
             try replay(onto: &backup, skipped: &skipped, progress, onCatalogue)
-            if time != .latest, let later = history.manifest?.lockDelay { backup.keyspace.start(later) }
+            if time != .latest { backup.laterLocks = history.manifest?.lockDelay ?? LockDelay() }
             backup.updateSummary()
             backup.summary.warnings += skipped.map { "\($0); other files were used instead" }
             return backup

@@ -23,6 +23,8 @@ package struct LoadedBackup {
     package var summary: BackupSummary
     /// Whether the state is restored as a namespace, not as a cluster's root group.
     var isNamespace = false
+    /// Covers the locks that the store has granted after this state.
+    var laterLocks: LockDelay = LockDelay()
 
     /// The last log entry that the backup includes.
     var position: LogPosition { LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm) }
@@ -103,6 +105,7 @@ package struct LoadedBackup {
         } catch {
             throw .failure(error.description)
         }
+        try asStartError { try LockDelayFile.write(laterLocks, to: settings.dataDirectory) }
     }
 
     private mutating func rewindKeys(to instant: WallTime) throws(StartError) {

@@ -33,6 +33,7 @@ package final class BackupCoordinator: LoopComponent {
     private var nextMarker: Instant = .zero
     private var wasRemoved: Bool = false
     private let clockSteps: ClockStepRecorder
+    private let restoredLocks: LockDelayProposer?
     private let manifest: ManifestWriter = ManifestWriter()
     private var auditor: BackupAuditor = BackupAuditor()
     /// The entry after which the incremental files must be written again, because some have vanished.
@@ -50,6 +51,7 @@ package final class BackupCoordinator: LoopComponent {
         environment = services.environment
         core = services.core
         clockSteps = ClockStepRecorder(services: services)
+        restoredLocks = LockDelayProposer(services: services)
         self.mailbox = mailbox
         self.diskQueue = diskQueue
         self.backupQueue = backupQueue
@@ -70,6 +72,7 @@ package final class BackupCoordinator: LoopComponent {
     }
 
     package func register(with scheduler: TurnScheduler) {
+        restoredLocks?.register(with: scheduler)
         guard schedule != nil else { return }
         clockSteps.register(with: scheduler)
         lag?.register(with: scheduler)
@@ -209,6 +212,7 @@ package final class BackupCoordinator: LoopComponent {
         defer { schedule = clock }
         clock.next = now + .seconds(1)
         updateManifest()
+        manifest.recordLocks(of: core.keyspace, onlyIfPending: true)
         recordClaim()
         advanceMarker(clock)
         let isOverdue = clock.stats(since: environment.startedAt, at: now).isOverdue
@@ -399,6 +403,7 @@ package final class BackupCoordinator: LoopComponent {
         clock.isUrgent = clock.isUrgent || !isComplete
         incremental = clock
         updateManifest()
+        manifest.recordLocks(of: core.keyspace)
         uploads.run { copy.run() }
     }
 

@@ -1,0 +1,33 @@
+import NodeSettings
+import NodeStorage
+import Primitives
+import Store
+
+/// Proposes the lock delay that `parley restore` has saved, ahead of this replica's first clients.
+final class LockDelayProposer: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let submitter: CommandSubmitter
+    private let delay: LockDelay
+    private var next: Instant = .zero
+
+    init?(services: RequestServices) {
+        guard services.core.keyspace.memberList.version == 0,
+            services.core.keyspace.agreedLevel >= .safeRestore,
+            let saved = LockDelayFile.read(from: services.environment.configuration.dataDirectory)
+        else { return nil }
+        environment = services.environment
+        core = services.core
+        submitter = services.submitter
+        delay = saved
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.wake) { [self] in
+            guard core.keyspace.memberList.version == 0, next <= now else { return }
+            // A proposal waits only a few election timeouts for a leader.
+            next = now + configuration.electionTimeout
+            submitter.submitInternal(.act(AnyAction(DelayLocks { $0.delay = delay })))
+        }
+    }
+}
