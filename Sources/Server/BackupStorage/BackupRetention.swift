@@ -48,6 +48,6 @@ package struct BackupRetention: Sendable {
     /// Returns whether `base` makes a file of the same history unnecessary for every time in the span.
     package func isSuperseded(_ file: BackupFileName, by base: BackupFileName, at now: WallTime) -> Bool {
         file != base && file.tag == base.tag && file.last <= base.last
-            && file.time.milliseconds <= now.milliseconds - span
+            && (file.last < base.last || file.time.milliseconds <= now.milliseconds - span)
     }
 }

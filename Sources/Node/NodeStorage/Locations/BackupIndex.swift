@@ -114,12 +114,14 @@ struct BackupIndex {
         return history
     }
 
+    /// Returns the histories of `default` that a store is known to belong to.
+    func owners(of history: BackupHistory) -> [HistoryID] {
+        history.lineage.map { [$0.id] }
+            ?? markers.filter { $0.claims.contains { $0.history == history.id } }.map(\.history)
+    }
+
     /// Cluster IDs come from names, so a restored single node or a namesake repeats those of all its groups.
     private func narrow(_ histories: [BackupHistory], to root: BackupHistory) -> [BackupHistory] {
-        func owners(of history: BackupHistory) -> [HistoryID] {
-            history.lineage.map { [$0.id] }
-                ?? markers.filter { $0.claims.contains { $0.history == history.id } }.map(\.history)
-        }
         let own: [BackupHistory] = histories.filter { owners(of: $0).contains(root.id) }
         guard own.isEmpty else { return own }
         let unclaimed: [BackupHistory] = histories.filter { owners(of: $0).isEmpty }

@@ -18,11 +18,15 @@ package struct VerifiedHistory {
 extension BackupRepository {
     /// Reads every file, with one store's state in memory at a time. Returns the problems of other files.
     package func verify(onResult: (VerifiedHistory) -> Void) throws(BackupReadError) -> [String] {
-        var (stores, problems) = try inventory()
+        let (stores, warnings) = try inventory()
+        var problems: [String] = warnings
         if choice.required.isEmpty, stores.first?.name != Namespace.defaultName {
             problems.append("default has no backup")
         }
-        while let name = stores.first?.name {
+        let names: Set<String> = Set(try index().stores + stores.map(\.name)).subtracting([
+            Namespace.defaultName
+        ])
+        for name in [Namespace.defaultName] + names.sorted() {
             // Retention continues meanwhile, so each store gets a new listing.
             let index: BackupIndex = try index()
             let contents: DirectoryContents = try index.contents(of: [name])
@@ -38,7 +42,6 @@ extension BackupRepository {
                 try verifier.verify(histories.first { $0.id == store.history })
                 onResult(verifier.result)
             }
-            stores.removeAll { $0.name == name }
         }
         return problems
     }

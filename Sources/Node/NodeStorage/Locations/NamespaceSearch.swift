@@ -36,14 +36,20 @@ struct NamespaceSearch {
             return try plan(from: first, store, settings)
         }
         let isNamed: Bool = histories.contains { index.choice.required.contains($0.id) }
-        if histories.contains(where: { $0.manifest == nil }),
-            let plan = try CatalogueSearch(name: name, time: time, index: index, histories: histories).plan(),
-            !isNamed || plan.stores.first?.history == (try? choice.get())?.id
-        {
+        let search: CatalogueSearch = CatalogueSearch(
+            name: name, time: time, index: index, histories: histories)
+        if isNamed {
+            // The catalogue only adds the settings and the other shards.
+            if let plan = try? search.plan(), plan.stores.first?.history == (try? choice.get())?.id {
+                return plan
+            }
+        } else if histories.contains(where: { $0.manifest == nil }), let plan = try search.plan() {
             return plan
         }
         // In a shared location the files could be another cluster's.
-        guard let first = try choice.get(), isNamed || HistoryChoice.newest(of: index.roots).count == 1,
+        let isAlone: Bool = HistoryChoice.newest(of: index.roots).count == 1
+        guard let first = try choice.get(),
+            isNamed || isAlone && index.owners(of: first).allSatisfy(index.roots.map(\.id).contains),
             first.files.allSatisfy({ $0.path.hasPrefix("ns-\(name)/") })
         else {
             throw BackupReadError(
@@ -54,6 +60,14 @@ struct NamespaceSearch {
         return try planAlone(first)
     }
 
+    /// A running cluster may use the backups of one that it has replaced, but not those of a rehearsal.
+    private func isForeign(_ history: BackupHistory, of lineage: ClusterLineage) -> Bool {
+        let own: [HistoryID] = index.choice.preferred
+        guard !own.contains(lineage.id) else { return false }
+        return lineage.ancestors.contains(where: own.contains)
+            || index.roots.contains { $0.id == own.first && !history.hasEnded(before: $0) }
+    }
+
     private func planAlone(_ history: BackupHistory) throws(BackupReadError) -> NamespacePlan {
         NamespacePlan(settings: nil, stores: [try StorePlan(name, from: history, at: time, in: index.files)])
     }
@@ -61,9 +75,7 @@ struct NamespaceSearch {
     private func plan(from first: BackupHistory, _ store: StoreDescription, _ settings: Namespace)
         throws(BackupReadError) -> NamespacePlan
     {
-        if let own = index.roots.first(where: { $0.id == index.choice.preferred.first }),
-            !index.choice.preferred.contains(store.lineage.id), !first.hasEnded(before: own)
-        {
+        if isForeign(first, of: store.lineage) {
             throw BackupReadError(
                 .notFound,
                 "only another cluster has backups of '\(name)': to use them, add --from with the location")
