@@ -145,7 +145,8 @@ same "all namespaces are restored" "pears alone" "$(parley get --ns shop cart/2)
 same "as of the backup" key_not_found "$(code as "$PARLEY_AUTH_TOKEN" "$(url 1)/ns/shop/kv/cart/late")"
 same "with authentication" 401 "$(status "$(url 2)/ns/shop/kv/cart/1")"
 same "and later changes of permissions" apples "$(as "$(token '{"user":"alice"}')" "$(url 3)/ns/shop/kv/cart/1")"
-check "fencing tokens do not repeat" test "$(as "$PARLEY_AUTH_TOKEN" -X POST "$(url 1)/ns/shop/locks/m/acquire?owner=me" | jq .token)" -gt "$((fence + 1000000))"
+# Locks wait for the 30 s of the one in the backup.
+check "fencing tokens do not repeat" test "$(as "$PARLEY_AUTH_TOKEN" -m 60 -X POST "$(url 1)/ns/shop/locks/m/acquire?owner=me&wait=45s" | jq .token)" -gt "$((fence + 1000000))"
 parley ns set solo --nodes n2 >/dev/null
 is_on_n2() { [ "$(status -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" -H 'Prefer: redirect' "$(url 2)/ns/solo/kv/k")" = 200 ]; }
 check "a restored namespace can move" within 30 is_on_n2
