@@ -113,6 +113,7 @@ def restore_voter(cluster, node):
 
 def restore(cluster, name, binary):
     cluster.binary = binary
+    cluster.availability_timeout = TIMEOUT_SECONDS
     cluster.extra_options = [f"--cluster-name={name}", f"--backup-to={BUCKET}-{name}"]
     start = time.monotonic()
     with ThreadPoolExecutor() as pool:
