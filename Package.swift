@@ -204,7 +204,8 @@ let package = Package(
         target(
             "Node/NamespaceRuntime",
             [
-                "API", "Admission", "Consensus", "DiskIO", "HTTP", "NodeCore", "NodeServices", "NodeSettings",
+                "API", "Admission", "Consensus", "Diagnostics", "DiskIO", "HTTP", "HTTPServer", "NodeCore",
+                "NodeServices", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "Replication", "Store", "WAL",
             ]),

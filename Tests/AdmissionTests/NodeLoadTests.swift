@@ -10,7 +10,7 @@ import Testing
         let second = NodeScheduler(
             meter: CostMeter(now: { [first] in first.now }, cpuTime: { .zero }), memoryLimit: 64 << 20,
             reads: ManualExecutor(), passwords: ManualExecutor(), first: first.node)
-        first.node.others = { [second] }
+        first.node.others = { [LoopLoad(of: second)] }
         return second
     }
 
@@ -24,9 +24,11 @@ import Testing
         first.now = .zero + .seconds(3)
         let second = secondLoop()
         for address in ["a", "a", "b"] { request(from: address, on: second) }
-        let flows = first.node.load.flows(at: .zero + .seconds(7))
+        for node in [first.node, second] { node.beginTurn(at: .zero + .seconds(7)) }
+        let flows = first.node.load.flows
         #expect(flows.all.map(\.usage.requests) == [3, 1] && flows.window == .seconds(7))
-        #expect(first.node.load.flows(at: .zero + .seconds(60)).all.isEmpty)
+        for node in [first.node, second] { node.beginTurn(at: .zero + .seconds(60)) }
+        #expect(first.node.load.flows.all.isEmpty)
     }
 
     @Test func `a queue may use the memory that the others leave, and always an equal share`() {

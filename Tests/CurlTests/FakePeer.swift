@@ -13,6 +13,7 @@ final class EchoServer: Sendable {
     let port: UInt16
     private let stopping: Mailbox<Bool>
     private let thread: Mutex<OwnedThread?>
+    /// Without the connections that asked for a channel, which this server refuses.
     let accepted = Counter64()
 
     /// Serves until it is released. `/resource` returns `resource`, and supports ranges.
@@ -44,6 +45,7 @@ private struct EchoLoop: ~Copyable {
     let resource: [UInt8]
     let stopping: Mailbox<Bool>
     let accepted: Counter64
+    var upgrades: UInt64 = 0
 
     init(port: UInt16, resource: [UInt8], stopping: Mailbox<Bool>, accepted: Counter64) throws {
         let poller = try Poller()
@@ -75,7 +77,7 @@ private struct EchoLoop: ~Copyable {
             }
             inbox.removeAll(keepingCapacity: true)
             server.flush(at: now, on: poller, into: &inbox)
-            accepted.value.store(server.counters.accepted, ordering: .relaxed)
+            accepted.value.store(server.counters.accepted - upgrades, ordering: .relaxed)
         }
     }
 
@@ -101,13 +103,9 @@ private struct EchoLoop: ~Copyable {
             response = Response(status: 307)
             response.setField("Location", "/describe")
         case "/never": return
-        case "/streamed":
-            // Only libcurl's transfers have this header.
-            let kind = request.field("accept") == nil ? "stream" : "transfer"
-            if request.body == Array("ignore".utf8) { return }
-            if request.body == Array("break".utf8), kind == "stream" { return server.close(id) }
-            let fields = [kind, request.fieldText("host") ?? "-", request.fieldText("x-test") ?? "-", ""]
-            response.body = Array(fields.joined(separator: " ").utf8) + request.body
+        case "/peer/channel":
+            upgrades += 1
+            response = Response(status: 404)
         case "/stream":
             _ = server.beginStream(id, Response(status: 200), at: now)
             for piece in 0..<5 { _ = server.write(id, Array("piece \(piece)\n".utf8), at: now) }
@@ -158,6 +156,13 @@ func nextConnection(_ listener: borrowing TCPListener) -> Descriptor? {
         usleep(1000)
     }
     return nil
+}
+
+/// Responds to the request for a channel as an earlier release does.
+func refuseChannel(_ listener: borrowing TCPListener) {
+    guard let socket = nextConnection(listener) else { return }
+    _ = readUntil("\r\n\r\n", socket)
+    sendText("HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n", socket)
 }
 
 /// Reads until the text contains `wanted`, the connection closes, or ten seconds have passed.

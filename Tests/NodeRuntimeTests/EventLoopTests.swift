@@ -1,49 +1,28 @@
-import Platform
 import Primitives
-import Synchronization
 import Testing
 
 @testable import NamespaceHosting
+@testable import Workers
 
 @Suite(.timeLimit(.minutes(1))) struct EventLoopTests {
-    private final class Counters: Sendable {
-        let owners = Atomic(0)
-        let overlaps = Atomic(0)
-        let turns = Atomic(0)
-        let isDone = Atomic(false)
-
-        func own() {
-            if owners.add(1, ordering: .relaxed).newValue > 1 { overlaps.add(1, ordering: .relaxed) }
-            CurrentThread.sleep(for: .microseconds(20))
-            owners.subtract(1, ordering: .relaxed)
-        }
-    }
-
-    @Test func `a loop has one owner, and both threads get turns although each wants it at once again`()
-        throws
-    {
-        let ownership = try LoopOwnership(loop: Wakeup())
-        let counters = Counters()
-        let thread = try startThread(named: "loop", owning: ownership) { ownership in
-            while !counters.isDone.load(ordering: .relaxed) {
-                ownership.enter()
-                counters.own()
-                counters.turns.add(1, ordering: .relaxed)
-                ownership.leave()
+    @Test(arguments: [
+        (groups: 16, running: 95, waiting: 0, interval: 100), (16, 15, 40, 100), (4, 95, 0, 32),
+        (2, 95, 0, 0),
+        (16, 50, 10, 0), (16, 2, 10, 0),
+    ])
+    func `batches are spaced only while several groups saturate the CPU`(
+        groups: Int, running: Int, waiting: Int, interval: Int64
+    ) {
+        var pacer = BatchPacer()
+        for step in 1...100 {
+            pacer.review(groups: groups, at: .zero + .milliseconds(100 * step)) {
+                SchedulerStatistics(
+                    running: .milliseconds(running * min(step, 50)),
+                    waiting: .milliseconds(waiting * min(step, 50)))
             }
+            if step == 50 { #expect(pacer.interval.milliseconds == interval) }
         }
-        var borrowings = 0
-        while borrowings < 500 || counters.turns.load(ordering: .relaxed) < 500 {
-            ownership.request()
-            ownership.awaitHandover()
-            counters.own()
-            ownership.giveBack()
-            borrowings += 1
-        }
-        counters.isDone.store(true, ordering: .relaxed)
-        thread.join()
-        let overlaps = counters.overlaps.load(ordering: .relaxed)
-        #expect(overlaps == 0)
+        #expect(pacer.interval.milliseconds == 0)
     }
 
     @Test(arguments: [(1, [8]), (2, [4, 4]), (4, [0, 3, 3, 2])])

@@ -4,8 +4,8 @@ import Testing
 
 @Suite struct FanOutLimiterTests {
     @Test func `an owner's burst waits in order, and does not delay another owner`() {
-        var limiter = FanOutLimiter<String, Int>()
-        let total = FanOutLimiter<String, Int>.total
+        let total = 96
+        let limiter = FanOutLimiter<String, Int>(total: total)
         let started = (0..<total + 2).count { limiter.acquire(for: $0, of: "loud", hasBegun: false) }
         let isServed = limiter.acquire(for: -1, of: "quiet", hasBegun: false)
         #expect(started == total && isServed && limiter.next(of: "loud") == nil)

@@ -41,7 +41,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "WAL": (["Primitives", "Consensus", "CMemory"], []),
         "Replication": (["Primitives", "Consensus", "Store"], []),
         "HTTPServer": (["Primitives", "HTTP", "Platform", "TLS"], ["Glibc", "Synchronization"]),
-        "PeerTransport": (["Primitives", "Platform", "Curl"], ["Synchronization"]),
+        "PeerTransport": (["Primitives", "Platform", "Curl"], []),
         "Telemetry": (["Primitives", "Platform", "Logging"], ["Glibc", "Synchronization"]),
         "ParleyClient": (["Primitives", "JSON", "Curl"], ["Glibc", "Synchronization"]),
         "WatchProtocol": (["Primitives", "JSON", "Store"], []),
@@ -163,7 +163,8 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "NamespaceRuntime": (
             [
-                "API", "Admission", "Consensus", "DiskIO", "HTTP", "NodeCore", "NodeServices", "NodeSettings",
+                "API", "Admission", "Consensus", "Diagnostics", "DiskIO", "HTTP", "HTTPServer", "NodeCore",
+                "NodeServices", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "Replication", "Store", "WAL",
             ], []
@@ -257,7 +258,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
         "Curl": ["ProbeProtocols.swift", "ProbeThread.swift", "SharedServices.swift"],
     ],
     "ReplicaRuntime": ["Synchronization": ["DigestJob.swift"]],
-    "NamespaceHosting": ["Synchronization": ["LoopOwnership.swift", "LoopThread.swift"]],
+    "NamespaceHosting": ["Synchronization": ["Published.swift", "LoopThread.swift"]],
     "Admission": [
         "Synchronization": [
             "ClientUsage.swift", "QueueMemory.swift", "RateLimiter.swift", "ResponseMemory.swift",

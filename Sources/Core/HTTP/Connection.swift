@@ -29,7 +29,7 @@ public struct Connection: Sendable {
         case responding
         /// Sending a streamed response. Next: head (stream complete) or ended.
         case streaming
-        /// The client began with the HTTP/2 preface, so bytes pass through unparsed. Next: ended.
+        /// After the HTTP/2 preface or an upgrade, bytes pass through unparsed. Next: ended.
         case tunnel
         /// No more requests are accepted. The connection flushes its output, briefly discards further input,
         /// and closes.
@@ -321,7 +321,7 @@ extension Connection {
     }
 }
 
-// MARK: - HTTP/2
+// MARK: - Other protocols
 
 extension Connection {
     /// The first bytes of an HTTP/2 connection (RFC 9113, section 3.4).
@@ -335,16 +335,26 @@ extension Connection {
         return true
     }
 
-    /// Whether the connection carries HTTP/2, which the caller parses.
+    /// Responds with `101 Switching Protocols`. Returns false if the client has not waited for the response.
+    public mutating func upgrade(to name: String, at context: TickContext) -> Bool {
+        guard phase == .responding, input.isEmpty, !peerHasEnded else { return false }
+        phase = .tunnel
+        let head: String =
+            "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: \(name)\r\n\r\n"
+        writeTunnel(Array(head.utf8), isLast: false, at: context)
+        return true
+    }
+
+    /// Whether the connection carries another protocol, which the caller parses.
     public var isTunnel: Bool { phase == .tunnel }
 
-    /// Removes and returns the bytes that an HTTP/2 client has sent, beginning with the preface.
+    /// Removes and returns the bytes of the other protocol. Those of HTTP/2 begin with the preface.
     public mutating func takeTunnelInput() -> [UInt8] {
         defer { input = [] }
         return input
     }
 
-    /// Queues HTTP/2 frames. With `isLast`, the connection then closes gracefully.
+    /// Queues bytes of the other protocol. With `isLast`, the connection then closes gracefully.
     public mutating func writeTunnel(_ bytes: [UInt8], isLast: Bool, at context: TickContext) {
         guard phase == .tunnel else { return }
         willOutput(at: context)

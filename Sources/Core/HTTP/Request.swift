@@ -70,6 +70,8 @@ public struct Request: Sendable {
     ) {
         var head: [UInt8] = []
         var lines: [FieldLine] = []
+        head.reserveCapacity(fields.reduce(0) { $0 + $1.name.count + $1.value.count })
+        lines.reserveCapacity(fields.count)
         var authority = 0..<0
         for (name, value) in fields {
             lines.append(

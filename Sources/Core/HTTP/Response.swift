@@ -34,19 +34,29 @@ public struct Response: Sendable {
     public init(status: Int, fieldLines: [UInt8]) {
         self.init(status: status)
         lines.reserveCapacity(fieldLines.count + 128)
-        nameFilter = .max
-        for var line in fieldLines.split(separator: UInt8(ascii: "\n")) {
-            if line.last == UInt8(ascii: "\r") { line.removeLast() }
-            guard let colon = line.firstIndex(of: UInt8(ascii: ":")), line[colon...].starts(with: ": ".utf8),
-                line.allSatisfy(isValueByte),
+        let bytes: Span<UInt8> = fieldLines.span
+        var next: Int = 0
+        while next < bytes.count {
+            let start: Int = next
+            var end: Int = firstLineFeed(bytes, from: start) ?? bytes.count
+            next = end + 1
+            if end > start, bytes[end - 1] == UInt8(ascii: "\r") { end -= 1 }
+            var colon: Int = start
+            while colon < end, bytes[colon] != UInt8(ascii: ":") { colon += 1 }
+            guard colon > start, colon + 1 < end, bytes[colon + 1] == UInt8(ascii: " "),
+                areValueBytes(bytes.extracting(start..<end)),
                 !Self.framingFields.contains(where: {
-                    line[..<colon].elementsEqual($0.utf8) { lowerCase($0) == $1 }
+                    $0.utf8.count == colon - start && Self.isField($0, at: start, in: fieldLines)
                 })
             else { continue }
-            lines += line
+            nameFilter |= Self.filterBit(count: colon - start, last: bytes[colon - 1])
+            lines += fieldLines[start..<end]
             appendLineEnd(to: &lines)
         }
     }
+
+    /// The field lines, each with its line end.
+    public var fieldLines: [UInt8] { lines }
 
     /// Sets a field, replacing any with the same name. Control characters in the value are percent-encoded to
     /// prevent header injection (as in CVE-2022-3215).
@@ -109,13 +119,27 @@ public struct Response: Sendable {
     /// Returns the value of the first field with this name, ignoring case. Used by tests and by code that
     /// amends responses.
     public func fieldText(_ name: String) -> String? {
-        for line in lines.split(separator: UInt8(ascii: "\n")) {
-            guard let colon = line.firstIndex(of: UInt8(ascii: ":")),
-                line[..<colon].elementsEqual(name.utf8, by: { lowerCase($0) == lowerCase($1) })
-            else { continue }
-            return String(decoding: line[(colon + 2)...].dropLast(), as: UTF8.self)
+        line(named: name).map {
+            String(decoding: lines[$0].dropFirst(name.utf8.count + 2).dropLast(2), as: UTF8.self)
+        }
+    }
+
+    /// Returns the position of the first line with this name.
+    private func line(named name: String) -> Range<Int>? {
+        guard let last = name.utf8.last, nameFilter & Self.filterBit(count: name.utf8.count, last: last) != 0
+        else { return nil }
+        var start: Int = 0
+        while start < lines.count, let end = firstLineFeed(lines.span, from: start) {
+            if Self.isField(name, at: start, in: lines) { return start..<end + 1 }
+            start = end + 1
         }
         return nil
+    }
+
+    private static func isField(_ name: String, at start: Int, in lines: [UInt8]) -> Bool {
+        let colon: Int = start + name.utf8.count
+        return colon < lines.count && lines[colon] == UInt8(ascii: ":")
+            && lines[start..<colon].elementsEqual(name.utf8) { lowerCase($0) == lowerCase($1) }
     }
 
     /// All header fields in order, with lowercase names as HTTP/2 requires.
@@ -173,24 +197,18 @@ public struct Response: Sendable {
 
     @inlinable @inline(__always) static func filterBit(for name: StaticString) -> UInt64 {
         guard name.utf8CodeUnitCount > 0 else { return 0 }
-        let last = unsafe lowerCase(name.utf8Start[name.utf8CodeUnitCount - 1])
-        return 1 << UInt64((name.utf8CodeUnitCount &* 7 &+ Int(last)) & 63)
+        return filterBit(
+            count: name.utf8CodeUnitCount, last: unsafe name.utf8Start[name.utf8CodeUnitCount - 1])
+    }
+
+    @inlinable @inline(__always) static func filterBit(count: Int, last: UInt8) -> UInt64 {
+        1 << UInt64((count &* 7 &+ Int(lowerCase(last))) & 63)
     }
 
     /// Removes all fields with this name.
     public mutating func removeField(_ name: StaticString) {
         guard nameFilter & Response.filterBit(for: name) != 0 else { return }
-        let wanted = name.description.utf8
-        var start = 0
-        while start < lines.count {
-            let end = (lines[start...].firstIndex(of: UInt8(ascii: "\n")) ?? lines.count - 1) + 1
-            let label = lines[start..<end].prefix { $0 != UInt8(ascii: ":") }
-            if label.elementsEqual(wanted, by: { lowerCase($0) == lowerCase($1) }) {
-                lines.removeSubrange(start..<end)
-            } else {
-                start = end
-            }
-        }
+        while let range = line(named: name.description) { lines.removeSubrange(range) }
     }
 
     private static let framingFields = [

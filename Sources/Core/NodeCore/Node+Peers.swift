@@ -20,6 +20,9 @@ extension Node {
         }
     }
 
+    /// Whether no message waits for a request to end. Mutating only because a copy of the node is expensive.
+    package var hasSentAllMessages: Bool { mutating get { links.indices.allSatisfy { links[$0].isDrained } } }
+
     /// Wraps messages in an envelope for a peer. Mutating only because a nonmutating call would copy the
     /// whole node.
     public mutating func envelope(

@@ -33,5 +33,9 @@ extension Node {
 
     package mutating func limitEntryCache(to bytes: Int) { replica.limitEntryCache(to: bytes) }
 
+    package mutating func setBatchInterval(_ interval: Instant.TimeAmount) {
+        replica.setBatchInterval(interval)
+    }
+
     package var isFetchingSnapshot: Bool { fetching != nil }
 }

@@ -120,6 +120,7 @@ public struct PeerLink: Sendable {
         batchLimit = limits.batchBytes
     }
 
+    var isDrained: Bool { outbox.isEmpty && transferMessage == nil }
     /// Whether the last request got no response.
     public private(set) var isFailing = false
     /// The size above which the next request counts as large.

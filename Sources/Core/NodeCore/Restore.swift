@@ -32,8 +32,6 @@ public struct RestoreSettings: Sendable {
     public var hasPeers = false
     /// Whether the whole log is treated as committed, for recovery after the quorum is lost.
     public var commitsWholeLog = false
-    /// A checkpoint of the directory that another thread has already read.
-    package var loadedCheckpoint: (keyspace: Keyspace, header: CheckpointHeader)?
 
     /// Creates settings with the default limits.
     public init(
@@ -235,11 +233,7 @@ private func newestCheckpoint<D: Disk>(
     var damaged: [LogPosition] = []
     for candidate in try store.list() {
         do {
-            let loaded: (Keyspace, CheckpointHeader)? = settings.loadedCheckpoint.flatMap {
-                LogPosition(index: $0.header.index, term: $0.header.term) == candidate.position ? $0 : nil
-            }
-            let (keyspace, header) =
-                try loaded ?? store.load(candidate.position, limits: settings.storeLimits)
+            let (keyspace, header) = try store.load(candidate.position, limits: settings.storeLimits)
             guard header.cluster == settings.cluster else {
                 throw RestoreError("checkpoint \(candidate.position) belongs to another cluster")
             }

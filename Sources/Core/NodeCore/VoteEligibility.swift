@@ -19,6 +19,8 @@ public struct VoteEligibility: Sendable {
         case failed(DiskError)
     }
 
+    private static let pollInterval: Instant.TimeAmount = .milliseconds(5)
+
     /// The voter state in the data directory. Nil if there is none, in which case the node may vote.
     public private(set) var voterState: VoterState?
     /// The bootstrap protocol, which runs only while the node may not vote.
@@ -116,7 +118,7 @@ public struct VoteEligibility: Sendable {
             bootstrap = .replaced(localID: localID, voterState: voterState)
             return .rejoins(isOldCopy: true)
         }
-        guard bootstrap?.isReplaced == false else { return nil }
+        guard bootstrap?.isReplaced == false, pendingState == nil else { return nil }
         let isEmpty = node.replica.raft.lastIndex == .zero
         let response = reply?.voterState ?? .none
         let eligibleState = bootstrap?.handle(response, to: query, from: peer, isEmpty: isEmpty, at: now)
@@ -130,6 +132,16 @@ public struct VoteEligibility: Sendable {
     /// written to disk before it takes effect.
     public mutating func progress<D: Disk>(
         _ node: inout Node, at now: Instant, wall: WallTime, directory: String, on disk: D
+    ) -> Change? {
+        progress(&node, at: now, wall: wall) { state throws(DiskError) in
+            try state.write(to: directory, on: disk)
+            return true
+        }
+    }
+
+    /// The same for a caller that writes in the background. `write` is polled until the state is durable.
+    public mutating func progress(
+        _ node: inout Node, at now: Instant, wall: WallTime, write: (VoterState) throws(DiskError) -> Bool
     ) -> Change? {
         // A removed node has no vote to regain.
         if node.isRemoved { (bootstrap, staleDiskCheck, pendingState) = (nil, nil, nil) }
@@ -149,7 +161,10 @@ public struct VoteEligibility: Sendable {
         if pendingState == nil, node.hasCaughtUp { pendingState = bootstrap?.eligibleState }
         guard let pendingState, now >= nextWriteAt else { return nil }
         do throws(DiskError) {
-            try pendingState.write(to: directory, on: disk)
+            guard try write(pendingState) else {
+                nextWriteAt = now + Self.pollInterval
+                return nil
+            }
         } catch {
             nextWriteAt = now + .seconds(1)
             return .failed(error)

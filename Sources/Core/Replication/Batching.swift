@@ -6,6 +6,13 @@ import Primitives
 /// it carries. As in Nagle's algorithm, writes therefore wait while the previous batch is uncommitted. The
 /// wait is bounded, so rounds still overlap on slow links and disks. A lone write never waits.
 struct Batching: Sendable {
+    /// A batch of this size is worth its round.
+    private static let fullCount: Int = 32
+    private static let fullBytes: Int = 64 << 10
+
+    /// The least time between the small batches of concurrent clients, even after a commit.
+    var minInterval: Instant.TimeAmount = .zero
+    private var keepsInterval: Bool = false
     private let delay: Instant.TimeAmount
     /// The last index of the latest batch, until it is committed.
     private var uncommitted: LogIndex?
@@ -20,10 +27,19 @@ struct Batching: Sendable {
 
     init(delay: Instant.TimeAmount) { self.delay = delay }
 
-    func holdsWrites(at now: Instant) -> Bool { uncommitted != nil && now < proposeAt }
+    func holdsWrites(count: Int, at now: Instant) -> Bool {
+        now < proposeAt && (uncommitted != nil || keepsInterval && count < Self.fullCount)
+    }
 
-    mutating func recordBatch(endingAt index: LogIndex, at now: Instant) {
-        (uncommitted, isBusy, proposeAt) = (index, now < proposeAt, now + delay)
+    mutating func recordBatch(
+        endingAt index: LogIndex, count: Int, bytes: @autoclosure () -> Int, at now: Instant
+    ) {
+        let isConcurrent: Bool = count > 1 || uncommitted != nil
+        keepsInterval =
+            minInterval > delay && isConcurrent && count < Self.fullCount && bytes() < Self.fullBytes
+        uncommitted = index
+        isBusy = now < proposeAt && !keepsInterval
+        proposeAt = now + (keepsInterval ? minInterval : delay)
         releaseCommitUpdate()
     }
 

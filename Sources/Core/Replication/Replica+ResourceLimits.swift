@@ -78,6 +78,8 @@ extension Replica {
 
     package mutating func limitEntryCache(to bytes: Int) { limits.entryCacheBytes = bytes }
 
+    package mutating func setBatchInterval(_ interval: Instant.TimeAmount) { batching.minInterval = interval }
+
     /// Starts a checkpoint at the end of the turn, even if nothing was applied since the last one.
     package mutating func forceCheckpoint() { needsCheckpoint = !isCheckpointing }
 

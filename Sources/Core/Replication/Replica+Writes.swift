@@ -218,7 +218,9 @@ extension Replica {
         defer { proposeMembers(at: now, into: &effects) }
         guard !proposals.isEmpty || scheduler.hasBacklog else { return }
         let isLeader = raft.role == .leader && raft.transferTarget == nil
-        if isLeader, nextConfiguration == nil, batching.holdsWrites(at: now) { return }
+        if isLeader, nextConfiguration == nil, batching.holdsWrites(count: proposals.count, at: now) {
+            return
+        }
         if isLeader {
             admitProposals(at: now, into: &effects)
         } else {
@@ -238,7 +240,9 @@ extension Replica {
         proposals.removeAll(keepingCapacity: true)
         // A sole voter needs no batching beyond the group commit of its disk.
         if isLeader, configuration.voters.count > 1 {
-            batching.recordBatch(endingAt: raft.lastIndex, at: now)
+            batching.recordBatch(
+                endingAt: raft.lastIndex, count: entries.count,
+                bytes: entries.reduce(0) { $0 + $1.payload.count }, at: now)
         }
     }
 

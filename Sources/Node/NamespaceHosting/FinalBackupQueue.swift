@@ -48,16 +48,6 @@ package final class FinalBackupQueue: EnvironmentAccess {
 
     init(environment: NodeEnvironment) { self.environment = environment }
 
-    /// Records which namespace a directory belongs to, in case that is deleted while the node is down.
-    func replicaOpened(in directory: ReplicaDirectory, _ source: BackupSource) {
-        forget(directory)
-        guard configuration.scheduledBackups != nil, BackupSource.read(from: directory.path)?.history == nil
-        else { return }
-        do throws(SystemError) { try source.write(to: directory.path) } catch {
-            report(.warning("can't record the namespace of \(directory.path) for its backups: \(error)"))
-        }
-    }
-
     /// Queues the backup of a replica whose workers have ended.
     func replicaClosed(in directory: ReplicaDirectory, _ source: BackupSource) {
         guard let name = source.namespace else { return }

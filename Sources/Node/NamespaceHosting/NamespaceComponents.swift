@@ -1,7 +1,6 @@
 import Admission
 import NodeServices
 import NodeSettings
-import PeerTransport
 import Platform
 import Primitives
 import ReplicaRuntime
@@ -37,7 +36,7 @@ package final class NamespaceComponents {
         let survey: ReplicaSurvey = ReplicaSurvey(root: root, host: host, network: replica.network)
         startup = StartupMonitor(root: root, survey: survey, connections: replica.cluster.peerConnections)
         stopChecks = StopCheckHandler(root: root, survey: survey)
-        balancer = LeaderBalancer(root: root, host: host, survey: survey)
+        balancer = LeaderBalancer(root: root, host: host)
         restores = RestoreComponents(root: root, host: host, survey: survey, relay: relay)
 
         components.peerRouter.next = survey
@@ -53,13 +52,8 @@ package final class NamespaceComponents {
             restores.catalogueChanged()
         }
         host.loops.onReport = { [unowned self] in handle($0) }
-        replica.network.injector?.onPause = { [unowned host] in host.loops.borrowAll() }
+        replica.network.injector?.onPause = { [unowned host] in host.loops.pause(for: $0) }
         components.stateObserver.onCatalogueChanged = { [unowned host] in host.catalogueChanged() }
-        components.inputRouter.onAddresses = {
-            [unowned host, inline = components.process.inlineTransport] found, peer in
-            inline.perform(.setAddresses(peer: peer, authority: found.authority, addresses: found.all))
-            host.setAddresses(found, of: peer)
-        }
         replica.drain.areDependentsDrained = { [unowned host, unowned relay] in
             host.isDrained && relay.isIdle
         }
@@ -88,8 +82,8 @@ package final class NamespaceComponents {
         ports.advance()
         router.retryParked()
         host.loops.flush()
-        host.loops.runLocalReplicas()
-        relay.finishTurn(on: poller)
+        host.loops.runLocalReplicas(on: poller)
+        relay.finishTurn()
     }
 
     private func handle(_ report: LoopReport) {
@@ -100,14 +94,13 @@ package final class NamespaceComponents {
         case .holdDetached(let hold, let request, let namespace, let handle):
             relay.continueHold(hold, of: request, in: namespace, on: handle)
         case .failed(let directory, let reason): host.recordFailure(reason, of: directory)
+        case .closed(let replica): host.recordClose(of: replica)
+        case .result: break
         case .fatal(let reason): root.environment.failure = reason
         case .rejections(let count): root.process.shared.scheduler.monitor.onRejections(count)
         case .responseShortage: root.process.shared.scheduler.responses.recordShortage()
         }
     }
 
-    func close() {
-        host.close()
-        relay.client.stop()
-    }
+    func close() { host.close() }
 }

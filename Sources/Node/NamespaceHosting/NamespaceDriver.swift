@@ -21,14 +21,11 @@ package final class NamespaceDriver: EventSource {
     var deadline: Instant { namespaces.deadline }
 
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
-        guard event.token == PollerToken.relay else { return namespaces.host.loops.handle(event) }
-        namespaces.relay.client.drainReports()
-        return true
+        namespaces.host.loops.handle(event)
     }
 
     func readUrgentInput() {
         namespaces.host.loops.readUrgentInput()
-        namespaces.relay.client.drainReports()
     }
 
     func dispatch(on poller: borrowing Poller) {
@@ -43,6 +40,9 @@ package final class NamespaceDriver: EventSource {
                 rootWatches.reportUnsent(on: handle)
                 namespaces.router.requestDrained(handle)
                 namespaces.relay.requestDrained(handle)
+            case .peerClosed(let connection):
+                namespaces.root.peerConnections.remove(connection)
+                namespaces.host.loops.broadcast(.peerClosed(connection))
             }
         }
         // The other loops can begin while this one runs the root replica.

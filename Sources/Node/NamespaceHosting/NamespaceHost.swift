@@ -7,7 +7,7 @@ import NodeServices
 import NodeSettings
 import NodeStorage
 package import Platform
-package import Primitives
+import Primitives
 import ReplicaRuntime
 import RootRuntime
 package import Store
@@ -17,8 +17,8 @@ import Workers
 package final class NamespaceHost: EnvironmentAccess {
     /// The interval at which replicas adopt changed URLs, and failed ones are opened again.
     private static let reconcileInterval = Instant.TimeAmount.seconds(1)
-    /// Creating a data directory blocks the event loop, so consecutive ones are this far apart.
-    private static let openInterval = Instant.TimeAmount.milliseconds(20)
+    /// The interval at which the loader is polled.
+    private static let loadInterval: Instant.TimeAmount = .milliseconds(5)
     /// The interval at which a replica that waits for the root replica checks again.
     private static let waitInterval = Instant.TimeAmount.milliseconds(100)
     private static let reopenDelay = Instant.TimeAmount.seconds(5)
@@ -42,11 +42,15 @@ package final class NamespaceHost: EnvironmentAccess {
     /// The namespaces by name, as of the root replica's last turn.
     package private(set) var catalogue: [String: Namespace] = [:]
     private(set) var restoreJobs: [RestoreJob] = []
-    private var installer: SeedInstaller = SeedInstaller()
+    private let loader: ReplicaLoader
+    /// Whether the event loop has yet to take its first turn.
+    private var isPreparing: Bool = true
     /// The entries of the catalogue that have a replica on this node.
     private var assigned: [ReplicaDirectory: Namespace] = [:]
-    /// The closed replicas whose workers have not ended yet.
-    private var closing: [NamespaceReplica] = []
+    /// The backups' description of each namespace, without a shard's own entry.
+    private var descriptions: [String: StoreDescription] = [:]
+    /// Whether a directory has become unused since the last reconciliation.
+    private var hasClosed: Bool = false
     /// Why replicas that are assigned to this node have failed or could not be opened.
     private(set) var failures: [ReplicaDirectory: String] = [:]
     private var retryTimes: [ReplicaDirectory: Instant] = [:]
@@ -65,21 +69,21 @@ package final class NamespaceHost: EnvironmentAccess {
         loops = ReplicaLoops(root: root)
         gateway = RootGateway(root: root, loops: loops)
         finalBackups = FinalBackupQueue(environment: root.environment)
+        loader = ReplicaLoader(environment: root.environment, workers: root.process.shared.workers)
         ownership = ReplicaOwnership(core: root.core)
         admission = ReplicaAdmission(environment: root.environment, process: root.process)
     }
 
     private var maintenance: WorkerPool { root.process.shared.workers.maintenance }
 
-    /// Borrows all event loops, so it is not for the path of a request. Like every borrowed replica, the
-    /// result is valid only in this step of the turn.
-    package var replicas: [NamespaceReplica] {
-        loops.borrowAll()
-        return loops.all.map { $0.borrow() }
+    /// Runs `body` on the event loop of each serving replica whose statistics match.
+    package func forEachReplica(
+        where matches: (ReplicaStatistics) -> Bool, _ body: @escaping @Sendable (NamespaceReplica) -> Void
+    ) {
+        for replica in loops.all where replica.status.servesRequests && matches(replica.statistics) {
+            loops.run(on: replica, body)
+        }
     }
-
-    /// Borrows the replica's event loop.
-    package func replica(of group: GroupID) -> NamespaceReplica? { loops[group]?.borrow() }
 
     /// Returns the directory of this node's replica of a namespace; nil if the node has none.
     func directory(of namespace: Namespace) -> ReplicaDirectory? {
@@ -100,15 +104,10 @@ package final class NamespaceHost: EnvironmentAccess {
     }
 
     func isRunning(_ group: GroupID) -> Bool {
-        loops[group] != nil || closing.contains { $0.directory.group == group }
+        loops[group] != nil || loader.isLoading(group) || loops.closing.contains { $0.id.group == group }
     }
 
     func catalogueChanged() { isCatalogueStale = true }
-
-    func setAddresses(_ addresses: ResolvedAddresses, of node: NodeID) {
-        root.addresses[node] = addresses
-        if !loops.all.isEmpty { nextReconcile = .zero }
-    }
 
     // MARK: Event loop
 
@@ -116,16 +115,20 @@ package final class NamespaceHost: EnvironmentAccess {
     package func prepare(on poller: borrowing Poller) {
         ReplicaDirectory.removeLeftovers(in: configuration.dataDirectory, on: maintenance)
         reconcile(on: poller)
+        isPreparing = false
         loops.flush()
     }
 
-    var deadline: Instant { root.needsTurn ? .zero : min(nextReconcile, loops.deadline) }
+    var deadline: Instant {
+        root.needsTurn
+            ? .zero : min(nextReconcile, loops.deadline, loader.count > 0 ? now + Self.loadInterval : .never)
+    }
 
     /// Follows the catalogue. Called after the root replica's turn.
     func followRoot(on poller: borrowing Poller) {
         root.needsTurn = false
         if lineage == nil, root.core.keyspace.historyID != nil { isCatalogueStale = true }
-        if isCatalogueStale || nextReconcile <= now { reconcile(on: poller) }
+        if isCatalogueStale || nextReconcile <= now || loader.hasFinishedJob { reconcile(on: poller) }
         guard !loops.all.isEmpty else { return }
         if environment.isStopping, !exchange(&isDraining, with: true) { loops.broadcast(.drainAll) }
         if now >= nextPressureTurn, account.ledger.hasConditions {
@@ -147,28 +150,34 @@ package final class NamespaceHost: EnvironmentAccess {
     var isDrained: Bool { loops.all.allSatisfy(\.status.isDrained) }
 
     func close() {
-        closing += replicas
         loops.closeAll()
-        for replica in exchange(&closing, with: []) { join(replica) }
-        loops.flush()
         backUpUnusedDirectories()
     }
 
-    private func join(_ replica: NamespaceReplica) {
-        replica.join()
-        finalBackups.replicaClosed(in: replica.directory, replica.backups.source)
+    func recordClose(of closed: ClosedReplica) {
+        guard let directory = loops.remove(closed.id)?.directory else { return }
+        hasClosed = true
+        needsTrim = true
+        nextReconcile = .zero
+        if let source = closed.backupSource { finalBackups.replicaClosed(in: directory, source) }
         // A restore of the namespace needs the catalogue up to the same time.
         root.backups.flush()
+        guard closed.hasFailed, !environment.isStopping else { return }
+        retryTimes[directory] = now + (closed.isJoining ? Self.rejoinDelay : Self.reopenDelay)
+        // An incomplete copy only takes space from the other replicas.
+        guard closed.isJoining else { return }
+        try? directory.delete(of: memberList.cluster, on: maintenance)
+        finalBackups.forget(directory)
     }
 
     /// The age of the oldest write in any replica's directory that the scheduled backups lack.
     var backupLag: Instant.TimeAmount {
         guard configuration.scheduledBackups != nil else { return .zero }
-        let open: [NamespaceReplica] = replicas + closing
+        let open: [OpenReplica] = loops.all + loops.closing
         let closed: Set<ReplicaDirectory> = Set(ReplicaDirectory.all(in: configuration.dataDirectory))
             .subtracting(open.map(\.directory))
         let lags: [Instant.TimeAmount] =
-            open.compactMap { $0.backups.lag?.age }
+            open.map(\.statistics).map { $0.backupLag > .zero ? $0.backupLag + (now - $0.sampledAt) : .zero }
             + closed.map { finalBackups.lag(of: $0, catalogue: catalogue.values) }
         return lags.max() ?? .zero
     }
@@ -195,6 +204,7 @@ package final class NamespaceHost: EnvironmentAccess {
             root.backups.description = lineage.map {
                 StoreDescription(nil, among: namespaces.filter(\.isReady), in: $0)
             }
+            describeBackups(of: namespaces)
             assigned = [:]
             shares = BudgetShares()
             for namespace in namespaces {
@@ -219,13 +229,21 @@ package final class NamespaceHost: EnvironmentAccess {
         gateway.publish()
         if isTrusted { ownership.resolve(catalogue: catalogue.values) }
         if isTrusted, ownership.hasDoubts { nextReconcile = min(nextReconcile, now + Self.waitInterval) }
-        if hasChanged { describeBackups(of: replicas) }
-        let hasClosed = updateReplicas(assigned, on: poller)
+        updateReplicas(assigned, hasChanged: hasChanged)
+        while let (directory, outcome) = loader.takeFinished() {
+            if let namespace = assigned[directory] {
+                start(directory, namespace, outcome, on: poller)
+            } else {
+                hasClosed = true
+            }
+        }
         failures = failures.filter { assigned[$0.key] != nil }
         retryTimes = retryTimes.filter { now < $0.value }
         if !isTrusted { backUpUnusedDirectories() }
         let hasBackedUp: Bool = finalBackups.advance(isDiskFull: account.ledger.diskLevel == .critical)
-        if isTrusted, hasChanged || hasClosed || hasBackedUp { deleteObsoleteDirectories() }
+        if isTrusted, exchange(&hasClosed, with: false) || hasChanged || hasBackedUp {
+            deleteObsoleteDirectories()
+        }
         nextReconcile = min(nextReconcile, finalBackups.deadline)
         // The closed replicas have been released by now.
         if needsTrim { needsTrim = !root.process.shared.memory.trim() }
@@ -233,73 +251,63 @@ package final class NamespaceHost: EnvironmentAccess {
         openMissing(assigned, on: poller)
         environment.replicaCount = 1 + loops.all.count
         root.invalidateSnapshot()
-        admission.limitClients(beside: replicas + closing)
-        peerSlots.setNamespaceLinks(replicas.reduce(0) { $0 + $1.memberList.peers.count })
+        admission.limitClients(beside: replicaCount)
+        peerSlots.setNamespaceLinks(
+            root.level >= .peerChannels ? 0 : loops.all.reduce(0) { $0 + $1.namespace.replicas.count - 1 })
     }
 
-    /// Passes the catalogue to the open replicas, and closes those that are not needed. Returns whether any
-    /// was closed.
-    private func updateReplicas(_ assigned: [ReplicaDirectory: Namespace], on poller: borrowing Poller)
-        -> Bool
-    {
-        var drained: [OpenReplica] = []
-        loops.borrowAll()
-        for open in loops.all {
-            let replica: NamespaceReplica = open.borrow()
+    private var replicaCount: Int { loops.all.count + loops.closing.count + loader.count }
+
+    /// Passes the catalogue to the open replicas, and closes those that are not needed.
+    private func updateReplicas(_ assigned: [ReplicaDirectory: Namespace], hasChanged: Bool) {
+        for replica in loops.all {
             if let namespace = assigned[replica.directory] {
-                replica.update(namespace)
-                replica.account.divisor = divisor(of: namespace)
-                if rebuilding.contains(replica.directory), replica.acceptsClients,
-                    !replica.core.raft.abstains
+                if hasChanged { replica.settings = settings(of: namespace) }
+                if rebuilding.contains(replica.directory), replica.status.acceptsClients,
+                    !replica.statistics.abstains
                 {
                     rebuilding.remove(replica.directory)
                     replica.directory.deleteDamagedCopy(on: maintenance)
-                    replica.report(.notice("this node's replica has been rebuilt"))
+                    report(.notice("namespace \(replica.name): this node's replica has been rebuilt"))
                 }
             } else {
-                open.loop.borrow().detachHolds(of: replica)
                 // A new replica of the same group can open only after this one has closed.
-                let isReplaced: Bool = assigned.keys.contains { $0.group == replica.directory.group }
-                replica.drain(awaitingDownloads: !isReplaced && replica.environment.failure == nil)
+                let isReplaced: Bool = assigned.keys.contains { $0.group == replica.id.group }
+                replica.loop.send(.drain(replica.id, awaitsDownloads: !isReplaced))
             }
-            guard replica.isDrained else { continue }
-            drained.append(open)
-            untrimmed.remove(replica.directory.group)
+            guard replica.status.isDrained else { continue }
+            untrimmed.remove(replica.id.group)
             rebuilding.remove(replica.directory)
-            closing.append(replica)
             root.process.shared.memory.postponeTrim()
+            loops.close(replica)
         }
-        loops.close(drained, on: poller)
-        let closed = closing.filter { $0.hasClosed() }
-        for replica in closed { join(replica) }
-        for replica in closed where replica.environment.failure != nil {
-            retryTimes[replica.directory] = now + (replica.isJoining ? Self.rejoinDelay : Self.reopenDelay)
-            // An incomplete copy only takes space from the other replicas.
-            guard replica.isJoining else { continue }
-            try? replica.directory.delete(of: memberList.cluster, on: maintenance)
-            finalBackups.forget(replica.directory)
-        }
-        closing.removeAll { replica in closed.contains { $0 === replica } }
-        if !closed.isEmpty { needsTrim = true }
-        if !closing.isEmpty { nextReconcile = now + Self.openInterval }
-        return !closed.isEmpty
     }
 
-    private func describeBackups(of replicas: [NamespaceReplica]) {
+    private func describeBackups(of namespaces: [Namespace]) {
         guard let lineage, configuration.scheduledBackups != nil else { return }
-        for replica in replicas {
-            guard let entry = assigned[replica.directory] else { continue }
-            let shards: [Namespace] = (0..<entry.sharding.count).compactMap {
-                catalogue[entry.sharding.name(ofShard: $0, in: entry.baseName)]
-            }
-            replica.backups.description = StoreDescription(entry, among: shards, in: lineage)
+        descriptions = Dictionary(grouping: namespaces, by: \.baseName).mapValues {
+            StoreDescription(
+                nil, among: $0.sorted { ($0.name.utf8.count, $0.name) < ($1.name.utf8.count, $1.name) },
+                in: lineage)
         }
+    }
+
+    private func settings(of namespace: Namespace) -> ReplicaSettings {
+        let description: StoreDescription? = descriptions[namespace.baseName].map { shared in
+            var own: StoreDescription = StoreDescription(namespace, among: [], in: shared.lineage)
+            own.groups = shared.groups
+            return own
+        }
+        return ReplicaSettings(
+            namespace: namespace,
+            divisor: shares.divisor(of: namespace.baseName, on: namespace.replicas.map(\.node)),
+            backupDescription: description)
     }
 
     /// A deferred seed is loaded only to be passed on to its hosts, as far as the memory allows.
     private func mayLoadSeed(of namespace: Namespace) -> Bool {
         guard namespace.isDeferred else { return true }
-        let isPassingOn: Bool = (replicas + closing).contains {
+        let isPassingOn: Bool = (loops.all + loops.closing).contains {
             $0.namespace.isDeferred && $0.namespace.isSeeded(on: $0.directory.replica)
         }
         return !namespace.awaitsHosts
@@ -307,14 +315,10 @@ package final class NamespaceHost: EnvironmentAccess {
                 || Memory.used() + 2 * namespace.restored.deferredBytes < environment.memoryBudget.warning)
     }
 
-    private func divisor(of namespace: Namespace) -> Int {
-        shares.divisor(of: namespace.baseName, on: namespace.replicas.map(\.node))
-    }
-
     /// Whether the directory must be left alone: a replica has it open, or it may be another history's.
     private func isInUse(_ directory: ReplicaDirectory) -> Bool {
         ownership.isDoubtful(directory) || loops[directory.group]?.directory == directory
-            || closing.contains { $0.directory == directory }
+            || loader.isLoading(directory.group) || loops.closing.contains { $0.directory == directory }
     }
 
     private func isReplacedByUnfinishedRestore(_ group: GroupID) -> Bool {
@@ -341,13 +345,12 @@ package final class NamespaceHost: EnvironmentAccess {
     }
 
     private func openMissing(_ assigned: [ReplicaDirectory: Namespace], on poller: borrowing Poller) {
-        var hasCreated = false
-        installer.discard { assigned[$0]?.isSeeded(on: $0.replica) == true }
         for (directory, namespace) in assigned.filter({ loops[$0.key.group] == nil }).sorted(by: {
             $0.key.group < $1.key.group
         }) {
-            guard retryTimes[directory] == nil, !isInUse(directory)
-            else { continue }
+            guard loader.hasRoom || isPreparing, retryTimes[directory] == nil, !isInUse(directory) else {
+                continue
+            }
             // A sole replica has no peer that could reveal that the node's data is an old copy. The root
             // replica abstains until its own peers have ruled that out. It would also run its checks and
             // backups at once, although the namespace may have been deleted.
@@ -358,63 +361,47 @@ package final class NamespaceHost: EnvironmentAccess {
                 nextReconcile = min(nextReconcile, now + Self.waitInterval)
                 continue
             }
-            var checkpoint: SeedInstaller.Checkpoint?
-            if namespace.isSeeded(on: directory.replica) {
-                guard installer.isPreparing(directory) || mayLoadSeed(of: namespace) else { continue }
-                guard !hasCreated, case .ready(let loaded) = prepareSeed(directory, of: namespace) else {
-                    nextReconcile = min(nextReconcile, now + Self.openInterval)
-                    continue
-                }
-                checkpoint = loaded
+            let isSeeded: Bool = namespace.isSeeded(on: directory.replica)
+            guard !isSeeded || mayLoadSeed(of: namespace) else { continue }
+            // An old catalogue could say that a group without a directory has yet to bootstrap.
+            guard
+                isSeeded
+                    ? loader.hasRoom && hasReleasedPredecessors(of: namespace)
+                    : directory.exists || root.core.currentAsOf != nil
+            else {
+                nextReconcile = min(nextReconcile, now + Self.waitInterval)
+                continue
             }
-            if !directory.exists {
-                // Wait for the current catalogue. An old one could say that the group has yet to bootstrap.
-                guard root.core.currentAsOf != nil, !hasCreated else {
-                    nextReconcile = min(
-                        nextReconcile, now + (hasCreated ? Self.openInterval : Self.waitInterval))
-                    continue
-                }
-                guard namespace.voters.map(\.id) != [directory.replica] else {
-                    fail(
-                        directory, namespace,
-                        "its data directory is missing, and no other replica has the data")
-                    continue
-                }
-                hasCreated = true
-            }
-            open(directory, namespace, loaded: checkpoint, on: poller)
+            open(directory, namespace, on: poller)
         }
     }
 
-    private func prepareSeed(_ directory: ReplicaDirectory, of namespace: Namespace) -> SeedInstaller.Progress
-    {
-        // The replaced replicas must free their memory first.
-        let replaced: [GroupID] = restoreJobs.first { $0.name == namespace.baseName }?.replaced ?? []
-        return replaced.contains(where: isRunning) || needsTrim
-            ? .pending : installer.prepare(directory, on: root.restoreWorkers)
+    /// The replicas that a restore replaces must free their memory first.
+    private func hasReleasedPredecessors(of namespace: Namespace) -> Bool {
+        !needsTrim
+            && restoreJobs.first { $0.name == namespace.baseName }?.replaced.contains(where: isRunning)
+                != true
     }
 
-    private func open(
-        _ directory: ReplicaDirectory, _ namespace: Namespace, loaded: SeedInstaller.Checkpoint?,
+    private func open(_ directory: ReplicaDirectory, _ namespace: Namespace, on poller: borrowing Poller) {
+        invariant(!isInUse(directory), "two replicas would write to one directory")
+        if let obstacle = admission.obstacle(toOpening: directory, of: namespace, beside: replicaCount) {
+            fail(directory, namespace, obstacle)
+        } else if isPreparing, !namespace.isSeeded(on: directory.replica) {
+            start(directory, namespace, loader.loadNow(directory, settings(of: namespace)), on: poller)
+        } else {
+            loader.start(directory, settings(of: namespace))
+        }
+    }
+
+    private func start(
+        _ directory: ReplicaDirectory, _ namespace: Namespace, _ outcome: ReplicaLoader.Outcome,
         on poller: borrowing Poller
     ) {
-        invariant(!isInUse(directory), "two replicas would write to one directory")
-        let obstacle: String? = admission.obstacle(
-            toOpening: directory, beside: replicas + closing,
-            isJoining: namespace.isJoining(directory.replica))
-        if let obstacle { return fail(directory, namespace, obstacle) }
-        var options: NamespaceReplica.Options = .init(divisor: divisor(of: namespace))
-        options.loadedCheckpoint = loaded
         do {
-            let replica = try loops.open(namespace, in: directory, on: poller) { shared, link in
-                try NamespaceReplica(
-                    namespace, in: directory, node: configuration, shared: shared, root: link,
-                    options: options,
-                    report: environment.report)
-            }
+            try loops.start(try outcome.get(), settings(of: namespace), on: poller)
             ownership.replicaOpened(in: directory)
-            finalBackups.replicaOpened(in: directory, replica.backups.source)
-            describeBackups(of: [replica])
+            finalBackups.forget(directory)
             untrimmed.insert(directory.group)
             failures[directory] = nil
             if directory.hasDamagedCopy { rebuilding.insert(directory) }

@@ -9,9 +9,6 @@ import Store
 
 /// Reports on the namespaces for the node's doctor, metrics and memory breakdown.
 final class NamespaceMonitor: EnvironmentAccess {
-    /// How long a replica may be without a leader before that is reported.
-    private static let leaderTimeout = Instant.TimeAmount.seconds(5)
-
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
@@ -30,20 +27,19 @@ final class NamespaceMonitor: EnvironmentAccess {
         self.sizeLimits = sizeLimits
     }
 
-    var memoryBytes: Int { host.replicas.reduce(0) { $0 + $1.memoryBytes } }
+    private var replicas: [ReplicaStatistics] { host.loops.all.map(\.statistics) }
+
+    var memoryBytes: Int { replicas.reduce(0) { $0 + $1.memoryBytes } }
 
     var counts: NamespaceMetrics.Counts {
         var counts: NamespaceMetrics.Counts = NamespaceMetrics.Counts()
         counts.namespaces = Set(host.catalogue.values.map(\.baseName)).count
-        counts.replicas = host.replicas.count + host.failures.count
+        counts.replicas = replicas.count + host.failures.count
         counts.unhealthy =
-            host.failures.count + host.replicas.count { isLeaderless($0) || failure(of: $0) != nil }
-        counts.failedBackups =
-            host.replicas.count {
-                $0.backups.schedule.map { $0.failure != nil || $0.isOverdue } ?? false
-            } + host.finalBackups.failures.count
+            host.failures.count + replicas.count { $0.isLeaderless || $0.failure != nil }
+        counts.failedBackups = replicas.count(where: \.hasFailedBackup) + host.finalBackups.failures.count
         counts.backupLag = host.backupLag
-        counts.quiescent = host.replicas.count(where: \.isQuiescent)
+        counts.quiescent = host.loops.all.count(where: \.status.isQuiescent)
         counts.moving = host.catalogue.values.count(where: \.isMoving)
         counts.relayed = relay.client.callCount
         counts.unavailablePorts = ports.checks.count
@@ -62,15 +58,8 @@ final class NamespaceMonitor: EnvironmentAccess {
         let checks: [any DiagnosticCheck] =
             entries.map { stats(of: $0, live: live) }
             + (isLeader && !entries.isEmpty ? [placementStats(live: live)] : [])
-            + host.replicas.flatMap(\.backups.stats) + host.finalBackups.failures
-            + entries.compactMap(healthCheckStats) + ports.checks
+            + replicas.flatMap(\.checks) + host.finalBackups.failures + ports.checks
         return checks + sizeLimits.checks
-    }
-
-    private func healthCheckStats(of namespace: Namespace) -> (any DiagnosticCheck)? {
-        var stats = host.replica(of: namespace.group)?.doctor.healthChecks
-        stats?.namespace = namespace.name
-        return stats
     }
 
     private func placementStats(live: Set<NodeID>) -> PlacementStats {
@@ -114,33 +103,19 @@ final class NamespaceMonitor: EnvironmentAccess {
             : .milliseconds(Int(wall.milliseconds - namespace.createdAt.milliseconds))
         guard let directory = host.directory(of: namespace) else { return stats }
         var reason = host.failures[directory]
-        if let replica = host.replica(of: namespace.group) {
-            reason = failure(of: replica)
+        if let replica = host.loops[namespace.group]?.statistics {
+            reason = replica.failure
             stats.hasNoLeader =
-                isLeaderless(replica) && stats.voters.contains(configuration.name) && reason == nil
-            if namespace.isReady, stats.voters.contains(configuration.name),
-                now - replica.environment.startedAt > Self.leaderTimeout * 2
-            {
-                stats.missingVote = replica.core.missingVote
+                replica.isLeaderless && stats.voters.contains(configuration.name) && reason == nil
+            if namespace.isReady, stats.voters.contains(configuration.name) {
+                stats.missingVote = replica.missingVote
             }
             // Gossip is slow to notice failures after a restart, but each election attempt tests the links.
-            let silent = stats.hasNoLeader ? replica.handle.quorum.unreachableMembers : []
+            let silent = stats.hasNoLeader ? replica.unreachableReplicas : []
             stats.unreachable = namespace.voters.filter { !live.contains($0.node) || silent.contains($0.id) }
                 .map(\.nodeName)
         }
         stats.localFailure = reason.map { ($0, directory.path) }
         return stats
-    }
-
-    private func failure(of replica: NamespaceReplica) -> String? {
-        if let outOfService = replica.core.outOfService { return outOfService.reason }
-        return replica.core.node.consistency.undecided == nil
-            ? nil : "its state differs from another replica's"
-    }
-
-    private func isLeaderless(_ replica: NamespaceReplica) -> Bool {
-        guard !replica.core.isReady, !replica.isWaking, !replica.environment.isStopping else { return false }
-        return now - (replica.core.currentAsOf ?? replica.environment.startedAt)
-            > Self.leaderTimeout
     }
 }

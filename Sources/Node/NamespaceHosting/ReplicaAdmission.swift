@@ -7,6 +7,7 @@ import NodeStorage
 import Platform
 import ReplicaRuntime
 import RootRuntime
+import Store
 import TLS
 import WAL
 
@@ -33,9 +34,9 @@ struct ReplicaAdmission {
     }
 
     /// Takes the descriptors of the replicas from the clients' share, if the limit is too low for both.
-    func limitClients(beside replicas: [NamespaceReplica]) {
+    func limitClients(beside replicas: Int) {
         let ports: Int = 1 + sockets.count
-        let left: Int = descriptorLimit - replicas.count * DescriptorBudget.replicaUse
+        let left: Int = descriptorLimit - replicas * DescriptorBudget.replicaUse
         let handshakes: Int = environment.configuration.tls == nil ? 0 : HandshakeWorker.descriptors * ports
         let budget: DescriptorBudget = DescriptorBudget(
             clients: connectionsPerPort * ports,
@@ -43,29 +44,31 @@ struct ReplicaAdmission {
         let count: Int = min(
             connectionsPerPort, max(1, max(Self.minClients, budget.clientConnections) / ports))
         // Peers use the same port, and must not take the clients' slots.
-        http.maxConnections = count + Self.peerConnections(of: replicas)
+        http.maxConnections = count + (replicas > 0 ? http.peerConnectionCount : 0)
         for socket in sockets { socket.server.maxConnections = count }
     }
 
     /// Returns why a replica can't be opened beside the others; nil if it can.
-    func obstacle(toOpening directory: ReplicaDirectory, beside replicas: [NamespaceReplica], isJoining: Bool)
+    func obstacle(toOpening directory: ReplicaDirectory, of namespace: Namespace, beside replicas: Int)
         -> String?
     {
-        let connections: Int = sockets.reduce(http.openConnections - Self.peerConnections(of: replicas)) {
+        let connections: Int = sockets.reduce(http.openConnections - http.peerConnectionCount) {
             $0 + $1.server.openConnections
         }
         let needed: Int =
             DescriptorBudget.descriptors(
                 for: max(
                     DescriptorBudget.minClientConnections, connections - DescriptorBudget.peerConnections))
-            + (replicas.count + 1) * DescriptorBudget.replicaUse + environment.configuration.threadDescriptors
+            + (replicas + 1) * DescriptorBudget.replicaUse + environment.configuration.threadDescriptors
         guard needed <= descriptorLimit else {
             return
                 "it would need too many open files: the process is limited to \(descriptorLimit) (ulimit -Hn)"
         }
-        let exists: Bool = directory.exists
+        let exists: Bool = directory.exists || namespace.isSeeded(on: directory.replica)
         // A voter's data is loaded even beyond --memory-limit, because only then can it be deleted.
-        let memory: Int = exists && !isJoining ? physicalMemory : environment.memoryBudget.critical
+        let memory: Int =
+            exists && !namespace.isJoining(directory.replica)
+            ? physicalMemory : environment.memoryBudget.critical
         let store: CheckpointStore<PosixDisk> = CheckpointStore(
             disk: PosixDisk(), directory: directory.path + "/checkpoints")
         guard Memory.used() + ((try? store.list())?.first?.bytes ?? 0) < memory else {
@@ -81,10 +84,6 @@ struct ReplicaAdmission {
         if condition.diskShortage != nil { return Self.diskObstacle }
         return condition.isMemoryFull && Memory.used() >= environment.memoryBudget.full
             ? Self.memoryObstacle : nil
-    }
-
-    private static func peerConnections(of replicas: [NamespaceReplica]) -> Int {
-        replicas.reduce(0) { $0 + $1.peerConnectionCount }
     }
 
     private static let memoryObstacle: String = "it does not fit in the node's memory"

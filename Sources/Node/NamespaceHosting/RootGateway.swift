@@ -2,6 +2,7 @@ import API
 import Admission
 import NamespaceRuntime
 import NodeSettings
+import PeerTransport
 import Primitives
 import ReplicaRuntime
 import RootRuntime
@@ -28,12 +29,10 @@ final class RootGateway {
 
     /// Ignores the requests of a closed replica.
     func handle(_ request: RootRequest, from id: ReplicaID) {
-        guard loops[id] != nil else { return }
-        handle(request) { [weak loops] in loops?[id]?.loop.send(.reply($0, id)) }
-    }
-
-    private func handle(_ request: RootRequest, reply: @escaping (RootReply) -> Void) {
+        guard let replica = loops[id] else { return }
+        let reply: (RootReply) -> Void = { [unowned loops] in loops[id]?.loop.send(.reply($0, id)) }
         switch request {
+        case .peer(let command, let node): replica.transport.perform(command, on: node)
         case .submit(let action): root.submit(erased: action)
         case .relocate(let node): if root.memberList.member(node) != nil { root.locator.relocate(node) }
         case .catchUp(let id):

@@ -29,7 +29,7 @@ package final class RootReplica: EnvironmentAccess {
     package let responder: Responder
     let watches: WatchManager
     private let writes: WriteHandler
-    var addresses: [NodeID: ResolvedAddresses] = [:]
+    let peerConnections: PeerConnections
     /// Whether the root replica has input that only its next turn will process.
     @exclusivity(unchecked) package var needsTurn = false
     /// Whether namespaces may be served with this node's copy of the catalogue and the permissions.
@@ -55,6 +55,7 @@ package final class RootReplica: EnvironmentAccess {
         core = services.core
         responder = services.responder
         handle = ReplicaHandle(replica)
+        peerConnections = replica.cluster.peerConnections
         watches = replica.hostedReplica.watches
         writes = replica.hostedReplica.writes
         backups = replica.operations.backups
@@ -75,12 +76,12 @@ package final class RootReplica: EnvironmentAccess {
             return cachedSnapshot
         }
         let snapshot: RootSnapshot = RootSnapshot(
-            of: core, addresses: addresses, freshness: freshness, servesClients: servesClients)
+            of: core, freshness: freshness, servesClients: servesClients)
         cachedSnapshot = snapshot
         return snapshot
     }
 
-    /// Makes the next snapshot include the current members, their addresses and the number of replicas.
+    /// Makes the next snapshot include the current members and the number of replicas.
     func invalidateSnapshot() { cachedSnapshot = nil }
 
     /// The members that are alive according to gossip, including this node.

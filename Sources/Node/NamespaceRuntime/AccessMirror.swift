@@ -76,6 +76,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     }
 
     private var deadline: Instant {
+        if !hasResults, waiting.isEmpty, isCurrent { return .never }
         let access = core.keyspace.access
         if hasResults || waiting.first.map({ access.mirrors($0.version) }) == true { return .zero }
         let timeout = waiting.first?.deadline ?? .never

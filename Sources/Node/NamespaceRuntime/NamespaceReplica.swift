@@ -2,10 +2,12 @@ import Admission
 import Consensus
 import DiskIO
 package import HTTP
+package import HTTPServer
 import NodeCore
 package import NodeServices
 package import NodeSettings
 package import NodeStorage
+package import PeerTransport
 package import Platform
 package import Primitives
 package import ReplicaRuntime
@@ -39,7 +41,7 @@ package final class NamespaceReplica: EnvironmentAccess {
     private var isInTurn = false
     private var nextTurn = Instant.zero
     /// Whether the deadline depends on what clients read, which changes outside this replica's turns.
-    private var hasOutput = false
+    package private(set) var hasOutput = false
     /// Whether the group is quiescent, or this replica has not heard from its leader since.
     package private(set) var isWaking = false
     /// The requests that may become holds, by connection slot. A hold that outlives this replica needs its
@@ -49,59 +51,39 @@ package final class NamespaceReplica: EnvironmentAccess {
     package var onWake: () -> Void = {}
     private var detachedHolds: Set<RequestHandle> = []
 
-    package struct Options {
-        package var divisor: Int
-        /// The state of the directory's checkpoint, if a worker has already loaded it.
-        package var loadedCheckpoint: (keyspace: Keyspace, header: CheckpointHeader)?
-
-        package init(divisor: Int) { self.divisor = divisor }
-    }
-
-    /// Opens the replica's data directory, or creates it, and starts its workers.
+    /// Takes over the loaded state, and starts the workers.
     package init(
-        _ namespace: Namespace, in directory: ReplicaDirectory, node: NodeConfiguration,
-        shared: SharedServices, root: RootLink, options: Options,
-        report: @escaping @Sendable (NodeLogEvent) -> Void
+        _ namespace: Namespace, from loaded: LoadedReplica, divisor: Int, shared: SharedServices,
+        root: RootLink,
+        requests: InFlightRequests.Storage, report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws {
-        let configuration = node.forReplica(of: namespace.name, in: directory)
-        let cluster = Namespace.clusterID(of: namespace.group, in: root.snapshot.memberList.cluster)
-        var settings = RestoreSettings(
-            configuration, cluster: cluster, localID: directory.replica, voters: namespace.founders)
-        (settings.newDisk, settings.hasPeers) = (Entropy.seed(), namespace.replicas.count > 1)
-        settings.loadedCheckpoint = options.loadedCheckpoint
-        settings.options.maxBytesInFlight = node.memory.share(
-            of: settings.options.maxBytesInFlight, divisor: options.divisor)
-        settings.replicaLimits.quiescenceDelay = configuration.heartbeat * 50
-        try Files.createDirectory(ReplicaDirectory.parent(in: node.dataDirectory))
-        try Files.syncDirectory(node.dataDirectory)
-        let seed = Entropy.seed()
-        var restored = try restore(settings, disk: PosixDisk(), seed: seed, now: Clock.now())
+        guard var restored = loaded.restored.take() else { preconditionFailure("a replica starts only once") }
+        let directory: ReplicaDirectory = loaded.directory
         let replica = restored.takeReplica()
         let members = MemberList(
-            cluster: cluster, localID: directory.replica, members: Self.members(of: namespace, replica))
+            cluster: loaded.cluster, localID: directory.replica, members: Self.members(of: namespace, replica)
+        )
         let environment = NodeEnvironment(
-            configuration: configuration, memberList: members,
+            configuration: loaded.configuration, memberList: members,
             policy: .namespace, ledger: shared.ledger,
             report: Self.logger(for: namespace.name, report))
-        environment.account.divisor = options.divisor
+        environment.account.divisor = divisor
         environment.isJoining = namespace.isJoining(directory.replica)
         for note in restored.notes { environment.report(.warning(note)) }
         let eligibility = VoteEligibility(
             localID: members.localID, peers: members.peers.map(\.id), voterState: restored.voterState,
             newDisk: restored.newDisk, at: environment.now)
         let queues = try ReplicaQueues()
-        let locator = try ReplicaLocator(
-            environment: environment, namespace: namespace, root: root, shared: shared,
-            reports: queues.mailbox)
-        var isOpen: Bool = false
-        defer { if !isOpen { locator.stop() } }
+        let locator = ReplicaLocator(
+            environment: environment, namespace: namespace, root: root, shared: shared)
         let core = ReplicaCore(
-            environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
+            environment: environment, replica: consume replica, eligibility: eligibility, seed: loaded.seed)
         if namespace.isReady { core.assumeBootstrapped() }
 
         let resources: ReplicaResources = ReplicaResources(
             queues: queues, peerChannel: locator, directory: restored.directory)
-        let services: RequestServices = RequestServices(core: core, shared: shared, resources: resources)
+        let services: RequestServices = RequestServices(
+            core: core, shared: shared, resources: resources, requests: requests)
         let network: NetworkComponents = NetworkComponents(services: services, resources: resources)
         network.formatLevels.rootLevel = { root.snapshot.level }
         let components: ReplicaComponents = ReplicaComponents(
@@ -131,7 +113,6 @@ package final class NamespaceReplica: EnvironmentAccess {
         mailbox = queues.mailbox
         self.lock = lock
         services.admission.scheduler.onResume = { [weak self] in if self?.isClosed == false { self?.wake() } }
-        isOpen = true
     }
 
     /// Returns the group's members according to its own state and the catalogue, either of which may be
@@ -161,7 +142,6 @@ package final class NamespaceReplica: EnvironmentAccess {
 
     package var backups: BackupCoordinator { components.operations.backups }
     package var doctor: Doctor { components.services.doctor }
-    package var peerConnectionCount: Int { components.cluster.peerConnections.count }
     package var namespace: Namespace { placement.namespace }
 
     /// Whether clients should use this replica. One that is joining or has left has no current data.
@@ -185,7 +165,6 @@ package final class NamespaceReplica: EnvironmentAccess {
         !servesRequests && !isDrained && !components.hostedReplica.isIdle
     }
     package var isQuiescent: Bool { core.isQuiescent }
-    package var memoryBytes: Int { core.node.replica.memoryUsage.total }
 
     package var status: ReplicaSummary {
         let acceptsClients: Bool = acceptsClients
@@ -210,11 +189,32 @@ package final class NamespaceReplica: EnvironmentAccess {
     }
 
     /// Asks the group's leader for a leader transfer to this replica.
-    package func requestLeadership(from leader: NodeID) {
+    package func requestLeadership() {
+        guard !core.isLeader, !core.raft.isStorageDegraded, let leader = core.raft.leader else { return }
+        recordActivity()
         components.network.peerSender.send(.transfer(to: directory.replica), to: leader)
     }
 
-    package func receive(_ snapshot: RootSnapshot) { root.snapshot = snapshot }
+    package func receive(_ snapshot: RootSnapshot) {
+        root.snapshot = snapshot
+        locator.update(namespace)
+    }
+
+    package func receive(_ report: PeerReport) {
+        // Half of all responses are empty, and need a turn only if messages have waited for them.
+        if case .responded(_, _, 204, _) = report, !isInTurn, core.node.hasSentAllMessages {
+            environment.now = max(now, clock.now)
+        } else {
+            wake()
+        }
+        components.inputRouter.route(.peer(report))
+    }
+
+    package func peerClosed(_ connection: ConnectionID) {
+        guard components.cluster.peerConnections.contains(connection) else { return }
+        wake()
+        components.cluster.peerConnections.remove(connection)
+    }
 
     package func receive(_ reply: RootReply) {
         guard !isClosed else { return }
@@ -273,7 +273,9 @@ package final class NamespaceReplica: EnvironmentAccess {
 
     package func route(_ request: Request, on handle: RequestHandle) {
         wake()
-        if !request.hasPathPrefix("/kv/"), !request.hasPathPrefix("/peer/") {
+        if !request.hasPathPrefix("/kv/"), !request.hasPathPrefix("/peer/"),
+            components.services.transport.origin(of: handle) == nil
+        {
             holdRequests[handle.slot] = request
             holdRequests[handle.slot]?.body = []
         }
@@ -294,7 +296,10 @@ package final class NamespaceReplica: EnvironmentAccess {
     package func requestClosed(_ handle: RequestHandle) {
         wake()
         holdRequests[handle.slot] = nil
+        let inFlight: InFlightRequests = components.services.inFlight
+        let hasResponded: Bool = inFlight.last(on: handle)?.isConcluded == true
         scheduler.requestClosed(handle)
+        if hasResponded { inFlight.remove(handle) }
     }
 
     package func requestDrained(_ handle: RequestHandle) {
@@ -318,9 +323,9 @@ package final class NamespaceReplica: EnvironmentAccess {
     /// Asks the workers to stop, and disconnects the clients that still wait for a response.
     package func close() {
         let transport = components.services.transport
-        for (handle, _) in components.services.inFlight.all
-        where transport.isWaiting(handle) && !detachedHolds.contains(handle) {
-            transport.close(handle)
+        for (handle, _) in components.services.inFlight.all {
+            if transport.isWaiting(handle), !detachedHolds.contains(handle) { transport.close(handle) }
+            components.services.inFlight.remove(handle)
         }
         invariant(!isClosed, "the replica is already closed")
         isClosed = true
@@ -328,7 +333,6 @@ package final class NamespaceReplica: EnvironmentAccess {
         components.services.admission.scheduler.isClosed = true
         mirror.cancel()
         account.close()
-        locator.stop()
         workers.requestStop()
     }
 

@@ -2,16 +2,12 @@ import NodeServices
 import NodeSettings
 import PeerAuthentication
 import PeerTransport
-import Platform
 import Primitives
 import ReplicaRuntime
 package import Store
 
-/// Connects a namespace's replica to its peers, with the URLs, addresses and credentials that the root
-/// replica has for their nodes.
-///
-/// Each replica has its own connections, so its heartbeats do not queue behind another group's entries, and a
-/// closed connection concerns exactly one group.
+/// Connects a namespace's replica to its peers, with the URLs and credentials that the root replica has for
+/// their nodes.
 final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
     /// The header that names the Raft group of a peer request. Requests for the root group have none.
     static let groupHeader = "Parley-Group"
@@ -19,55 +15,37 @@ final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
     let environment: NodeEnvironment
     private let root: RootLink
     private let shared: SharedServices
-    private let transport: PeerTransport
     private var namespace: Namespace
-    /// What the transport has been given.
-    private var addresses: [NodeID: ResolvedAddresses] = [:]
-    private var keyringVersion: Int
+    /// The node of each replica. A removed one stays, because it must be told of its removal.
+    private var nodes: [NodeID: NodeID] = [:]
+    /// The version of the credentials that the transport has.
+    private var keyringVersion: Int?
 
-    init(
-        environment: NodeEnvironment, namespace: Namespace, root: RootLink, shared: SharedServices,
-        reports: Mailbox<ReplicaInput>
-    ) throws {
+    init(environment: NodeEnvironment, namespace: Namespace, root: RootLink, shared: SharedServices) {
         (self.environment, self.namespace, self.root) = (environment, namespace, root)
         self.shared = shared
-        keyringVersion = shared.gate.keyring.version
-        transport = try shared.makePeerTransport(
-            headers: Self.headers(namespace, environment, root, shared.gate.keyring)
-        ) {
-            reports.deliver(.peer($0))
-        }
         update(namespace)
     }
 
-    private static func headers(
-        _ namespace: Namespace, _ environment: NodeEnvironment, _ root: RootLink, _ keyring: PeerKeyring
-    )
-        -> [String]
-    {
+    private var headers: [String] {
         var members = root.snapshot.memberList
         members.advertise(members.localMember.baseURL(of: namespace.name), for: members.localID)
-        return peerHeaders(environment.configuration, members, keyring)
-            + ["\(groupHeader): \(namespace.group.rawValue)"]
+        return peerHeaders(configuration, members, shared.gate.keyring)
+            + ["\(Self.groupHeader): \(namespace.group.rawValue)"]
     }
 
-    func stop() { transport.stop() }
-
     func post(_ command: PeerCommand) -> Bool {
-        let version = shared.gate.keyring.version
-        if version != keyringVersion,
-            transport.post(
-                .setHeaders(headers: Self.headers(namespace, environment, root, shared.gate.keyring)))
-        {
-            keyringVersion = version
+        if exchange(&keyringVersion, with: shared.gate.keyring.version) != keyringVersion {
+            root.send(.peer(.setHeaders(headers: headers), node: nil))
         }
         switch command {
         case .send(let peer, _, _, _), .fetch(_, let peer, _, _, _):
-            let node: NodeID? = memberList.member(peer)?.node
-            return node.map { shared.isPartitioned(root.snapshot.memberList.localID, from: $0) } != true
-                && transport.post(command)
-        default: return transport.post(command)
+            guard let node = nodes[peer], !shared.isPartitioned(root.snapshot.memberList.localID, from: node)
+            else { return false }
+            root.send(.peer(command, node: node))
+        default: root.send(.peer(command, node: nil))
         }
+        return true
     }
 
     func membersChanged(previousPeers _: [MemberList.Member], moved _: [MemberList.Member]) {
@@ -88,11 +66,7 @@ final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
         for member in memberList.members {
             guard let node = node(of: member) else { continue }
             environment.memberList.locate(member.id, on: node, clientURL: node.baseURL(of: namespace.name))
-            guard let found = root.snapshot.addresses[node.id], found != addresses[member.id],
-                transport.post(
-                    .setAddresses(peer: member.id, authority: found.authority, addresses: found.all))
-            else { continue }
-            addresses[member.id] = found
+            nodes[member.id] = node.id
         }
     }
 

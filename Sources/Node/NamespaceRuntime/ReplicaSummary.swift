@@ -1,5 +1,10 @@
 /// What the main event loop knows about a replica without accessing it. It changes rarely.
 package struct ReplicaSummary: Equatable, Sendable {
+    /// That of a replica that its event loop has yet to start.
+    package static let starting: ReplicaSummary = ReplicaSummary(
+        acceptsClients: false, servesRequests: false, isWaking: false, isQuiescent: false, isDrained: false,
+        hasSizeLimit: false, outOfServiceReason: nil, accessVersion: nil)
+
     /// Whether clients should use the replica. One that is joining or has left has no current data.
     package let acceptsClients: Bool
     /// Whether, in addition, its namespace has been created or restored.

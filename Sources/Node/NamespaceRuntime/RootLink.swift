@@ -1,6 +1,7 @@
 package import Admission
 package import NodeCore
-package import NodeSettings
+import NodeSettings
+package import PeerTransport
 package import Primitives
 package import ReplicaRuntime
 package import Store
@@ -10,7 +11,6 @@ package final class RootSnapshot: Sendable {
     package let level: FormatLevel
     package let access: Access
     let memberList: MemberList
-    let addresses: [NodeID: ResolvedAddresses]
     let freshness: CatalogueFreshness
     /// Whether the node has started far enough for clients to reach it.
     let servesClients: Bool
@@ -18,14 +18,13 @@ package final class RootSnapshot: Sendable {
     let replicaCount: Int
 
     package init(
-        of core: ReplicaCore, addresses: [NodeID: ResolvedAddresses], freshness: CatalogueFreshness,
+        of core: ReplicaCore, freshness: CatalogueFreshness,
         servesClients: Bool
     ) {
         level = core.keyspace.agreedLevel
         access = core.keyspace.access
         memberList = core.memberList
         replicaCount = core.environment.replicaCount
-        self.addresses = addresses
         self.freshness = freshness
         self.servesClients = servesClients
     }
@@ -33,6 +32,8 @@ package final class RootSnapshot: Sendable {
 
 /// A message from a namespace's replica to the root replica. Each one with an ID gets a ``RootReply``.
 package enum RootRequest: Sendable {
+    /// A command for the group's transport, with the node that it addresses.
+    case peer(PeerCommand, node: NodeID?)
     case submit(AnyAction)
     /// The node is unreachable, and may have a new address.
     case relocate(NodeID)

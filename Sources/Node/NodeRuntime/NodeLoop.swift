@@ -89,6 +89,7 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.deliver)
         for source in sources { source.finishTurn(on: poller) }
         scheduler.run(.flush)
+        root.flushPeers()
         http.flush(on: poller)
         scheduler.run(.idle)
         http.clock.endTurn()

@@ -207,13 +207,12 @@ private func openAuditFile(
     return try AuditFile(log, HTTPAPI(settings: settings)) { _ = reports.post(.audit($0)) }
 }
 
-/// Starts resolving the peers' host names for the transport and the node.
+/// Starts resolving the peers' host names.
 private func startResolver(
-    of members: [MemberList.Member], for peers: PeerTransport, _ mailbox: Mailbox<NodeInput>
+    of members: [MemberList.Member], _ mailbox: Mailbox<NodeInput>
 ) throws(SystemError) -> DNSResolver {
-    try DNSResolver(for: members) { peer, index, found in
-        guard peers.post(.setAddresses(peer: peer, authority: index, addresses: found)) else { return false }
-        mailbox.deliver(.addresses(peer, authority: index, found))
+    try DNSResolver(for: members) { peer, _, found in
+        mailbox.deliver(.addresses(peer, found))
         return true
     } onLookup: {
         mailbox.deliver(.lookup($0, index: $1, duration: $2, isFound: $3))
@@ -232,10 +231,9 @@ private func run(
     let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
     let exchange = try SecretExchange(admission.keyring, configuration, files, report)
     let headers = peerHeaders(configuration, memberList, admission.keyring)
-    let peers = try PeerTransport(limits: peerLimits(configuration), headers: headers, files: files) {
-        [reports = queues.mailbox] in
-        reports.deliver(.peer($0))
-    }
+    let peers: PeerClient = try PeerClient(
+        cluster: memberList.cluster, localID: memberList.localID, limits: peerLimits(configuration),
+        files: files)
     secrets?.updateMembers(memberList)
     let secretFiles = try SecretReloader(
         secrets, keyFile: configuration.clusterKeyFile,
@@ -249,7 +247,7 @@ private func run(
         newDisk: restored.newDisk, at: Clock.now())
     let store = restored.checkpoints
     let directory = restored.directory
-    let addresses = try startResolver(of: memberList.peers, for: peers, mailbox)
+    let addresses = try startResolver(of: memberList.peers, mailbox)
     let auditFile = try openAuditFile(configuration, reports: mailbox)
     let http: HTTPTransport = HTTPTransport(
         clock: LoopClock(), server: resources.server, inbound: resources.inbound)
@@ -258,21 +256,17 @@ private func run(
         socket: resources.socket, auditFile: auditFile)
     shared.limiter.add(http.meter)
     shared.serverSecrets = secrets
-    shared.clientFiles = files
     shared.recoveryToken = makeMachineToken(configuration, report)
     let environment: NodeEnvironment = NodeEnvironment(
         configuration: configuration, memberList: memberList, policy: .root, ledger: shared.ledger,
         report: report)
-    let inline = try InlinePeerTransport(limits: .inline, headers: headers, files: files)
-    try inline.register(with: resources.poller, token: PollerToken.peers)
-    let channel = PeerTransportSelector(
-        environment: environment, inline: inline, threaded: peers,
-        usesSystemAuthorities: files.authorities == nil)
+    peers.locate = { environment.memberList.member($0)?.url }
+    let channel: RootPeerChannel = RootPeerChannel(client: peers, headers: headers)
     let ioThreads: IOThreadPool = try IOThreadPool(count: configuration.threads - 1)
     try http.distributeConnections(
         over: ioThreads, api: HTTPAPI(configuration, memberList), on: resources.poller)
     var process: ProcessResources = ProcessResources(
-        shared: shared, http: http, mailbox: mailbox, inlineTransport: inline, resolver: addresses,
+        shared: shared, http: http, mailbox: mailbox, peers: peers, resolver: addresses,
         ioThreads: ioThreads)
     process.secretFiles = secretFiles
     process.etcdSockets = resources.etcd
@@ -283,6 +277,9 @@ private func run(
         environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
     let loop = NodeLoop(
         core: core, resources: owned, process: process, poller: resources.poller, signals: resources.signals)
+    channel.transport.onReport = { [unowned inputs = loop.components.replica.inputRouter] in
+        inputs.route(.peer($0))
+    }
     let services: RequestServices = loop.components.replica.services
     let search: DiscoveryHandler = loop.components.discovery
     let discoveryThread = try watchForCluster(discovery, search, mailbox)
@@ -295,7 +292,6 @@ private func run(
     ioThreads.stop()
     search.stopSearch()
     secretFiles.stop()
-    peers.stop()
     addresses.stop()
     workers.stop()
     discoveryThread?.join()

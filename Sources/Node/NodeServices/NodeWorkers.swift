@@ -1,5 +1,4 @@
 import NodeSettings
-import PeerTransport
 import Platform
 import Primitives
 package import Workers
@@ -14,12 +13,12 @@ package final class NodeWorkers {
         static let reads: Int = 2
         static let downloads: Int = 2
         static let maintenance: Int = 1
-        static let peers: Int = 2
         static let uploads: Int = 4
         /// A search of the backups, a seed and an upload. They are rare, so the total does not count them.
         static let restores: Int = 3
     }
 
+    package static let loaderThreads: Int = 2
     package static let finalBackupThreads: Int = 4
     /// No budget counts a response before it has been rendered.
     private static let memoryPerReadThread: Int = 512 << 20
@@ -44,15 +43,18 @@ package final class NodeWorkers {
         return restorePool ?? uploads
     }
     private var restorePool: WorkerPool?
+    /// Creates and reads the directories of namespaces' replicas.
+    package private(set) lazy var loaders: WorkerPool =
+        (try? WorkerPool(named: "ns loader", maxThreads: Self.loaderThreads, priority: .reduced))
+        ?? namespaceLogs
     package let bulkPacer: BulkPacer = BulkPacer()
-    let peers: TransportThreads = TransportThreads(named: "ns peers", maxThreads: Threads.peers)
 
     init(_ configuration: NodeConfiguration) throws(SystemError) {
         let hasBackups: Bool = configuration.scheduledBackups != nil
         let uploadThreads: Int = hasBackups ? Threads.uploads : 1
         let backupThreads: Int = uploadThreads + (hasBackups ? Self.finalBackupThreads : 0)
         let otherThreads: Int =
-            Threads.checkpoints + Threads.reads + Threads.downloads + Threads.maintenance + Threads.peers
+            Threads.checkpoints + Threads.reads + Threads.downloads + Threads.maintenance + Self.loaderThreads
         // Clients wait for the logs' syncs, so those get all remaining threads.
         let logThreads: Int = Threads.total - Threads.dedicated - backupThreads - otherThreads
         rootLog = try WorkerPool(named: "disk", maxThreads: 1)

@@ -3,7 +3,6 @@ package import Curl
 import FaultInjection
 package import NodeSettings
 package import NodeStorage
-package import PeerTransport
 package import Platform
 package import Primitives
 package import TLS
@@ -94,17 +93,6 @@ package struct SharedServices {
     package var mainLoop: MainLoopServices {
         guard let main else { preconditionFailure("another event loop uses the state of the main one") }
         return main
-    }
-
-    /// Starts a namespace's transport on the shared threads.
-    package func makePeerTransport(
-        headers: [String], report: @escaping @Sendable (PeerReport) -> Void
-    ) throws -> PeerTransport {
-        try PeerTransport(headers: headers, files: clientFiles, on: workers.peers, report: report)
-    }
-
-    package func makeRelayTransport(idleConnections: Int) throws -> RelayTransport {
-        try RelayTransport(files: clientFiles, idleConnections: idleConnections)
     }
 
     /// Whether an injected fault blocks a request between two nodes, or its response.

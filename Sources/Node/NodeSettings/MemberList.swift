@@ -1,4 +1,4 @@
-package import Platform
+import Platform
 package import Primitives
 package import Store
 package import WAL
@@ -167,21 +167,4 @@ package import WAL
     }
 
     package func name(of node: NodeID) -> String { member(node)?.name ?? "\(node)" }
-}
-
-/// The resolved addresses of the `host:port` in a member's URL.
-package struct ResolvedAddresses: Equatable, Sendable {
-    package let authority: String
-    package private(set) var all: [SocketAddress]
-
-    package init(authority: String, all: [SocketAddress]) {
-        self.authority = authority
-        self.all = all
-    }
-
-    package mutating func rotate() { if all.count > 1 { all.append(all.removeFirst()) } }
-
-    package static func == (a: ResolvedAddresses, b: ResolvedAddresses) -> Bool {
-        a.authority == b.authority && a.all.map(\.description) == b.all.map(\.description)
-    }
 }

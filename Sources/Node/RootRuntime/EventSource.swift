@@ -31,7 +31,6 @@ package enum PollerToken {
     package static let mailbox: UInt64 = 1
     package static let signals: UInt64 = 2
     package static let datagrams: UInt64 = 3
-    package static let relay: UInt64 = 4
     static let jobs: UInt64 = 5
     static let nodeMailbox: UInt64 = 6
     package static let peers: UInt64 = 9

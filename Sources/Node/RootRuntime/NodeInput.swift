@@ -8,7 +8,7 @@ package enum NodeInput: Sendable {
     /// Discovery has found a running cluster. This empty node must restart to enter it under another node ID.
     case clusterFound
     /// The `host:port` in a peer's URL resolves to these addresses.
-    case addresses(NodeID, authority: String, [SocketAddress])
+    case addresses(NodeID, [SocketAddress])
     /// The host name in a peer's URL was looked up.
     case lookup(NodeID, index: String, duration: Instant.TimeAmount, isFound: Bool)
     /// Files with certificates or keys have changed.

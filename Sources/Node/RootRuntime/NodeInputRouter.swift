@@ -1,8 +1,9 @@
 import Diagnostics
 import NodeServices
-package import NodeSettings
+import NodeSettings
 import PeerAuthentication
-package import Primitives
+import PeerTransport
+import Primitives
 import ReplicaRuntime
 import TLS
 
@@ -14,23 +15,27 @@ package final class NodeInputRouter: EnvironmentAccess {
     private let datagrams: DatagramTransport
     private let serverSecrets: TLSCredentials?
     private let discovery: DiscoveryHandler
-    package var onAddresses: (ResolvedAddresses, NodeID) -> Void = { _, _ in }
+    private let peers: PeerClient
+    /// Identifies the certificate that the channels to peers present.
+    private var identity: Int?
 
-    init(services: RequestServices, discovery: DiscoveryHandler) {
+    init(services: RequestServices, discovery: DiscoveryHandler, peers: PeerClient) {
         environment = services.environment
         doctor = services.doctor
         gate = services.gate
         datagrams = services.datagrams
         serverSecrets = services.shared.serverSecrets
+        identity = serverSecrets?.identityHash
         self.discovery = discovery
+        self.peers = peers
     }
 
     func route(_ input: NodeInput) {
         switch input {
         case .clusterFound: discovery.recordClusterFound()
-        case .addresses(let peer, let authority, let addresses):
+        case .addresses(let peer, let addresses):
             if let first = addresses.first { datagrams.setAddress(first, of: peer) }
-            onAddresses(ResolvedAddresses(authority: authority, all: addresses), peer)
+            peers.setAddresses(addresses, of: peer)
         case .lookup(let peer, let host, let took, let isFound):
             let name = DNSStats(of: name(of: peer), authority: host, elapsed: took, isResolved: isFound)
             doctor.record(name, of: peer)
@@ -40,6 +45,7 @@ package final class NodeInputRouter: EnvironmentAccess {
     }
 
     private func handleSecrets(_ event: SecretReloader.Event) {
+        if exchange(&identity, with: serverSecrets?.identityHash) != identity { peers.replaceChannels() }
         switch event {
         case .certificates:
             report(.notice("the TLS files have changed: new connections use them"))

@@ -71,7 +71,7 @@ package final class NodeQueryHandler: EnvironmentAccess {
 
     private func serve(_ query: TopQuery, _ traits: RequestTraits, on handle: RequestHandle) {
         let own: RateLimitKey? = permissions.unrestrictedUser(on: handle).map(RateLimitKey.user)
-        let flows: (all: [Flow], window: Instant.TimeAmount) = calls.load.flows(at: now)
+        let flows: (all: [Flow], window: Instant.TimeAmount) = calls.load.flows
         let visible: [Flow] =
             permissions.seesAllClients(on: handle) ? flows.all : flows.all.filter { $0.source == own }
         responder.send(

@@ -9,8 +9,7 @@ package struct ProcessResources {
     package let shared: SharedServices
     package let http: HTTPTransport
     let mailbox: Mailbox<NodeInput>
-    /// The part of the root replica's `peerChannel` that the event loop drives.
-    package let inlineTransport: InlinePeerTransport
+    package let peers: PeerClient
     let resolver: DNSResolver
     package let ioThreads: IOThreadPool
     package var secretFiles: SecretReloader?
@@ -19,12 +18,12 @@ package struct ProcessResources {
 
     package init(
         shared: SharedServices, http: HTTPTransport, mailbox: Mailbox<NodeInput>,
-        inlineTransport: InlinePeerTransport, resolver: DNSResolver, ioThreads: IOThreadPool
+        peers: PeerClient, resolver: DNSResolver, ioThreads: IOThreadPool
     ) {
         self.shared = shared
         self.http = http
         self.mailbox = mailbox
-        self.inlineTransport = inlineTransport
+        self.peers = peers
         self.resolver = resolver
         self.ioThreads = ioThreads
     }

@@ -61,9 +61,9 @@ package final class RootComponents: EnvironmentAccess {
         )
         stateObserver = RootStateObserver(services: services, messaging: messaging)
         peerRouter = RootPeerRouter(
-            services: services, diagnostics: diagnostics, faultEndpoint: faultEndpoint,
+            services: services, http: process.http, diagnostics: diagnostics, faultEndpoint: faultEndpoint,
             discovery: discovery)
-        inputRouter = NodeInputRouter(services: services, discovery: discovery)
+        inputRouter = NodeInputRouter(services: services, discovery: discovery, peers: process.peers)
 
         // In each phase, these hooks run after those of the replica. Diagnostics take their samples after the
         // gossip timers have run, and before gossip publishes its changes.

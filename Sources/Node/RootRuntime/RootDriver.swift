@@ -12,20 +12,22 @@ package final class RootDriver: EnvironmentAccess {
     private let root: RootComponents
     private let clocks: ClockService
     private let replicaInputs: InputRouter
-    private let peers: InlinePeerTransport
-    private var peerReports: [PeerReport] = []
+    private let http: HTTPTransport
+    private let peers: PeerClient
 
     package init(_ root: RootComponents) {
         environment = root.environment
         self.root = root
         clocks = root.replica.services.clocks
         replicaInputs = root.replica.inputRouter
-        peers = root.process.inlineTransport
+        http = root.process.http
+        peers = root.process.peers
     }
 
     /// Initializes the components from the restored state, before the first turn.
     package func prepare(on poller: borrowing Poller) throws(StartError) {
         do throws(SystemError) {
+            try peers.register(with: poller, token: PollerToken.peers)
             for executor in executors { try executor.register(with: poller, token: PollerToken.jobs) }
             try poller.add(root.process.mailbox.wakeup.descriptor, token: PollerToken.nodeMailbox, for: .read)
             try poller.add(
@@ -53,7 +55,7 @@ package final class RootDriver: EnvironmentAccess {
     /// Returns false if the event belongs to an ``EventSource``.
     package func handle(_ event: Poller.Ready) -> Bool {
         switch event.token {
-        case PollerToken.peers: pollPeers()
+        case PollerToken.peers: peers.poll()
         case PollerToken.jobs: for executor in executors { executor.deliverResults() }
         case PollerToken.mailbox: replicaInputs.drainMailbox()
         case PollerToken.datagrams: root.gossip.receive()
@@ -68,14 +70,23 @@ package final class RootDriver: EnvironmentAccess {
 
     /// Reads the input that must not wait, when more descriptors are ready than one turn handles.
     package func readUrgentInput() {
-        pollPeers()
+        peers.poll()
         replicaInputs.drainMailbox()
         root.gossip.receive()
     }
 
-    package func finishJobs() { for executor in executors { executor.finish() } }
+    /// Sends the turn's requests to the peers, and to this node.
+    package func flushPeers() {
+        peers.flush()
+        if peers.hasLocalOutput || http.hasLocalOutput { peers.exchangeLocally(with: http.exchangeLocally) }
+    }
 
-    package func handleTimeouts() { if deadline <= now { pollPeers() } }
+    package func finishJobs() {
+        peers.stop()
+        for executor in executors { executor.finish() }
+    }
+
+    package func handleTimeouts() { if deadline <= now { peers.poll() } }
     package func requestStop() { root.shutdown.requestStop() }
 
     package func reloadFiles() {
@@ -85,11 +96,5 @@ package final class RootDriver: EnvironmentAccess {
 
     private var executors: [ThreadExecutor] {
         [root.process.shared.workers.reads, root.process.shared.workers.passwords]
-    }
-
-    private func pollPeers() {
-        peers.poll(into: &peerReports)
-        for report in peerReports { replicaInputs.route(.peer(report)) }
-        peerReports.removeAll(keepingCapacity: true)
     }
 }

@@ -1,13 +1,23 @@
+import API
 import ClusterDiscovery
 package import HTTP
 package import NodeServices
+import NodeSettings
 import PeerAuthentication
 package import PeerTransport
+package import Primitives
 package import ReplicaRuntime
+
+extension FormatLevel {
+    /// From this level on, a node accepts channels.
+    package static let peerChannels: FormatLevel = FormatLevel(5)
+}
 
 /// Routes the peer requests that concern the node as a whole, and the replies to them.
 package final class RootPeerRouter: PeerDelegate {
-    private let transport: any ClientTransport
+    private let environment: NodeEnvironment
+    private let transport: HTTPTransport
+    private let responder: Responder
     private let gate: ConnectionAdmission
     private let diagnostics: DiagnosticsComponents
     private let faultEndpoint: FaultEndpoint
@@ -15,10 +25,13 @@ package final class RootPeerRouter: PeerDelegate {
     package unowned var next: (any PeerDelegate)?
 
     init(
-        services: RequestServices, diagnostics: DiagnosticsComponents, faultEndpoint: FaultEndpoint,
+        services: RequestServices, http: HTTPTransport, diagnostics: DiagnosticsComponents,
+        faultEndpoint: FaultEndpoint,
         discovery: DiscoveryHandler
     ) {
-        transport = services.transport
+        environment = services.environment
+        transport = http
+        responder = services.responder
         gate = services.gate
         self.diagnostics = diagnostics
         self.faultEndpoint = faultEndpoint
@@ -32,9 +45,25 @@ package final class RootPeerRouter: PeerDelegate {
         case (.post, ClusterMetricsEndpoint.peerPath): diagnostics.metrics.respondToPeer(request, on: handle)
         case (_, PeerKeyring.path): transport.respond(to: handle, gate.keyring.respond(to: request))
         case (.get, ClusterView.path): discovery.describeCluster(request, on: handle)
+        case (.get, ChannelUpgrade.path) where environment.configuration.maxFormatLevel >= .peerChannels:
+            openChannel(request, on: handle)
         default: return next?.route(request, on: handle) == true
         }
         return true
+    }
+
+    /// Each request on the channel has its own credentials, which are checked as on any other connection.
+    private func openChannel(_ request: Request, on handle: RequestHandle) {
+        guard request.fieldText("upgrade") == ChannelUpgrade.protocolName,
+            let upgrade = ChannelUpgrade(query: request.query)
+        else {
+            return responder.rejectPeer(handle, .badRequest, "the request is not an upgrade to a channel")
+        }
+        guard upgrade.cluster == environment.memberList.cluster,
+            upgrade.recipient == environment.memberList.localID
+        else { return responder.rejectPeer(handle, .misdirectedHost, "the request is for another node") }
+        guard !transport.accept(upgrade, on: handle) else { return }
+        responder.rejectPeer(handle, .shuttingDown, "this connection can't become a channel")
     }
 
     package func handleReport(_ event: PeerReport) -> Bool {

@@ -16,6 +16,9 @@ struct TokenCache {
         func matches(_ other: ArraySlice<UInt8>) -> Bool { Crypto.constantTimeEquals(other, text.bytes) }
     }
 
+    /// Each replica has a cache, so further connections share these slots.
+    private static let slotCount: Int = 4_096
+
     private var bySlot: [Entry?] = []
     /// A client's many connections share one entry, which then stays in the CPU cache.
     private var shared: [Principal: Entry] = [:]
@@ -24,6 +27,7 @@ struct TokenCache {
 
     /// Returns the token's caller, whose permissions may be out of date.
     func caller(with text: ArraySlice<UInt8>, in slot: Int) -> ResolvedPrincipal? {
+        let slot: Int = slot % Self.slotCount
         guard slot < bySlot.count, let entry = bySlot[slot], entry.matches(text) else { return nil }
         return entry.caller
     }
@@ -32,6 +36,7 @@ struct TokenCache {
         if version != caller.version { shared = [:] }
         version = caller.version
         if shared[caller.principal]?.matches(text) != true { shared[caller.principal] = Entry(text, caller) }
+        let slot: Int = slot % Self.slotCount
         while bySlot.count <= slot { bySlot.append(nil) }
         bySlot[slot] = shared[caller.principal]
     }

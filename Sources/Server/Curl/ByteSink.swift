@@ -53,10 +53,3 @@ struct ByteSink {
         capacity = larger
     }
 }
-
-/// libcurl's write callback. Its context is a pointer to a ``ByteSink``.
-let appendToSink: parley_curl_data_function = { data, size, count, context in
-    guard let data, let context else { return 0 }
-    let length = size * count
-    return context.assumingMemoryBound(to: ByteSink.self).pointee.append(data, length) ? length : 0
-}

@@ -2,99 +2,87 @@ import CCurl
 
 /// A byte stream to a server, which libcurl connects, verifies and encrypts (`CURLOPT_CONNECT_ONLY`). It
 /// never blocks, and closes when it is released.
-package final class CurlStream {
-    /// The multi handle that owns the connections of several streams. It must be used from a single thread.
-    package final class Group {
-        fileprivate let multi: UnsafeMutableRawPointer
-        fileprivate let files: ClientFiles
-
-        package init(files: ClientFiles) {
-            _ = prepareLibrary
-            guard let multi = curl_multi_init() else { fatalError("libcurl could not allocate a handle") }
-            (self.multi, self.files) = (multi, files)
-        }
-
-        deinit { curl_multi_cleanup(multi) }
-
-        /// Advances the streams that are connecting.
-        package func advance() {
-            var count: Int32 = 0
-            _ = curl_multi_perform(multi, &count)
-            while let message = curl_multi_info_read(multi, &count) {
-                var owner: UnsafeMutableRawPointer?
-                _ = parley_curl_get_pointer(message.pointee.easy_handle, CURLINFO_PRIVATE, &owner)
-                guard message.pointee.msg == CURLMSG_DONE, let owner else { continue }
-                Unmanaged<CurlStream>.fromOpaque(owner).takeUnretainedValue()
-                    .finishConnecting(parley_curl_message_result(message))
-            }
-        }
-    }
-
-    package enum State: Equatable {
-        case connecting, failed
-        case open(socket: Int32)
-    }
-
-    package private(set) var state = State.connecting
-    private let group: Group
-    private let easy = EasyHandle()
+///
+/// It shares nothing with other streams, so one thread may connect it and then leave it to another.
+package final class CurlStream: @unchecked Sendable {
+    /// Negative until the stream is connected.
+    package private(set) var socket: Int32 = -1
+    package let isEncrypted: Bool
+    private let multi: UnsafeMutableRawPointer
+    private let easy: EasyHandle = EasyHandle()
+    private let errorText: ErrorBuffer = ErrorBuffer()
     private let tls: TLSHookState?
-    private let route: UnsafeMutablePointer<curl_slist>?
+    private let route: HeaderList
 
     /// Starts connecting to `address`, a numeric `host:port`, or else to the numeric host of `url`.
-    package init(url: String, via address: String?, in group: Group) {
-        self.group = group
-        route = address.flatMap { curl_slist_append(nil, "::\($0)") }
-        tls = url.hasPrefix("http:") ? nil : easy.use(group.files)
+    package init(url: String, via address: String?, files: ClientFiles) {
+        guard let multi = curl_multi_init() else { fatalError("libcurl could not allocate a handle") }
+        self.multi = multi
+        route = HeaderList(verbatim: address.map { ["::\($0)"] } ?? [])
+        isEncrypted = !url.hasPrefix("http:")
+        tls = isEncrypted ? easy.use(files) : nil
         easy.set(CURLOPT_URL, url)
-        easy.set(CURLOPT_CONNECT_TO, UnsafeRawPointer(route))
+        easy.set(CURLOPT_CONNECT_TO, route)
         easy.set(CURLOPT_CONNECT_ONLY, 1)
-        easy.set(CURLOPT_PRIVATE, UnsafeRawPointer(Unmanaged.passUnretained(self).toOpaque()))
-        if curl_multi_add_handle(group.multi, easy.pointer) != CURLM_OK { state = .failed }
+        easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(errorText.pointer))
+        easy.enableKeepalive()
+        // If this fails, the stream never connects.
+        _ = curl_multi_add_handle(multi, easy.pointer)
     }
 
     deinit {
-        curl_multi_remove_handle(group.multi, easy.pointer)
+        curl_multi_remove_handle(multi, easy.pointer)
+        curl_multi_cleanup(multi)
         easy.set(CURLOPT_CONNECT_TO, UnsafeRawPointer?.none)
-        curl_slist_free_all(route)
+        easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer?.none)
     }
 
-    private func finishConnecting(_ result: CURLcode) {
-        // The read attaches the connection to the handle. Until then libcurl considers it idle, may close
-        // it, and does not reveal its certificate.
-        state =
-            result == CURLE_OK && isIdle() ? .open(socket: parley_curl_active_socket(easy.pointer)) : .failed
+    /// Whether the TCP handshake is known to be complete.
+    package var hasReachedServer: Bool { socket >= 0 || tls?.isHandshaking == true }
+
+    /// Continues to connect, and returns whether the stream is connected.
+    package func connect() throws(CurlError) -> Bool {
+        guard socket < 0 else { return true }
+        var count: Int32 = 0
+        _ = curl_multi_perform(multi, &count)
+        guard let message = curl_multi_info_read(multi, &count) else { return false }
+        try check(parley_curl_message_result(message))
+        socket = parley_curl_active_socket(easy.pointer)
+        if socket < 0 { try check(CURLE_RECV_ERROR) }
+        return true
     }
 
-    /// Whether the stream is open and has nothing to read. If not, it is no longer usable.
-    package func isIdle() -> Bool {
-        var byte: UInt8 = 0
-        return withUnsafeMutableBytes(of: &byte) { receive(into: $0) } == 0
+    /// Rechecks the server's certificate, which may have expired or been revoked since the handshake. libcurl
+    /// reveals it only after the first read or write.
+    package func verifyServer() throws(CurlError) {
+        guard let tls, parley_curl_tls_connection(easy.pointer) == nil || !tls.acceptsServer() else { return }
+        try check(CURLE_PEER_FAILED_VERIFICATION)
     }
 
-    /// Rechecks the server's certificate, which may have expired or been revoked since the handshake.
-    package func acceptsServer() -> Bool {
-        guard let tls else { return true }
-        return parley_curl_tls_connection(easy.pointer) != nil && tls.acceptsServer()
-    }
-
-    /// Returns how many bytes were written, or nil if the stream is broken. After a result of 0, TLS
-    /// requires the same buffer to be passed again.
-    package func send(_ bytes: UnsafeRawBufferPointer) -> Int? {
+    /// Returns how many bytes were written. After a result of 0, TLS requires the same buffer to be passed
+    /// again.
+    package func send(_ bytes: UnsafeRawBufferPointer) throws(CurlError) -> Int {
         var count: Int = 0
         let code: CURLcode = curl_easy_send(easy.pointer, bytes.baseAddress, bytes.count, &count)
-        return code == CURLE_AGAIN ? 0 : code == CURLE_OK ? count : nil
+        guard code != CURLE_AGAIN else { return 0 }
+        try check(code)
+        return count
     }
 
-    /// Returns how many bytes were read, or nil if the stream is broken or has ended.
-    package func receive(into buffer: UnsafeMutableRawBufferPointer) -> Int? {
+    /// Returns how many bytes were read. The end of the stream is an error.
+    package func receive(into buffer: UnsafeMutableRawBufferPointer) throws(CurlError) -> Int {
         var count: Int = 0
         let code: CURLcode = curl_easy_recv(easy.pointer, buffer.baseAddress, buffer.count, &count)
-        return code == CURLE_AGAIN ? 0 : code == CURLE_OK && count > 0 ? count : nil
+        guard code != CURLE_AGAIN else { return 0 }
+        try check(code == CURLE_OK && count == 0 ? CURLE_RECV_ERROR : code)
+        return count
     }
 
     /// The number of written bytes that the server has not acknowledged.
-    package var unacknowledgedBytes: Int64 {
-        if case .open(let socket) = state { parley_unacknowledged(socket) } else { 0 }
+    package var unacknowledgedBytes: Int { Int(parley_unacknowledged(socket)) }
+
+    private func check(_ code: CURLcode) throws(CurlError) {
+        guard code != CURLE_OK else { return }
+        throw CurlError(code, detail: errorText.tlsFailure(code, tls), reached: socket >= 0)
     }
 }

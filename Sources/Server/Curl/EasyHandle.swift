@@ -45,6 +45,13 @@ struct EasyHandle: ~Copyable {
         check(parley_curl_set_prerequest(pointer, value))
     }
 
+    /// A stream may be idle for hours, so only TCP can detect that the server's machine is gone.
+    func enableKeepalive() {
+        set(CURLOPT_TCP_KEEPALIVE, 1)
+        set(CURLOPT_TCP_KEEPIDLE, 10)
+        set(CURLOPT_TCP_KEEPINTVL, 2)
+    }
+
     /// The status code of the last response, or 0 if there was none.
     var status: Int {
         var status = 0

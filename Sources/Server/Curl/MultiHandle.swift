@@ -5,8 +5,8 @@
 import CCurl
 public import Primitives
 
-/// libcurl's multi handle, with a pool of easy handles for POST and ranged GET requests. It must be used from
-/// a single thread.
+/// libcurl's multi handle, with a pool of easy handles. Responses are delivered in parts as they arrive, and
+/// no request is sent twice. It must be used from a single thread.
 public struct MultiHandle: ~Copyable {
     /// The events that libcurl now waits for on a socket. If there are none, the socket may already be
     /// closed.
@@ -21,10 +21,6 @@ public struct MultiHandle: ~Copyable {
 
     /// The settings for all transfers.
     public struct Settings: Sendable {
-        /// Header lines of every POST, such as `Content-Type: text/plain`.
-        public var postHeaders: [String] = []
-        /// Header lines of every GET.
-        public var getHeaders: [String] = []
         /// The TLS files for verifying servers and authenticating to them.
         public var files = ClientFiles()
         /// The timeout for connecting, including the TLS handshake.
@@ -33,8 +29,6 @@ public struct MultiHandle: ~Copyable {
         public var idleConnectionAge = Instant.TimeAmount.seconds(60)
         /// The maximum number of idle connections.
         public var idleConnections = 64
-        /// Whether responses are delivered in parts as they arrive. Such a request is never sent twice.
-        package var streamsResponses = false
 
         /// Creates the default settings.
         public init() {}
@@ -46,9 +40,6 @@ public struct MultiHandle: ~Copyable {
         public let slot: Int
         /// The status code, or the error.
         public let outcome: Result<Int, CurlError>
-        package let body: [UInt8]
-        /// The value of `Content-Range`, for a ranged GET.
-        public let contentRange: String?
         /// The rest of a streamed response.
         package var lastPart: Part?
     }
@@ -65,7 +56,6 @@ public struct MultiHandle: ~Copyable {
 
     private let multi: UnsafeMutableRawPointer
     private let callbackState: UnsafeMutablePointer<CallbackState>
-    private var headers: Headers
     private let settings: Settings
     // Manually allocated, because slots hold noncopyable easy handles and can't be stored in an array.
     private var slots: UnsafeMutablePointer<Slot>
@@ -80,7 +70,6 @@ public struct MultiHandle: ~Copyable {
         guard let multi = curl_multi_init() else { fatalError("libcurl could not allocate a handle") }
         self.multi = multi
         self.settings = settings
-        headers = Headers(post: settings.postHeaders, get: settings.getHeaders)
         slots = .allocate(capacity: capacity)
         callbackState = .allocate(capacity: 1)
         callbackState.initialize(to: CallbackState())
@@ -105,49 +94,20 @@ public struct MultiHandle: ~Copyable {
     /// The number of transfers in flight.
     public var count: Int { slotCount - free.count }
 
-    /// Sets the header lines for transfers that start from now on.
-    public mutating func setHeaders(post: [String], get: [String]) { headers = Headers(post: post, get: get) }
-
     /// When ``timeout(at:)`` is due.
     public var deadline: Instant { callbackState.pointee.deadline }
 
-    /// Starts a POST and returns its slot, an index that identifies the transfer.
+    /// Starts a POST, or a GET if there is no body. Returns its slot, an index that identifies the transfer.
     ///
     /// If `address` is set to a numeric `host:port`, the connection goes there regardless of the URL's host.
     /// Otherwise the URL's host must be numeric, because a DNS lookup in libcurl could block and stall all
     /// transfers.
-    public mutating func post(
-        _ url: String, via address: String? = nil, body: [UInt8], timeout: Instant.TimeAmount?,
-        responseLimit: Int,
-        at now: Instant
+    public mutating func start(
+        _ url: String, via address: String?, headers: [String], body: [UInt8]?, at now: Instant
     ) -> Int {
         let slot = allocateSlot()
-        slots[slot].prepare(url, via: address, timeout: timeout, responseLimit: responseLimit)
-        slots[slot].body.clear()
-        slots[slot].body.limit = .max
-        body.withUnsafeBytes { bytes in
-            if let start = bytes.baseAddress { _ = slots[slot].body.append(start, bytes.count) }
-        }
-        let easy = slots[slot].easy.pointer
-        _ = parley_curl_set_offset(easy, CURLOPT_POSTFIELDSIZE_LARGE, Int64(body.count))
-        let nothing: StaticString = ""
-        let fields = slots[slot].body.bytes.baseAddress ?? nothing.utf8Start
-        slots[slot].easy.set(CURLOPT_POSTFIELDS, UnsafeRawPointer(fields))
-        slots[slot].configure(.post, headers)
-        begin(slot, at: now)
-        return slot
-    }
-
-    /// Starts a ranged GET and returns its slot, an index that identifies the transfer. If `address` is set
-    /// to a numeric `host:port`, the connection goes there regardless of the URL's host.
-    public mutating func get(
-        _ url: String, via address: String? = nil, range: ClosedRange<UInt64>, timeout: Instant.TimeAmount,
-        responseLimit: Int, at now: Instant
-    ) -> Int {
-        let slot = allocateSlot()
-        slots[slot].prepare(url, via: address, timeout: timeout, responseLimit: responseLimit)
-        slots[slot].configure(.get, headers)
-        slots[slot].easy.set(CURLOPT_RANGE, "\(range.lowerBound)-\(range.upperBound)")
+        slots[slot].prepare(url, via: address, headers: headers)
+        if let body { slots[slot].setBody(body) } else { slots[slot].easy.set(CURLOPT_HTTPGET, 1) }
         begin(slot, at: now)
         return slot
     }
@@ -178,7 +138,7 @@ public struct MultiHandle: ~Copyable {
     /// Fails a transfer with a timeout error.
     public mutating func failWithTimeout(_ slot: Int) -> Finished {
         let error = CurlError.timeout(reached: cancel(slot))
-        return Finished(slot: slot, outcome: .failure(error), body: [], contentRange: nil)
+        return Finished(slot: slot, outcome: .failure(error))
     }
 
     /// Returns how far a transfer has come. Without ``ClientFiles/hooks``, a handshake counts as connecting.
@@ -239,17 +199,13 @@ public struct MultiHandle: ~Copyable {
     }
 
     private func result(_ slot: Int, _ code: CURLcode) -> Finished {
-        let sink = slots[slot].response.pointee
-        let isGet = slots[slot].kind == .get
-        guard code == CURLE_OK else {
-            let error = CurlError(
-                code, detail: slots[slot].tlsFailure(code), tooLarge: sink.isOverLimit ? sink.limit : nil,
-                reached: slots[slot].sink?.hasStarted ?? slots[slot].easy.hasSent)
-            return Finished(slot: slot, outcome: .failure(error), body: [], contentRange: nil)
+        guard code != CURLE_OK else {
+            return Finished(slot: slot, outcome: .success(slots[slot].easy.status))
         }
-        return Finished(
-            slot: slot, outcome: .success(slots[slot].easy.status), body: Array(sink.bytes),
-            contentRange: isGet ? slots[slot].easy.responseField("Content-Range") : nil)
+        let error = CurlError(
+            code, detail: slots[slot].errorText.tlsFailure(code, slots[slot].tls),
+            reached: slots[slot].sink?.hasStarted == true)
+        return Finished(slot: slot, outcome: .failure(error))
     }
 
     private mutating func begin(_ slot: Int, at now: Instant) {
@@ -270,12 +226,9 @@ public struct MultiHandle: ~Copyable {
 
     private mutating func release(_ slot: Int) {
         slots[slot].isBusy = false
-        slots[slot].response.pointee.clear()
-        if let sink = slots[slot].sink {
-            sink.reset()
-            // There may be thousands of such slots.
-            slots[slot].body.clear(keeping: 4_096)
-        }
+        slots[slot].sink?.reset()
+        // There may be thousands of slots.
+        slots[slot].body.clear(keeping: 4_096)
         free.append(slot)
     }
 
@@ -289,62 +242,37 @@ public struct MultiHandle: ~Copyable {
             capacity *= 2
         }
         (slots + slotCount).initialize(to: Slot(slotCount, settings))
-        if settings.streamsResponses { slots[slotCount].stream(as: slotCount, ready) }
+        slots[slotCount].stream(as: slotCount, ready)
         slotCount += 1
         return slotCount - 1
     }
 }
 
-/// The header lines that new transfers share.
-private final class Headers {
-    let post, get: HeaderList
-
-    init(post: [String], get: [String]) {
-        self.post = HeaderList(post)
-        self.get = HeaderList(get)
-    }
-}
-
 /// A pooled easy handle and the buffers that libcurl reads and writes.
 private struct Slot: ~Copyable {
-    enum Kind { case none, post, get }
-
     let easy = EasyHandle()
-    let response: UnsafeMutablePointer<ByteSink>
     var body = ByteSink(limit: .max)
-    var kind = Kind.none
-    /// The transfer's header lists. They are retained here because libcurl does not copy them.
-    private var headers: Headers?
+    /// The transfer's header list. It is stored here because libcurl does not copy it.
+    private var headers = HeaderList([])
     var isBusy = false
     private var address: String?
     /// The `CURLOPT_CONNECT_TO` list that directs the connection to `address`. It is stored here because
     /// libcurl does not copy it.
     private var route: UnsafeMutablePointer<curl_slist>?
-    private let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
+    let errorText = ErrorBuffer()
     private(set) var tls: TLSHookState?
     private(set) var sink: StreamSink?
 
     init(_ number: Int, _ settings: MultiHandle.Settings) {
-        response = .allocate(capacity: 1)
-        response.initialize(to: ByteSink(limit: 0))
         easy.set(CURLOPT_PRIVATE, UnsafeRawPointer(bitPattern: number))
-        easy.set(CURLOPT_WRITEFUNCTION, appendToSink)
-        easy.set(CURLOPT_WRITEDATA, UnsafeRawPointer(response))
         easy.set(CURLOPT_CONNECTTIMEOUT_MS, max(1, Int(settings.connectTimeout.milliseconds)))
         easy.set(CURLOPT_MAXAGE_CONN, max(1, Int(settings.idleConnectionAge.milliseconds / 1000)))
-        easy.set(CURLOPT_BUFFERSIZE, 128 * 1024)
-        errorText.pointee = 0
-        easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(errorText))
+        easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(errorText.pointer))
         tls = easy.use(settings.files)
-        guard let tls else { return }
+        guard tls != nil else { return }
         // Limit the connection's lifetime, so that renewed certificates are picked up before the old ones
         // expire.
         easy.set(CURLOPT_MAXLIFETIME_CONN, 600)
-        easy.set(CURLOPT_PREREQDATA, UnsafeRawPointer(Unmanaged.passUnretained(tls).toOpaque()))
-        easy.setPrerequest { data, _, _, _, _ in
-            let tls = data.map { Unmanaged<TLSHookState>.fromOpaque($0).takeUnretainedValue() }
-            return tls?.acceptsServer() == true ? parley_curl_go_on() : parley_curl_abort()
-        }
     }
 
     mutating func stream(as number: Int, _ ready: StreamSink.ReadySlots) {
@@ -359,38 +287,21 @@ private struct Slot: ~Copyable {
         return part
     }
 
-    /// Returns a description of the error if it is a TLS failure, and an empty string otherwise. The
-    /// description always contains the word "SSL".
-    func tlsFailure(_ code: CURLcode) -> String {
-        let (general, detail) = (String(cString: curl_easy_strerror(code)), String(cString: errorText))
-        // Also look for a TLS alert in the error text. In TLS 1.3, a server rejects the client's certificate
-        // with an alert after the handshake, so the error code may not mention SSL.
-        guard tls?.failure != nil || general.contains("SSL") || detail.contains(" alert ") else { return "" }
-        let text = tls?.failure ?? detail
-        return text.contains("SSL") ? text : "\(general): \(text)"
-    }
-
     deinit {
         var body = body
         body.free()
-        response.pointee.free()
-        response.deallocate()
         easy.set(CURLOPT_CONNECT_TO, UnsafeRawPointer?.none)
         curl_slist_free_all(route)
         easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer?.none)
-        errorText.deallocate()
     }
 
-    mutating func prepare(
-        _ url: String, via address: String?, timeout: Instant.TimeAmount?, responseLimit: Int
-    ) {
+    mutating func prepare(_ url: String, via address: String?, headers lines: [String]) {
         easy.set(CURLOPT_URL, url)
         tls?.failure = nil
         tls?.isHandshaking = false
         if address != self.address { connect(to: address) }
-        easy.set(CURLOPT_TIMEOUT_MS, timeout.map { max(1, Int($0.milliseconds)) } ?? 0)
-        response.pointee.clear()
-        response.pointee.limit = responseLimit
+        headers = HeaderList(lines)
+        easy.set(CURLOPT_HTTPHEADER, headers)
     }
 
     private mutating func connect(to address: String?) {
@@ -403,17 +314,13 @@ private struct Slot: ~Copyable {
         self.address = address
     }
 
-    mutating func configure(_ kind: Kind, _ headers: Headers) {
-        guard kind != self.kind || headers !== self.headers else { return }
-        self.kind = kind
-        easy.set(kind == .post ? CURLOPT_POST : CURLOPT_HTTPGET, 1)
-        if kind == .post {
-            easy.set(CURLOPT_HTTPHEADER, headers.post)
-        } else {
-            easy.set(CURLOPT_HTTPHEADER, headers.get)
+    mutating func setBody(_ bytes: [UInt8]) {
+        bytes.withUnsafeBytes { bytes in
+            if let start = bytes.baseAddress { _ = body.append(start, bytes.count) }
         }
-        self.headers = headers
-        if kind == .post { easy.set(CURLOPT_RANGE, UnsafeRawPointer?.none) }
+        let nothing: StaticString = ""
+        _ = parley_curl_set_offset(easy.pointer, CURLOPT_POSTFIELDSIZE_LARGE, Int64(bytes.count))
+        easy.set(CURLOPT_POSTFIELDS, UnsafeRawPointer(body.bytes.baseAddress ?? nothing.utf8Start))
     }
 }
 

@@ -38,10 +38,7 @@ final class StreamSink {
             StreamSink.from(context)?.mayStart() == true ? parley_curl_go_on() : parley_curl_abort()
         }
         easy.set(CURLOPT_BUFFERSIZE, 16 << 10)
-        // A stream may be idle for hours, so only TCP can detect that the server's machine is gone.
-        easy.set(CURLOPT_TCP_KEEPALIVE, 1)
-        easy.set(CURLOPT_TCP_KEEPIDLE, 10)
-        easy.set(CURLOPT_TCP_KEEPINTVL, 2)
+        easy.enableKeepalive()
     }
 
     private static func from(_ context: UnsafeMutableRawPointer?) -> StreamSink? {

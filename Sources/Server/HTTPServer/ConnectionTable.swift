@@ -93,7 +93,7 @@ struct ConnectionTable: ~Copyable {
         }
     }
 
-    private mutating func addSlot() -> Int {
+    mutating func addSlot() -> Int {
         if metadata.count == capacity {
             let larger = UnsafeMutablePointer<Slot>.allocate(capacity: capacity * 2)
             for index in 0..<capacity where metadata[index].isOpen {

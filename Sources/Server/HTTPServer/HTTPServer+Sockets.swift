@@ -82,7 +82,10 @@ extension HTTPServer {
         touch(index)
         if table[index].isTunnel {
             table[index].isWatched = true
-            if table[index].placement == .undecided { place(index, mayMove: movesTunnels) }
+            if table[index].placement == .undecided {
+                table[index].socket.limitUnsent(to: Self.largeOutputInKernel)
+                place(index, mayMove: movesTunnels)
+            }
             // The input moves with the connection.
             guard table[index].placement == .stays else { return }
             return tunnelInput.append((table.id(at: index), table[index].http.takeTunnelInput()))

@@ -1,17 +1,33 @@
-// Connections that carry HTTP/2. The server only moves their bytes, and reports `.closed` for each of them.
+// Connections that carry HTTP/2, or have been upgraded. The server only moves their bytes, and reports
+// `.closed` for each of them.
 
 import HTTP
 public import Primitives
 
 extension HTTPServer {
-    /// Returns the bytes that open HTTP/2 connections have received since the last call, in order.
+    /// Responds to the current request by switching protocols. Returns false if that is not possible.
+    public mutating func upgrade(_ id: ConnectionID, to name: String, at now: Instant) -> Bool {
+        advance(to: now)
+        guard let index = table.index(of: id), table[index].placement == .stays,
+            table[index].http.upgrade(to: name, at: tickContext)
+        else { return false }
+        table[index].awaitsResponse = false
+        watch(id)
+        touch(index)
+        return true
+    }
+
+    /// Returns a slot number that no connection will ever get, for a request within a tunnel.
+    public mutating func reserveSlot() -> UInt32 { UInt32(table.addSlot()) }
+
+    /// Returns the bytes that open tunnels have received since the last call, in order.
     public mutating func takeTunnelInput() -> [(connection: ConnectionID, bytes: [UInt8])] {
         guard !tunnelInput.isEmpty else { return [] }
         defer { tunnelInput = [] }
         return tunnelInput.filter { table.index(of: $0.connection) != nil }
     }
 
-    /// Queues bytes for an HTTP/2 client. The caller must limit ``outputCount(of:)``. With `isLast`, the
+    /// Queues bytes for a tunnel's client. The caller must limit ``outputCount(of:)``. With `isLast`, the
     /// connection then closes.
     public mutating func writeTunnel(_ id: ConnectionID, _ bytes: [UInt8], isLast: Bool, at now: Instant) {
         guard let index = table.index(of: id) else { return }

@@ -93,7 +93,7 @@ public struct HTTPServer: ~Copyable {
     /// The slot numbers of the connections whose partially received request body has grown large since the
     /// last call of ``takeLargeBodies()``.
     var largeBodies: Set<Int> = []
-    /// The bytes that HTTP/2 connections have received since the last call of ``takeTunnelInput()``.
+    /// The bytes that tunnels have received since the last call of ``takeTunnelInput()``.
     var tunnelInput: [(connection: ConnectionID, bytes: [UInt8])] = []
     /// The bytes in the output buffers of this thread's connections.
     var localOutput: Int = 0

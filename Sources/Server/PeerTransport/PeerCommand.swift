@@ -1,17 +1,13 @@
-public import Platform
 public import Primitives
 
-/// A command to a ``PeerTransport`` or an ``InlinePeerTransport``.
+/// A replica's command to its `GroupTransport`.
 public enum PeerCommand: Sendable {
-    /// Sets the resolved addresses for `authority`, the `host:port` in a peer's URLs. The transport does no
-    /// DNS lookups, so a peer is unreachable until it has received this command.
-    case setAddresses(peer: NodeID, authority: String, addresses: [SocketAddress])
     /// POSTs a batch of frames to a peer. It results in exactly one
     /// ``PeerReport/responded(peer:batch:status:body:)`` or
     /// ``PeerReport/failed(peer:batch:reason:reached:)``.
     case send(peer: NodeID, batch: UInt64, url: String, body: [UInt8])
     /// GETs at most `limit` bytes of a peer's large resource from `offset`, in ranges of up to
-    /// ``PeerTransport/Limits/fetchChunk`` bytes. The fetch pauses after each range.
+    /// `PeerLimits.fetchChunk` bytes. The fetch pauses after each range.
     case fetch(id: UInt64, peer: NodeID, url: String, offset: UInt64, limit: UInt64)
     /// Requests the next range of a paused fetch. The command is ignored if no paused fetch has this ID.
     case continueFetch(id: UInt64)
@@ -21,8 +17,6 @@ public enum PeerCommand: Sendable {
     case forget(NodeID)
     /// Replaces the header lines of all further requests.
     case setHeaders(headers: [String])
-    /// Stops the thread. Pending transfers are reported as failed.
-    case stop
 }
 
 /// The result of a ``PeerCommand``.

@@ -95,6 +95,9 @@ public final class TLSCredentials: Sendable {
     /// When the certificates and CRLs in use expire.
     public var expiries: [Expiry] { context.expiries }
 
+    /// A value that changes when the node's own certificate is replaced.
+    public var identityHash: Int { context.identity.chain.hashValue }
+
     /// Returns the reasons why peers or clients would currently reject the certificate in use.
     public func problems(hasPeers: Bool) -> [CertificateProblem] {
         let context = context

@@ -146,6 +146,7 @@ int rename(const char *path, const char *target) {
 }
 
 int fsync(int file) {
+    record_blocking("fsync");
     report_file(file, (struct simulation_request){.call = simulation_begin_sync});
     int64_t version = machine.disk_version;
     sleep_for(machine.sync_latency / 2 + (int64_t)(next_random() % (uint64_t)machine.sync_latency));
@@ -165,7 +166,7 @@ static int open_scheduler_statistics(void) {
 }
 
 int open(const char *path, int flags, ...) {
-    if (strcmp(path, "/proc/self/schedstat") == 0) return open_scheduler_statistics();
+    if (strstr(path, "self/schedstat")) return open_scheduler_statistics();
     // The statistics of the host's cgroups vary in length, which would change the heap.
     if (strcmp(path, "/proc/self/cgroup") == 0) path = "/dev/null";
     bool is_new = flags & O_CREAT && access(path, F_OK) != 0;

@@ -6,9 +6,12 @@
 #include <semaphore.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/file.h>
 #include <sys/resource.h>
+#include <sys/signalfd.h>
 #include <unistd.h>
 
 #include "CSimulationPreload.h"
@@ -30,6 +33,9 @@ struct thread {
     const struct pollfd *descriptors;
     nfds_t count;
     const struct thread *joined;
+    /// Whether the thread has begun to take turns, and where it has waited since its last one.
+    bool is_event_loop, is_starting;
+    const char *blocking_call;
 };
 
 static struct thread main_thread;
@@ -103,6 +109,33 @@ static void await_ready(const struct pollfd *descriptors, nfds_t count, int64_t 
     block(descriptors, count, timeout < 0 ? NEVER : machine.now + timeout);
 }
 
+void record_blocking(const char *call) {
+    if (current->is_event_loop) current->blocking_call = call;
+}
+
+/// A wait is reported only now, because a loop may wait after its last turn.
+static void begin_turn(void) {
+    const char *call = current->blocking_call;
+    current->is_event_loop = !current->is_starting;
+    current->blocking_call = NULL;
+    if (!call) return;
+    send_request((struct simulation_request){.call = simulation_blocked_loop}, call, strlen(call));
+    receive_reply();
+}
+
+/// A node starts by taking over its signals. It serves nothing before it has locked its data directory.
+int signalfd(int descriptor, const sigset_t *mask, int flags) {
+    current->is_starting = true;
+    current->is_event_loop = false;
+    current->blocking_call = NULL;
+    return REAL(signalfd)(descriptor, mask, flags);
+}
+
+int flock(int file, int operation) {
+    current->is_starting = false;
+    return REAL(flock)(file, operation);
+}
+
 void sleep_for(int64_t nanoseconds) { block(NULL, 0, machine.now + nanoseconds); }
 
 /// Threads exchange their messages around an eventfd, so this is where their order matters.
@@ -151,6 +184,7 @@ int pthread_create(pthread_t *handle, const pthread_attr_t *attributes, void *(*
 }
 
 int pthread_join(pthread_t handle, void **value) {
+    record_blocking("pthread_join");
     current->joined = (struct thread *)handle;
     block(NULL, 0, NEVER);
     if (value) *value = current->joined->value;
@@ -168,32 +202,38 @@ static int64_t nanoseconds_of(const struct timespec *time) {
 }
 
 int nanosleep(const struct timespec *time, struct timespec *rest) {
+    record_blocking("nanosleep");
     sleep_for(nanoseconds_of(time));
     return 0;
 }
 
 int usleep(useconds_t microseconds) {
+    record_blocking("usleep");
     sleep_for(microseconds * MICROSECOND);
     return 0;
 }
 
 int poll(struct pollfd *descriptors, nfds_t count, int milliseconds) {
+    if (milliseconds != 0) record_blocking("poll");
     await_ready(descriptors, count, milliseconds * MILLISECOND);
     return REAL(poll)(descriptors, count, 0);
 }
 
 int ppoll(struct pollfd *descriptors, nfds_t count, const struct timespec *timeout, const sigset_t *mask) {
+    if (nanoseconds_of(timeout) != 0) record_blocking("ppoll");
     await_ready(descriptors, count, nanoseconds_of(timeout));
     return REAL(poll)(descriptors, count, 0);
 }
 
 int epoll_wait(int poller, struct epoll_event *events, int capacity, int milliseconds) {
+    begin_turn();
     await_ready(&(struct pollfd){.fd = poller, .events = POLLIN}, 1, milliseconds * MILLISECOND);
     return REAL(epoll_wait)(poller, events, capacity, 0);
 }
 
 int epoll_pwait2(int poller, struct epoll_event *events, int capacity, const struct timespec *timeout,
                  const sigset_t *mask) {
+    begin_turn();
     await_ready(&(struct pollfd){.fd = poller, .events = POLLIN}, 1, nanoseconds_of(timeout));
     return REAL(epoll_wait)(poller, events, capacity, 0);
 }

@@ -4,7 +4,7 @@ import Simulator
 enum Invariant: String {
     case linearizable, durable, watch, exclusion, leaseKept, leaseExpires, revocation, deletion, budget,
         backup
-    case restore, history, placement, readiness, recovery, response, noCrash, busyLoop
+    case restore, history, placement, readiness, recovery, response, noCrash, busyLoop, blockedLoop
 
     func violation(_ details: String) -> Violation { Violation(invariant: rawValue, details: details) }
 

@@ -23,7 +23,7 @@ import Testing
 
     private func snapshot() -> RootSnapshot {
         RootSnapshot(
-            of: root.core, addresses: [:], freshness: CatalogueFreshness(at: .zero), servesClients: true)
+            of: root.core, freshness: CatalogueFreshness(at: .zero), servesClients: true)
     }
 
     @Test func `a verdict reaches its own caller, in the replica's next turn`() throws {

@@ -56,7 +56,9 @@ private final class RunningNode {
             environment: environment, replica: restored.takeReplica(), eligibility: eligibility, seed: 1)
         let process = ProcessResources(
             shared: shared, http: http, mailbox: try Mailbox(capacity: 4),
-            inlineTransport: try InlinePeerTransport(limits: .init(), headers: [], files: ClientFiles()),
+            peers: try PeerClient(
+                cluster: memberList.cluster, localID: memberList.localID, limits: PeerLimits(),
+                files: ClientFiles()),
             resolver: try DNSResolver(for: [], onResolved: { _, _, _ in true }),
             ioThreads: try IOThreadPool(count: 0))
         var resources = ReplicaResources(

@@ -58,7 +58,7 @@ final class DNSDirectory: EnvironmentAccess {
         if namespace != Namespace.defaultName {
             group = host.catalogue[namespace]?.group
             guard let group else { return .instances([]) }
-            guard let replica = host.replica(of: group), replica.servesRequests else {
+            guard let replica = host.servingReplica(ofNamespace: namespace) else {
                 monitor.recordFailedQuery(in: namespace)
                 return .unavailable(reason: "this node has no replica of the namespace")
             }

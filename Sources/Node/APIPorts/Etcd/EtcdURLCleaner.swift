@@ -24,16 +24,14 @@ final class EtcdURLCleaner: EnvironmentAccess {
     func runIfDue() {
         guard nextRun <= now else { return }
         nextRun = now + Self.interval
-        if !served.contains(nil) { removeURL(from: root) {} }
-        for replica in host.replicas
-        where replica.servesRequests
-            && !served.contains(replica.configuration.namespace)
-        {
-            removeURL(from: replica.handle) { replica.recordActivity() }
+        if !served.contains(nil) { Self.removeURL(from: root) {} }
+        host.forEachReplica(where: \.hasEtcdURL) { [served] replica in
+            guard !served.contains(replica.configuration.namespace) else { return }
+            Self.removeURL(from: replica.handle) { replica.recordActivity() }
         }
     }
 
-    private func removeURL(from replica: ReplicaHandle, wake: () -> Void) {
+    private static func removeURL(from replica: ReplicaHandle, wake: () -> Void) {
         let (core, member) = (replica.core, replica.environment.memberList.localID)
         guard core.keyspace.etcdURL(of: member) != nil, !core.isRemoved else { return }
         wake()

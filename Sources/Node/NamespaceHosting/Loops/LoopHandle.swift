@@ -1,3 +1,4 @@
+import Admission
 import HTTP
 import HTTPServer
 import NodeServices
@@ -5,9 +6,12 @@ import Platform
 import Primitives
 
 /// The main event loop's access to a ``ReplicaLoop``, whichever thread runs that.
-///
-/// Requests travel as commands. Rare work, such as opening a replica or reporting on it, borrows the loop.
 final class LoopHandle {
+    /// The number of connections bounds the memory of bodies up to this size.
+    private static let smallBodyBytes: Int = 4 << 10
+    /// Raft messages may exceed the limit on the backlog by this factor.
+    private static let peerAllowance: Int = 4
+
     private let loop: ReplicaLoop
     /// Both are nil for the replicas of the main event loop.
     private let thread: LoopThread?
@@ -16,13 +20,9 @@ final class LoopHandle {
     /// The most bytes of request bodies that may wait for the thread.
     private let maxBacklogBytes: Int
     private var bodyBytes: Int = 0
-    /// An upper bound of the bodies that have been sent, and that the thread has not taken.
-    private var backlogBytes: Int = 0
-    private var isRequested: Bool = false
-    private(set) var isBorrowed: Bool = false
 
-    init(onMainLoop shared: SharedServices) {
-        loop = ReplicaLoop(shared: shared)
+    init(local: ReplicaLoop) {
+        loop = local
         thread = nil
         requests = nil
         maxBacklogBytes = .max
@@ -38,16 +38,18 @@ final class LoopHandle {
     // MARK: Commands
 
     func send(_ command: consuming LoopCommand) {
-        if thread == nil || isBorrowed { loop.perform(command) } else { commands.append(command) }
+        if thread == nil { loop.perform(command) } else { commands.append(command) }
     }
 
     func pass(_ request: RoutedRequest) {
         send(.request(request, requests?.forward(request.handle)))
-        guard let thread, !isBorrowed else { return }
-        bodyBytes += request.request.body.count
-        if backlogBytes + bodyBytes > maxBacklogBytes { backlogBytes = thread.queuedBodyBytes }
-        // Only the loop's fair queue knows whom to reject. Waiting for it leaves further input in the kernel.
-        if backlogBytes + bodyBytes > maxBacklogBytes { _ = borrow() }
+        if thread != nil { bodyBytes += request.request.body.count }
+    }
+
+    /// Whether a request with a body of this size may be passed on now.
+    func hasRoom(forPeer isPeer: Bool, bytes: Int) -> Bool {
+        guard bytes > Self.smallBodyBytes, let thread else { return true }
+        return thread.queuedBodyBytes + bodyBytes <= maxBacklogBytes * (isPeer ? Self.peerAllowance : 1)
     }
 
     func requestClosed(_ handle: RequestHandle, of group: GroupID) {
@@ -64,18 +66,8 @@ final class LoopHandle {
     /// Makes the loop check its deadlines again.
     func wake() { thread?.wakeup.signal() }
 
-    /// Sends the commands, and returns the loop if it is borrowed.
     func flush() {
-        guard let thread else { return }
-        let bytes: Int = exchange(&bodyBytes, with: 0)
-        if isBorrowed {
-            isBorrowed = false
-            isRequested = false
-            thread.endBorrowing()
-        } else if !commands.isEmpty {
-            backlogBytes += bytes
-            thread.send(commands.takeBatch(), bodyBytes: bytes)
-        }
+        if !commands.isEmpty { thread?.send(commands.takeBatch(), bodyBytes: exchange(&bodyBytes, with: 0)) }
     }
 
     // MARK: Reports
@@ -92,32 +84,11 @@ final class LoopHandle {
         }
     }
 
-    // MARK: Borrowing
+    var load: LoopLoad? { thread?.load.value }
 
-    func request() {
-        if !exchange(&isRequested, with: true) { thread?.ownership.request() }
-    }
-
-    /// Waits for the end of the loop's turn. The result and its replicas may be used until ``flush()``.
-    func borrow() -> ReplicaLoop {
-        guard let thread, !isBorrowed else { return loop }
-        request()
-        thread.ownership.awaitHandover()
-        isBorrowed = true
-        thread.beginBorrowing()
-        for command in commands.takeBatch() { loop.perform(command) }
-        return loop
-    }
-
-    /// Calls `body` with the poller of the loop, which must be borrowed.
-    func withPoller(main: borrowing Poller, _ body: (borrowing Poller) throws(SystemError) -> Void)
-        throws(SystemError)
-    {
-        if let thread { try thread.withPoller(body) } else { try body(main) }
-    }
-
+    /// Closes the replicas, and waits for their workers. The loop's thread must have ended.
     func close() {
-        _ = borrow()
-        thread?.close()
+        flush()
+        if let thread { thread.close() } else { loop.closeAll() }
     }
 }

@@ -1,10 +1,13 @@
 // What the main event loop and a `ReplicaLoop` send each other.
 
 import API
+import BackupStorage
 import HTTP
+import HTTPServer
 import NamespaceRuntime
 import NodeServices
 import NodeStorage
+import PeerTransport
 import Primitives
 import Store
 
@@ -33,7 +36,35 @@ struct RoutedRequest: Sendable {
     let route: Route?
 }
 
+/// What the catalogue says about one of this node's replicas.
+struct ReplicaSettings: Equatable, Sendable {
+    let namespace: Namespace
+    /// The replica gets one part in this many of the node's budgets.
+    let divisor: Int
+    let backupDescription: StoreDescription?
+}
+
+/// A replica whose workers have ended.
+struct ClosedReplica: Sendable {
+    let id: ReplicaID
+    /// Nil if it has never started.
+    var backupSource: BackupSource?
+    var hasFailed: Bool = true
+    var isJoining: Bool = false
+}
+
 enum LoopCommand: Sendable {
+    indirect case start(ReplicaID, LoadedReplica, ReplicaSettings, RootSnapshot, Published<ReplicaStatistics>)
+    indirect case update(ReplicaID, ReplicaSettings)
+    /// The catalogue no longer assigns the replica to this node.
+    case drain(ReplicaID, awaitsDownloads: Bool)
+    case close(ReplicaID)
+    /// Gets a ``LoopReport/result(_:_:)`` with the same number.
+    case run(ReplicaID, number: UInt64, @Sendable (NamespaceReplica) -> any Sendable)
+    case peer(PeerReport, ReplicaID)
+    case peerClosed(ConnectionID)
+    /// An injected fault.
+    case pause(Instant.TimeAmount)
     /// The client is nil on the main event loop, whose transport has the connection.
     case request(RoutedRequest, ForwardedClient?)
     case closed(RequestHandle, GroupID, ForwardedClient?)
@@ -54,10 +85,13 @@ enum LoopCommand: Sendable {
 enum LoopReport: Sendable {
     case status(ReplicaSummary, ReplicaID)
     /// The replica is gone, or its status was out of date.
-    case returned(RoutedRequest)
+    indirect case returned(RoutedRequest)
     case root(RootRequest, ReplicaID)
     /// The replica moves to another node, and this node must relay the hold of a directly connected client.
-    case holdDetached(HoldDescriptor, Request, Namespace, RequestHandle)
+    indirect case holdDetached(HoldDescriptor, Request, Namespace, RequestHandle)
+    indirect case closed(ClosedReplica)
+    /// The value is nil if the replica is gone.
+    case result(UInt64, (any Sendable)?)
     case failed(ReplicaDirectory, reason: String)
     /// The node must exit.
     case fatal(String)

@@ -10,8 +10,8 @@ import Synchronization
 
 /// Runs a ``ReplicaLoop`` on an I/O thread, and exchanges one batch in each turn with the main event loop.
 ///
-/// The unchecked conformance is safe: the queues have locks, and only the thread that ``ownership`` names
-/// uses the other members.
+/// The unchecked conformance is safe: the queues have locks, and only the I/O thread uses the other
+/// members while it runs.
 final class LoopThread: NestedLoop, @unchecked Sendable {
     struct Output: Sendable {
         let transport: ForwardedOutput
@@ -27,8 +27,11 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
     private static let jobsToken: UInt64 = 1
     /// Each replica has one descriptor, and none may be left for a later turn.
     private static let eventsPerTurn: Int = 1_024
+    /// How often the load is published. Copying it takes time for each flow.
+    private static let publishInterval: Instant.TimeAmount = .milliseconds(100)
+    private static let intervalPerFlow: Instant.TimeAmount = .microseconds(50)
 
-    let ownership: LoopOwnership
+    let load: Published<LoopLoad?> = Published(nil)
     let wakeup: Wakeup
     let loop: ReplicaLoop
     private let transport: ForwardingTransport
@@ -38,26 +41,23 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
     private let output: Mutex<[Output]> = Mutex([])
     private var poller: Poller
     private var ready: [Poller.Ready] = []
-    /// When the thread takes its next turn unless it is woken.
-    private var sleepsUntil: Instant = .zero
+    private var nextPublication: Instant = .zero
 
     init(root: RootReplica, node: PublishedProcessView, mainWakeup: Wakeup) throws(SystemError) {
         let main: SharedServices = root.process.shared
         let wakeup: Wakeup = try Wakeup()
         let reads: ThreadExecutor = try ThreadExecutor(sharing: main.workers.reads)
-        let ownership: LoopOwnership = try LoopOwnership(loop: wakeup)
         let poller: Poller = try Poller(batch: Self.eventsPerTurn)
         try poller.add(wakeup.event.descriptor, token: Self.wakeupToken, for: .read)
         try reads.register(with: poller, token: Self.jobsToken)
         self.wakeup = wakeup
         self.reads = reads
-        self.ownership = ownership
         self.poller = poller
         self.mainWakeup = mainWakeup
         transport = ForwardingTransport(for: root.transport, node: node, ledger: main.ledger)
         loop = ReplicaLoop(
             shared: main.forOtherLoop(root.configuration, transport: transport, reads: reads),
-            forwarding: transport)
+            forwarding: transport, log: root.environment.report)
         scheduler.monitor.log = main.scheduler.monitor.log
         scheduler.monitor.onRejections = { [unowned loop] in loop.report(.rejections($0)) }
         scheduler.responses.onShortage { [unowned loop] in loop.report(.responseShortage) }
@@ -83,16 +83,12 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
     // MARK: The I/O thread
 
     func register(with outer: borrowing Poller, token: UInt64) {
-        ownership.enter()
-        defer { ownership.leave() }
         do throws(SystemError) { try outer.add(poller, token: token) } catch {
             loop.report(.fatal("can't run an event loop: \(error)"))
         }
     }
 
     func turn() -> Instant {
-        ownership.enter()
-        defer { ownership.leave() }
         poller.wait(until: .zero, into: &ready)
         if ready.contains(where: { $0.token == Self.wakeupToken }) { wakeup.reset() }
         beginTurn()
@@ -101,39 +97,31 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
         }
         performCommands()
         scheduler.runQueued()
-        loop.runReplicas()
+        loop.runReplicas(on: poller)
         sendOutput()
         transport.clock.endTurn()
-        sleepsUntil = deadline
-        return sleepsUntil
+        return min(loop.deadline, scheduler.deadline, publishLoad())
     }
 
-    // MARK: The owner
-
-    /// Brings a borrowed loop up to date, so that it sees commands and direct calls in their order.
-    func beginBorrowing() {
-        beginTurn()
-        performCommands()
-    }
-
-    func endBorrowing() {
-        sendOutput()
-        let needsTurn: Bool = deadline < sleepsUntil
-        ownership.giveBack()
-        if needsTurn { wakeup.signal() }
-    }
-
-    func withPoller(_ body: (borrowing Poller) throws(SystemError) -> Void) throws(SystemError) {
-        try body(poller)
-    }
-
-    /// Drops the jobs of the closed replicas.
+    /// Closes the replicas and drops their jobs, after the thread has ended.
     func close() {
+        performCommands()
+        loop.closeAll()
         reads.finish()
         scheduler.close()
+        sendOutput()
     }
 
-    private var deadline: Instant { min(loop.deadline, scheduler.deadline) }
+    /// Returns when the published load must be renewed.
+    private func publishLoad() -> Instant {
+        guard nextPublication <= scheduler.now else {
+            return scheduler.monitor.flows.all.isEmpty ? .never : nextPublication
+        }
+        let current: LoopLoad = LoopLoad(of: scheduler)
+        load.value = current
+        nextPublication = scheduler.now + Self.publishInterval + Self.intervalPerFlow * current.flows.count
+        return current.isIdle ? .never : nextPublication
+    }
 
     private func beginTurn() {
         transport.clock.beginTurn()

@@ -1,7 +1,9 @@
 import API
 import Admission
 import HTTP
+import HTTPServer
 import NamespaceRuntime
+import NodeCore
 import NodeServices
 import NodeSettings
 import NodeStorage
@@ -10,31 +12,63 @@ import Primitives
 import ReplicaRuntime
 import RootRuntime
 import Store
+import Workers
 
 /// The namespace replicas of one event loop. It passes them their input, runs their turns, and collects what
 /// the main event loop must know.
 final class ReplicaLoop {
-    private struct Entry {
+    private final class Entry {
         let replica: NamespaceReplica
         let id: ReplicaID
-        var reported: ReplicaSummary
+        let statistics: Published<ReplicaStatistics>
+        var reported: ReplicaSummary = .starting
+        /// The earliest time to publish the statistics again, and whether a turn has outdated them.
+        var nextPublication: Instant = .zero
+        var isOutdated: Bool = false
+        var appliedIndex: LogIndex = .zero
+        /// The pacer's review for which the replica was last counted as active.
+        var countedIn: Int = 0
+
+        init(_ replica: NamespaceReplica, id: ReplicaID, statistics: Published<ReplicaStatistics>) {
+            self.replica = replica
+            self.id = id
+            self.statistics = statistics
+        }
+
+        var deadline: Instant { min(replica.deadline, isOutdated ? nextPublication : .never) }
     }
+
+    /// The statistics are published less often the more replicas there are.
+    private static let publishIntervalPerReplica: Instant.TimeAmount = .milliseconds(25)
+    private static let maxPublishInterval: Instant.TimeAmount = .milliseconds(400)
+    private static let closeInterval: Instant.TimeAmount = .milliseconds(20)
 
     let shared: SharedServices
     /// Nil on the main event loop.
     private let forwarding: ForwardingTransport?
-    private var entries: [Entry] = []
-    /// For each quiescent replica its next turn, and zero for the others. Visiting hundreds of idle replicas
-    /// in every turn would cost more than their heartbeats.
-    private var sleepsUntil: [Instant] = []
-    private var indexes: [GroupID: Int] = [:]
-    private var reports: [LoopReport] = []
+    private let log: @Sendable (NodeLogEvent) -> Void
+    private let requests: InFlightRequests.Storage = InFlightRequests.Storage()
+    // No access to these tables calls out of this class, so they need no exclusivity checks.
+    @exclusivity(unchecked) private var entries: [Entry] = []
+    /// When each replica is due, or zero if it must be asked. A turn visits no other replica.
+    @exclusivity(unchecked) private var sleepsUntil: [Instant] = []
+    @exclusivity(unchecked) private var indexes: [GroupID: Int] = [:]
+    /// The replicas whose mailboxes the poller does not know yet, and those whose workers have yet to end.
+    @exclusivity(unchecked) private var starting: [Entry] = []
+    @exclusivity(unchecked) private var closing: [Entry] = []
+    @exclusivity(unchecked) private var reports: [LoopReport] = []
+    private var pacer: BatchPacer = BatchPacer()
+    private var review: (number: Int, activeGroups: Int) = (1, 0)
     private var snapshot: RootSnapshot?
     private var isNodeStopping: Bool = false
     /// Set once a replica has lost its state, and the node is about to exit.
     private var isHalted: Bool = false
 
-    init(shared: SharedServices, forwarding: ForwardingTransport? = nil) {
+    init(
+        shared: SharedServices, forwarding: ForwardingTransport? = nil,
+        log: @escaping @Sendable (NodeLogEvent) -> Void
+    ) {
+        self.log = log
         self.shared = shared
         self.forwarding = forwarding
     }
@@ -43,18 +77,71 @@ final class ReplicaLoop {
 
     func replica(of group: GroupID) -> NamespaceReplica? { indexes[group].map { entries[$0].replica } }
 
-    func makeLink(for id: ReplicaID, snapshot: RootSnapshot) -> RootLink {
-        RootLink(snapshot: snapshot) { [weak self] in self?.report(.root($0, id)) }
+    private func replica(_ id: ReplicaID) -> NamespaceReplica? {
+        indexes[id.group].flatMap { entries[$0].id == id ? entries[$0].replica : nil }
     }
 
-    func add(_ replica: NamespaceReplica, as id: ReplicaID) {
-        entries.append(Entry(replica: replica, id: id, reported: replica.status))
+    private func start(
+        _ id: ReplicaID, _ loaded: LoadedReplica, _ settings: ReplicaSettings, _ snapshot: RootSnapshot,
+        _ statistics: Published<ReplicaStatistics>
+    ) {
+        let link: RootLink = RootLink(snapshot: snapshot) { [unowned self] in report(.root($0, id)) }
+        do {
+            let replica: NamespaceReplica = try NamespaceReplica(
+                settings.namespace, from: loaded, divisor: settings.divisor, shared: shared, root: link,
+                requests: requests, report: log)
+            replica.backups.description = settings.backupDescription
+            let entry: Entry = Entry(replica, id: id, statistics: statistics)
+            entries.append(entry)
+            starting.append(entry)
+            reindex()
+            reportStatus(at: entries.count - 1)
+        } catch {
+            let reason: String = (error as? StartError)?.message ?? "\(error)"
+            log(.warning("namespace \(settings.namespace.name): can't open this node's replica: \(reason)"))
+            report(.failed(loaded.directory, reason: reason))
+            report(.closed(ClosedReplica(id: id)))
+        }
+    }
+
+    private func close(_ id: ReplicaID) {
+        guard let index = entries.firstIndex(where: { $0.id == id }) else { return }
+        let entry: Entry = entries.remove(at: index)
+        entry.replica.close()
+        closing.append(entry)
         reindex()
     }
 
-    func remove(_ groups: Set<GroupID>) {
-        entries.removeAll { groups.contains($0.id.group) }
+    /// Waits for the workers of all replicas, after the last turn.
+    func closeAll() {
+        for entry in entries { entry.replica.close() }
+        closing += exchange(&entries, with: [])
+        starting = []
         reindex()
+        for entry in exchange(&closing, with: []) { finishClosing(entry) }
+    }
+
+    private func finishClosing(_ entry: Entry) {
+        let replica: NamespaceReplica = entry.replica
+        replica.join()
+        let closed: ClosedReplica = ClosedReplica(
+            id: entry.id, backupSource: replica.backups.source, hasFailed: replica.environment.failure != nil,
+            isJoining: replica.isJoining)
+        report(.closed(closed))
+    }
+
+    private func updateMailboxes(on poller: borrowing Poller) {
+        for entry in exchange(&starting, with: []) {
+            do {
+                let token: UInt64 = PollerToken.replicas.lowerBound + entry.id.group.rawValue
+                try poller.add(entry.replica.mailbox.wakeup.descriptor, token: token, for: .read)
+            } catch { entry.replica.environment.failure = "\(error)" }
+        }
+        for entry in exchange(&closing, with: []) {
+            // A worker that copies a backup may keep the mailbox open for much longer.
+            poller.remove(entry.replica.mailbox.wakeup.descriptor)
+            if entry.replica.hasClosed() { finishClosing(entry) } else { closing.append(entry) }
+        }
     }
 
     private func reindex() {
@@ -80,18 +167,31 @@ final class ReplicaLoop {
     func perform(_ command: LoopCommand) {
         guard !isHalted else { return }
         switch command {
+        case .start(let id, let loaded, let settings, let snapshot, let statistics):
+            start(id, loaded, settings, snapshot, statistics)
+        case .update(let id, let settings):
+            replica(id)?.backups.description = settings.backupDescription
+            replica(id)?.account.divisor = settings.divisor
+            replica(id)?.update(settings.namespace)
+        case .drain(let id, let awaitsDownloads):
+            guard let replica = replica(id) else { return }
+            detachHolds(of: replica)
+            replica.drain(awaitingDownloads: awaitsDownloads && replica.environment.failure == nil)
+        case .close(let id): close(id)
+        case .run(let id, let number, let body): report(.result(number, replica(id).map(body)))
+        case .peer(let report, let id): replica(id)?.receive(report)
+        case .peerClosed(let connection): for entry in entries { entry.replica.peerClosed(connection) }
+        case .pause(let duration): CurrentThread.sleep(for: duration)
         case .request(let request, let client): serve(request, client)
         case .closed(let handle, let group, let client):
             if let client { forwarding?.recordClose(of: client) }
             replica(of: group)?.requestClosed(handle)
+            forwarding?.forget(handle)
         case .drained(let handle, let group): replica(of: group)?.requestDrained(handle)
         case .progress(let progress): forwarding?.record(progress)
         case .recordActivity(let group): replica(of: group)?.recordActivity()
         case .snapshot(let snapshot): receive(snapshot)
-        case .reply(let reply, let id):
-            if let index = indexes[id.group], entries[index].id == id {
-                entries[index].replica.receive(reply)
-            }
+        case .reply(let reply, let id): replica(id)?.receive(reply)
         case .wakeAll: for entry in entries { entry.replica.wake() }
         case .drainAll:
             isNodeStopping = true
@@ -132,25 +232,51 @@ final class ReplicaLoop {
 
     var deadline: Instant {
         guard !isHalted else { return .never }
-        var deadline: Instant = .never
+        var deadline: Instant = closing.isEmpty ? .never : shared.clock.now + Self.closeInterval
         for (index, until) in sleepsUntil.enumerated() {
-            deadline = min(deadline, until == .zero ? entries[index].replica.deadline : until)
+            deadline = min(deadline, until == .zero ? entries[index].deadline : until)
         }
         return deadline
     }
 
     /// Runs the turns of the replicas that have input or are due.
-    func runReplicas() {
+    func runReplicas(on poller: borrowing Poller) {
+        if !starting.isEmpty || !closing.isEmpty { updateMailboxes(on: poller) }
         let now: Instant = shared.clock.now
-        for index in entries.indices where sleepsUntil[index] <= now && !isHalted {
-            let replica: NamespaceReplica = entries[index].replica
-            guard replica.deadline <= now else { continue }
-            if replica.hasHolds, !replica.acceptsClients { detachHolds(of: replica) }
-            replica.finishTurn()
-            sleepsUntil[index] = replica.isQuiescent ? replica.deadline : .zero
-            checkHealth(of: replica)
-            reportStatus(at: index)
+        if !entries.isEmpty, pacer.isDue(at: now) {
+            pacer.review(groups: review.activeGroups, at: now, statistics: SchedulerStatistics.currentThread)
+            review = (review.number + 1, 0)
         }
+        for index in entries.indices where sleepsUntil[index] <= now && !isHalted {
+            let entry: Entry = entries[index]
+            let replica: NamespaceReplica = entry.replica
+            if replica.deadline <= now {
+                if replica.hasHolds, !replica.acceptsClients { detachHolds(of: replica) }
+                replica.core.node.setBatchInterval(pacer.interval)
+                replica.finishTurn()
+                countWrites(of: entry)
+                entry.isOutdated = true
+                checkHealth(of: replica)
+                reportStatus(at: index)
+            }
+            if entry.isOutdated, entry.nextPublication <= now || replica.isQuiescent { publish(entry) }
+            sleepsUntil[index] = replica.hasOutput ? .zero : entry.deadline
+        }
+    }
+
+    private func countWrites(of entry: Entry) {
+        let index: LogIndex = entry.replica.core.keyspace.appliedIndex
+        guard exchange(&entry.appliedIndex, with: index) != index,
+            exchange(&entry.countedIn, with: review.number) != review.number
+        else { return }
+        review.activeGroups += 1
+    }
+
+    private func publish(_ entry: Entry) {
+        entry.statistics.value = ReplicaStatistics(of: entry.replica)
+        entry.nextPublication =
+            shared.clock.now + min(Self.publishIntervalPerReplica * entries.count, Self.maxPublishInterval)
+        entry.isOutdated = false
     }
 
     /// Stops a replica that has failed or does not fit. It acknowledges nothing that is not durable, so it
@@ -172,7 +298,7 @@ final class ReplicaLoop {
     }
 
     /// A node that stops ends the holds of its own clients instead.
-    func detachHolds(of replica: NamespaceReplica) {
+    private func detachHolds(of replica: NamespaceReplica) {
         guard !isNodeStopping else { return }
         for (hold, request, handle) in replica.detachHolds() {
             forwarding?.release(handle)
@@ -185,12 +311,13 @@ final class ReplicaLoop {
     var hasReports: Bool { !reports.isEmpty }
 
     func report(_ report: LoopReport) { reports.append(report) }
-    func takeReports() -> [LoopReport] { exchange(&reports, with: []) }
+    func takeReports() -> [LoopReport] { reports.takeBatch() }
 
     private func reportStatus(at index: Int) {
         let status: ReplicaSummary = entries[index].replica.status
         guard status != entries[index].reported else { return }
         entries[index].reported = status
+        publish(entries[index])
         report(.status(status, entries[index].id))
     }
 }

@@ -5,37 +5,44 @@ import NamespaceRuntime
 import NodeServices
 import NodeSettings
 import NodeStorage
+import PeerTransport
 import Platform
 import Primitives
 import ReplicaRuntime
 import RootRuntime
 import Store
 
-/// An open replica, as far as the main event loop knows it without borrowing its loop.
+/// What the main event loop knows about a replica.
 final class OpenReplica {
     let id: ReplicaID
     let directory: ReplicaDirectory
     let name: String
     let loop: LoopHandle
-    fileprivate(set) var status: ReplicaSummary
+    let transport: GroupTransport
+    fileprivate(set) var status: ReplicaSummary = .starting
     fileprivate let assignment: LoopAssignment.Candidate
-    private let instance: NamespaceReplica
+    fileprivate let published: Published<ReplicaStatistics>
+    var settings: ReplicaSettings {
+        didSet { if settings != oldValue { loop.send(.update(id, settings)) } }
+    }
 
-    fileprivate init(_ replica: NamespaceReplica, id: ReplicaID, on loop: LoopHandle) {
+    fileprivate init(
+        _ id: ReplicaID, in directory: ReplicaDirectory, _ settings: ReplicaSettings, on loop: LoopHandle,
+        peers: PeerClient
+    ) {
         self.id = id
+        self.directory = directory
+        self.settings = settings
         self.loop = loop
-        instance = replica
-        directory = replica.directory
-        name = replica.namespace.name
-        status = replica.status
-        assignment = LoopAssignment.Candidate(replica.namespace, in: replica.directory)
+        name = settings.namespace.name
+        assignment = LoopAssignment.Candidate(settings.namespace, in: directory)
+        published = Published(ReplicaStatistics(group: id.group))
+        transport = GroupTransport(group: id.group, client: peers)
+        transport.onReport = { loop.send(.peer($0, id)) }
     }
 
-    /// Borrows the replica's loop. The result must not be kept, unless the main event loop runs the replica.
-    func borrow() -> NamespaceReplica {
-        _ = loop.borrow()
-        return instance
-    }
+    var namespace: Namespace { settings.namespace }
+    var statistics: ReplicaStatistics { published.value }
 }
 
 /// Spreads a node's namespace replicas over its event loops. Only the main event loop uses it.
@@ -63,6 +70,9 @@ final class ReplicaLoops: EnvironmentAccess {
     private var wasMemoryScarce: Bool = false
     private var lastSerial: UInt64 = 0
     private(set) var all: [OpenReplica] = []
+    /// The replicas whose workers have not ended yet.
+    private(set) var closing: [OpenReplica] = []
+    private var completions: [UInt64: ((any Sendable)?) -> Void] = [:]
     private var byGroup: [GroupID: OpenReplica] = [:]
     /// Called for each report, after the status of a replica has been updated.
     var onReport: (LoopReport) -> Void = { _ in }
@@ -71,10 +81,10 @@ final class ReplicaLoops: EnvironmentAccess {
         environment = root.environment
         self.root = root
         shared = root.process.shared
-        localHandle = LoopHandle(onMainLoop: shared)
-        local = localHandle.borrow()
+        local = ReplicaLoop(shared: shared, log: environment.report)
+        localHandle = LoopHandle(local: local)
         threads = Array(repeating: nil, count: root.process.ioThreads.count)
-        shared.scheduler.others = { [weak self] in self?.borrowAll().map(\.shared.scheduler) ?? [] }
+        shared.scheduler.others = { [weak self] in self?.started.compactMap(\.load) ?? [] }
     }
 
     subscript(group: GroupID) -> OpenReplica? { byGroup[group] }
@@ -83,10 +93,20 @@ final class ReplicaLoops: EnvironmentAccess {
     /// Whether the node has replicas, and all of them are quiescent.
     var isQuiescent: Bool { !all.isEmpty && all.allSatisfy(\.status.isQuiescent) }
 
-    /// Borrows the loops of all I/O threads.
-    @discardableResult func borrowAll() -> [ReplicaLoop] {
-        for loop in started { loop.request() }
-        return started.map { $0.borrow() }
+    /// Runs `body` on a replica's event loop, and later `completion` on this one. Its argument is nil if the
+    /// replica has closed meanwhile.
+    func run<Value: Sendable>(
+        on replica: OpenReplica, _ body: @escaping @Sendable (NamespaceReplica) -> Value,
+        completion: @escaping (Value?) -> Void = { _ in }
+    ) {
+        lastSerial += 1
+        completions[lastSerial] = { completion($0 as? Value) }
+        replica.loop.send(.run(replica.id, number: lastSerial) { body($0) })
+    }
+
+    func pause(for duration: Instant.TimeAmount) {
+        for loop in started { loop.send(.pause(duration)) }
+        flush()
     }
 
     func broadcast(_ command: LoopCommand) {
@@ -96,60 +116,42 @@ final class ReplicaLoops: EnvironmentAccess {
 
     // MARK: Opening and closing
 
-    /// Chooses a loop, and adds the replica that `make` returns.
-    func open(
-        _ namespace: Namespace, in directory: ReplicaDirectory, on poller: borrowing Poller,
-        _ make: (SharedServices, RootLink) throws -> NamespaceReplica
-    ) throws -> NamespaceReplica {
-        let handle: LoopHandle = try chooseLoop(for: namespace, in: directory, on: poller)
-        let loop: ReplicaLoop = handle.borrow()
+    /// Chooses a loop, and has it start a replica.
+    func start(_ loaded: LoadedReplica, _ settings: ReplicaSettings, on poller: borrowing Poller)
+        throws(SystemError)
+    {
+        let loop: LoopHandle = try chooseLoop(for: settings.namespace, in: loaded.directory, on: poller)
         lastSerial += 1
-        let id: ReplicaID = ReplicaID(group: directory.group, serial: lastSerial)
-        let replica: NamespaceReplica = try make(
-            loop.shared, loop.makeLink(for: id, snapshot: root.snapshot()))
-        do {
-            try handle.withPoller(main: poller) { poller throws(SystemError) in
-                let token: UInt64 = PollerToken.replicas.lowerBound + directory.group.rawValue
-                try poller.add(replica.mailbox.wakeup.descriptor, token: token, for: .read)
-            }
-        } catch {
-            replica.close()
-            replica.join()
-            throw error
-        }
-        loop.add(replica, as: id)
+        let id: ReplicaID = ReplicaID(group: loaded.directory.group, serial: lastSerial)
         invariant(byGroup[id.group] == nil, "a node runs at most one replica of a group")
-        let open: OpenReplica = OpenReplica(replica, id: id, on: handle)
+        let open: OpenReplica = OpenReplica(
+            id, in: loaded.directory, settings, on: loop, peers: root.process.peers)
         all.append(open)
         byGroup[id.group] = open
-        return replica
+        loop.send(.start(id, loaded, settings, root.snapshot(), open.published))
     }
 
-    /// Closes replicas. Their workers may still be running.
-    func close(_ replicas: [OpenReplica], on poller: borrowing Poller) {
-        for open in replicas {
-            let replica: NamespaceReplica = open.borrow()
-            // A worker that copies a backup may keep the mailbox open for much longer.
-            try? open.loop.withPoller(main: poller) { $0.remove(replica.mailbox.wakeup.descriptor) }
-        }
-        remove(replicas)
+    func close(_ replica: OpenReplica) {
+        byGroup[replica.id.group] = nil
+        all.removeAll { $0 === replica }
+        closing.append(replica)
+        replica.loop.send(.close(replica.id))
     }
 
-    /// Closes all replicas after the main event loop's last turn. Call ``flush()`` when they are released.
+    /// Forgets and returns a replica whose workers have ended.
+    func remove(_ id: ReplicaID) -> OpenReplica? {
+        if let open = self[id] { close(open) }
+        return closing.firstIndex { $0.id == id }.map { closing.remove(at: $0) }
+    }
+
+    /// Ends the other loops after the main one's last turn, and closes all replicas.
     func closeAll() {
-        remove(all)
-        for loop in started { loop.close() }
-    }
-
-    private func remove(_ replicas: [OpenReplica]) {
-        guard !replicas.isEmpty else { return }
-        let groups: Set<GroupID> = Set(replicas.map(\.id.group))
-        for open in replicas {
-            open.borrow().close()
-            byGroup[open.id.group] = nil
+        root.process.ioThreads.stop()
+        completions = [:]
+        for loop in [localHandle] + started {
+            loop.close()
+            loop.receive { if case .closed = $0 { onReport($0) } }
         }
-        all.removeAll { groups.contains($0.id.group) }
-        for loop in [local] + borrowAll() { loop.remove(groups) }
     }
 
     private func chooseLoop(
@@ -158,7 +160,9 @@ final class ReplicaLoops: EnvironmentAccess {
         throws(SystemError) -> LoopHandle
     {
         // The etcd, Consul and DNS ports call their replicas directly.
-        if configuration.namespacePorts.contains(where: { $0.namespace == namespace.name }) {
+        let isInDNS: Bool =
+            configuration.dnsPort?.namesPublicServices == false && namespace.sharding.count == 1
+        if isInDNS || configuration.namespacePorts.contains(where: { $0.namespace == namespace.name }) {
             return localHandle
         }
         let index: Int = LoopAssignment.loop(
@@ -192,11 +196,7 @@ final class ReplicaLoops: EnvironmentAccess {
 
     // MARK: The main event loop's turn
 
-    var deadline: Instant {
-        invariant(
-            !started.contains { $0.isBorrowed }, "a borrowed event loop would stall while this one waits")
-        return local.hasReports ? .zero : local.deadline
-    }
+    var deadline: Instant { local.hasReports ? .zero : local.deadline }
 
     /// Returns false if the event belongs to another source.
     func handle(_ event: Poller.Ready) -> Bool {
@@ -210,12 +210,11 @@ final class ReplicaLoops: EnvironmentAccess {
         receiveFromThreads()
     }
 
-    func runLocalReplicas() {
-        local.runReplicas()
+    func runLocalReplicas(on poller: borrowing Poller) {
+        local.runReplicas(on: poller)
         localHandle.receive(dispatch)
     }
 
-    /// Sends the commands, and returns the borrowed loops.
     func flush() { for loop in started { loop.flush() } }
 
     /// Gives the other loops a current copy of the gossip state and the node's counters.
@@ -252,6 +251,7 @@ final class ReplicaLoops: EnvironmentAccess {
 
     private func dispatch(_ report: LoopReport) {
         if case .status(let status, let id) = report { self[id]?.status = status }
+        if case .result(let number, let value) = report { completions.removeValue(forKey: number)?(value) }
         onReport(report)
     }
 }

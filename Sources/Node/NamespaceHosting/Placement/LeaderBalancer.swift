@@ -1,4 +1,3 @@
-import Consensus
 import NamespaceRuntime
 import NodeCore
 import NodeSettings
@@ -20,23 +19,21 @@ final class LeaderBalancer: EnvironmentAccess {
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
-    private let survey: ReplicaSurvey
     /// The number of transfers requested for each group that this node should lead.
     private var attempts: [GroupID: Int] = [:]
     private var round: [GroupID] = []
     private var roundCount: Int = 0
     @exclusivity(unchecked) private(set) var deadline: Instant = .never
 
-    init(root: RootReplica, host: NamespaceHost, survey: ReplicaSurvey) {
+    init(root: RootReplica, host: NamespaceHost) {
         environment = root.environment
         self.root = root
         self.host = host
-        self.survey = survey
     }
 
     /// Called when the node has become ready.
     func begin() {
-        for replica in host.replicas where isWanted(replica) { attempts[replica.directory.group] = 0 }
+        for replica in host.loops.all where isWanted(replica) { attempts[replica.directory.group] = 0 }
         scheduleRound()
     }
 
@@ -44,20 +41,18 @@ final class LeaderBalancer: EnvironmentAccess {
         guard deadline <= now else { return }
         guard !environment.isStopping, let group = round.popLast() else { return scheduleRound() }
         deadline = now + Self.transferInterval
-        guard let replica = host.replica(of: group), isWanted(replica),
+        guard let replica = host.loops[group], isWanted(replica),
             attempts[group, default: 0] < Self.maxTransfersPerGroup
         else { return attempts[group] = nil }
-        guard replica.namespace.isSettled, survey.status(of: replica.core, group).state == .voting,
-            !replica.core.raft.isStorageDegraded,
-            let leader = replica.core.raft.leader
+        guard replica.namespace.isSettled, replica.statistics.health.state == .voting,
+            !replica.statistics.health.isShortOfSpace
         else { return }
         attempts[group, default: 0] += 1
-        replica.recordActivity()
-        replica.requestLeadership(from: leader)
+        host.loops.run(on: replica) { $0.requestLeadership() }
     }
 
-    private func isWanted(_ replica: NamespaceReplica) -> Bool {
-        replica.namespace.preferredLeader == replica.directory.replica && !replica.core.isLeader
+    private func isWanted(_ replica: OpenReplica) -> Bool {
+        replica.namespace.preferredLeader == replica.directory.replica && !replica.statistics.isLeader
             && !root.core.keyspace.placement(of: memberList.localID).isDraining
     }
 

@@ -11,7 +11,7 @@ import Store
 /// so only changes that could matter for placement are reported.
 final class NodeReporter: EnvironmentAccess {
     private static let checkInterval: Instant.TimeAmount = .milliseconds(500)
-    /// Measuring borrows every replica, and quiescent ones do not change.
+    /// Quiescent replicas do not change.
     private static let idleInterval: Instant.TimeAmount = .seconds(5)
     /// Larger clusters report less often, so that all nodes together add at most 20 entries a second.
     private static let intervalPerMember: Instant.TimeAmount = .milliseconds(50)
@@ -84,7 +84,7 @@ final class NodeReporter: EnvironmentAccess {
         var report: NodeReport = NodeReport()
         report.zone = configuration.zone
         report.ports = configuration.namespacePorts
-        report.replicas = sizes(of: host.replicas) { $0.memoryBytes }
+        report.replicas = sizes(of: host.loops.all) { $0.memoryBytes }
         if withMemory {
             // The last measurement may predate a replica that has just been loaded.
             report.memoryUsed = max(root.usedMemory(), report.replicas.reduce(0) { $0 + $1.bytes })
@@ -102,19 +102,21 @@ final class NodeReporter: EnvironmentAccess {
             descriptors: ProcessLimits.raiseDescriptorLimit(0) - configuration.threadDescriptors)
         capacity.replicaMemory = Self.replicaMemory
         capacity.replicaDisk = Self.replicaDisk
-        capacity.usage = sizes(of: host.replicas.filter { $0.namespace.maxBytes > 0 && $0.acceptsClients }) {
-            $0.core.keyspace.storedBytes
+        capacity.usage = sizes(
+            of: host.loops.all.filter { $0.namespace.maxBytes > 0 && $0.status.acceptsClients }
+        ) {
+            $0.storedBytes
         }
         return capacity
     }
 
-    private func sizes(of replicas: [NamespaceReplica], _ bytes: (NamespaceReplica) -> Int)
+    private func sizes(of replicas: [OpenReplica], _ bytes: (ReplicaStatistics) -> Int)
         -> [NodeReport.ReplicaSize]
     {
         replicas.map { replica in
             NodeReport.ReplicaSize {
                 $0.group = replica.directory.group
-                $0.bytes = bytes(replica)
+                $0.bytes = bytes(replica.statistics)
             }
         }
         .sorted { $0.group < $1.group }
@@ -133,7 +135,7 @@ final class NodeReporter: EnvironmentAccess {
     private func differsFromStored(_ new: NodeCapacity) -> Bool {
         guard let old = root.core.keyspace.capacity(of: memberList.localID) else { return true }
         let hasSameUsage: Bool = new.usage.elementsEqual(old.usage) { new, old in
-            let tolerance: Int = host.replica(of: new.group)?.namespace.sizeTolerance ?? 0
+            let tolerance: Int = host.loops[new.group]?.namespace.sizeTolerance ?? 0
             return new.group == old.group && abs(new.bytes - old.bytes) <= tolerance
         }
         return !hasSameUsage || new.maxReplicas != old.maxReplicas

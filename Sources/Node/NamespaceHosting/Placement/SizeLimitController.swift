@@ -44,9 +44,7 @@ final class SizeLimitController: EnvironmentAccess {
             $0.status.hasSizeLimit || host.catalogue[$0.name]?.maxBytes ?? 0 > 0
         }
         nextCheck = now + (hasLimits || !limited.isEmpty ? Self.interval : Self.idleInterval)
-        let led: [NamespaceReplica] = limited.map { $0.borrow() }.filter {
-            $0.core.isReady && $0.core.keyspace.agreedLevel >= .namespaceLimits
-        }
+        let led: [OpenReplica] = limited.filter(\.statistics.mayLimitSize)
         guard !led.isEmpty else { return }
         proposals = proposals.filter { now < $0.value.retryAt }
         mutedUntil = mutedUntil.filter { now < $0.value }
@@ -77,32 +75,32 @@ final class SizeLimitController: EnvironmentAccess {
         }
     }
 
-    private func propose(_ limit: SizeLimit, to replica: NamespaceReplica) {
-        let committed: SizeLimit = replica.core.keyspace.sizeLimit
+    private func propose(_ limit: SizeLimit, to replica: OpenReplica) {
+        let committed: SizeLimit = replica.statistics.sizeLimit
         let isPending: Bool =
             proposals[replica.directory.group].map { $0.version > committed.version } ?? false
         guard !isPending, limit.version > committed.version,
             limit.differs(from: committed, by: replica.namespace.sizeTolerance)
         else { return }
         proposals[replica.directory.group] = (limit.version, now + Self.retryInterval)
-        replica.submit(SetSizeLimit { $0.limit = limit })
+        host.loops.run(on: replica) { $0.submit(SetSizeLimit { $0.limit = limit }) }
     }
 
     /// One check for each namespace with a replica on this node that is full or nearly so.
     var checks: [NamespaceSizeStats] {
         var byName: [String: NamespaceSizeStats] = [:]
-        for replica in host.replicas where byName[replica.namespace.baseName]?.rejectsWrites != true {
+        for replica in host.loops.all where byName[replica.namespace.baseName]?.rejectsWrites != true {
             if let stats = stats(of: replica) { byName[replica.namespace.baseName] = stats }
         }
         return Array(byName.values)
     }
 
-    private func stats(of replica: NamespaceReplica) -> NamespaceSizeStats? {
-        let limit: SizeLimit = replica.core.keyspace.sizeLimit
+    private func stats(of replica: OpenReplica) -> NamespaceSizeStats? {
+        let limit: SizeLimit = replica.statistics.sizeLimit
         guard limit.isSet else { return nil }
-        let used: Int = replica.core.keyspace.storedBytes
+        let used: Int = replica.statistics.storedBytes
         var rejectsWrites: Bool = used + limit.otherShards >= limit.maxBytes
-        if let rejected = replica.core.keyspace.rejectedGrowth,
+        if let rejected = replica.statistics.rejectedGrowth,
             wall.milliseconds - rejected.time.milliseconds < Self.rejectionMemory.milliseconds
         {
             rejectsWrites = !limit.admits(rejected.bytes, used: used)

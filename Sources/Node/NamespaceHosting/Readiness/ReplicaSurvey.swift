@@ -22,8 +22,9 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     private static let queryNumbers: Range<UInt64> = (1 << 60)..<(1 << 61)
     /// After this time, a query without a result is given up.
     static let timeout: Instant.TimeAmount = .seconds(3)
-    /// A replica lags if its leader has not confirmed it for this many election timeouts.
-    private static let maxLagInTimeouts: Int = 4
+    /// An active replica takes several turns in this time, unless its event loop hangs.
+    private static let maxSampleAge: Instant.TimeAmount = .seconds(3)
+    private static let detailsRetention: Instant.TimeAmount = .seconds(60)
     /// libcurl's text for a revoked, expired or untrusted certificate.
     private static let certificateError: String = "SSL certificate problem"
 
@@ -37,6 +38,8 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     private(set) var results: [NodeID: (observation: NodeObservation, sentAt: Instant, path: String)] = [:]
     /// The peers that run, but belong to no quorum: they have another history or an invalid certificate.
     private(set) var excludedPeers: Set<NodeID> = []
+    /// This node's own details, by namespace. They are nil while its event loops are being asked.
+    private var localDetails: [String: (askedAt: Instant, details: [ReplicaDetails]?)] = [:]
     /// Whether this node reports itself as ready.
     var isReady: Bool = false
 
@@ -66,22 +69,21 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
 
     var localReport: ReplicaReport {
         var report: ReplicaReport = ReplicaReport()
-        report.replicas =
-            [status(of: root.core, .first)] + host.replicas.map { status(of: $0.core, $0.directory.group) }
+        report.replicas = [rootHealth] + host.loops.all.map(health)
         report.failedLinks = root.core.node.links.filter(\.isFailing).map(\.id)
         report.isReady = isReady
-        report.positions = host.replicas.map {
-            ReplicaPosition(group: $0.directory.group, node: $0.core.node)
-        }
+        report.positions = host.loops.all.compactMap(\.statistics.position)
         return report
     }
 
-    func status(of core: ReplicaCore, _ group: GroupID) -> ReplicaHealth {
-        var status: ReplicaHealth = ReplicaHealth(
-            group: group, node: core.node, eligibility: core.eligibility,
-            maxLag: configuration.electionTimeout * Self.maxLagInTimeouts, at: now)
-        if core.environment.isStopping { status.state = .unavailable }
-        return status
+    var rootHealth: ReplicaHealth { ReplicaHealth(of: root.core, in: .first) }
+
+    private func health(of replica: OpenReplica) -> ReplicaHealth {
+        var statistics: ReplicaStatistics = replica.statistics
+        let isOld: Bool = !replica.status.isQuiescent && now - statistics.sampledAt > Self.maxSampleAge
+        if isOld, statistics.health.state == .voting { statistics.health.state = .lagging }
+        if environment.isStopping { statistics.health.state = .unavailable }
+        return statistics.health
     }
 
     /// Returns what this node and these peers have reported since `start`, and queries the silent ones.
@@ -99,7 +101,11 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
             }
         }
         var local: ReplicaReport = localReport
-        if let name, !nodes.values.contains(.silent) { local.details = prepareRestore(of: name) }
+        if let name, !nodes.values.contains(.silent) {
+            nodes[memberList.localID] = .silent
+            guard let details = ownDetails(of: name, since: start) else { return nodes }
+            local.details = details
+        }
         nodes[memberList.localID] = .report(local)
         return nodes
     }
@@ -110,22 +116,37 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
         for peer in peers.sorted() where peer != memberList.localID {
             query(peer, at: Self.restorePath + name)
         }
-        _ = prepareRestore(of: name)
+        prepareRestore(of: name) { _ in }
     }
 
-    private func prepareRestore(of name: String) -> [ReplicaDetails] {
-        let replicas: [NamespaceReplica] = root.core.keyspace.shards(of: name).map(\.group).compactMap(
-            host.replica)
-        for replica in replicas {
-            replica.wake()
-            replica.backups.confirmNow()
+    private func ownDetails(of name: String, since start: Instant) -> [ReplicaDetails]? {
+        localDetails = localDetails.filter { now - $0.value.askedAt < Self.detailsRetention }
+        if localDetails[name].map({ $0.askedAt < start }) ?? true {
+            localDetails[name] = (now, nil)
+            prepareRestore(of: name) { [self, askedAt = now] in
+                if localDetails[name]?.askedAt == askedAt { localDetails[name]?.details = $0 }
+            }
         }
+        return localDetails[name]?.details
+    }
+
+    private func prepareRestore(of name: String, completion: @escaping ([ReplicaDetails]) -> Void) {
+        let replicas: [OpenReplica] = root.core.keyspace.shards(of: name).compactMap { host.loops[$0.group] }
         root.backups.confirmNow()
-        return replicas.map { replica in
-            ReplicaDetails {
-                $0.group = replica.directory.group
-                $0.history = replica.core.keyspace.historyID
-                $0.lockDelay = LockDelay(after: replica.core.keyspace)
+        if replicas.isEmpty { completion([]) }
+        var results: [ReplicaDetails?] = []
+        for open in replicas {
+            host.loops.run(on: open) { replica in
+                replica.wake()
+                replica.backups.confirmNow()
+                return ReplicaDetails {
+                    $0.group = replica.directory.group
+                    $0.history = replica.core.keyspace.historyID
+                    $0.lockDelay = LockDelay(after: replica.core.keyspace)
+                }
+            } completion: { details in
+                results.append(details)
+                if results.count == replicas.count { completion(results.compactMap { $0 }) }
             }
         }
     }
@@ -186,18 +207,22 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
         guard !network.validator.rejectsHistory(of: request, from: peer, on: handle) else { return }
         var report: ReplicaReport = localReport
         report.callerGroups = namespaces(on: peer).map(\.group)
-        if request.path.starts(with: Self.restorePath.utf8) {
-            report.details = prepareRestore(
-                of: String(decoding: request.path.dropFirst(Self.restorePath.utf8.count), as: UTF8.self))
-        }
         if request.path.elementsEqual(Self.startupPath.utf8), memberList.member(peer) != nil {
             // The peer waits for a request from this node, and for the heartbeats of quiescent groups.
             network.peerSender.greet(peer)
-            for replica in report.callerGroups.compactMap(host.replica) where replica.isQuiescent {
-                replica.recordActivity()
+            for group in report.callerGroups where host.loops[group]?.status.isQuiescent == true {
+                host.loops[group]?.loop.send(.recordActivity(group))
             }
         }
-        root.transport.respond(
-            to: handle, Response(status: 200, contentType: "application/octet-stream", body: report.encode()))
+        func send(_ details: [ReplicaDetails]) {
+            report.details = details
+            root.transport.respond(
+                to: handle,
+                Response(status: 200, contentType: "application/octet-stream", body: report.encode()))
+        }
+        guard request.path.starts(with: Self.restorePath.utf8) else { return send([]) }
+        prepareRestore(
+            of: String(decoding: request.path.dropFirst(Self.restorePath.utf8.count), as: UTF8.self),
+            completion: send)
     }
 }

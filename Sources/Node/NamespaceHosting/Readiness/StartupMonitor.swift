@@ -82,7 +82,7 @@ final class StartupMonitor: EnvironmentAccess {
             Set(groups.flatMap(\.nodes) + survey.rootLayout.voters), isResolving: uptime < Self.resolveTime)
         guard case .confirmed(let confirmedAt) = readIndex else {
             root.freshness.update(
-                root: survey.rootLayout, local: survey.status(of: root.core, .first),
+                root: survey.rootLayout, local: survey.rootHealth,
                 hasLeader: root.core.leaderHint != nil, hosted: hosted, nodes: nodes, at: now)
             return requestReadIndex()
         }

@@ -1,22 +1,24 @@
-/// Limits the shard calls that merged requests have in flight. Each call needs a connection, so a burst of
-/// lists would otherwise start thousands of TLS handshakes and finish no list.
-struct FanOutLimiter<Owner: Hashable, Request: Equatable> {
+/// Limits the shard calls that merged requests have in flight. A burst of lists would otherwise fill the
+/// memory with pages, and finish no list.
+final class FanOutLimiter<Owner: Hashable, Request: Equatable> {
     private struct Share {
         var calls: Int = 0
         var waiting: [Request] = []
     }
 
     /// The calls that the owners divide equally, and those that each gets in any case.
-    static var total: Int { 96 }
+    private let total: Int
     static var minimum: Int { 2 }
 
     private var shares: [Owner: Share] = [:]
 
-    private var limit: Int { max(Self.minimum, Self.total / max(1, shares.count)) }
+    init(total: Int) { self.total = total }
+
+    private var limit: Int { max(Self.minimum, total / max(1, shares.count)) }
 
     /// Returns whether a call may start; otherwise the request waits until `next` returns it. Requests that
     /// have begun go first, so that few are in memory at a time.
-    mutating func acquire(for request: Request, of owner: Owner, hasBegun: Bool) -> Bool {
+    func acquire(for request: Request, of owner: Owner, hasBegun: Bool) -> Bool {
         var share: Share = shares.updateValue(Share(), forKey: owner) ?? Share()
         defer { shares[owner] = share }
         let position: Int? = share.waiting.firstIndex(of: request)
@@ -29,7 +31,7 @@ struct FanOutLimiter<Owner: Hashable, Request: Equatable> {
         return true
     }
 
-    mutating func release(_ count: Int, of owner: Owner, withdrawing request: Request? = nil) {
+    func release(_ count: Int, of owner: Owner, withdrawing request: Request? = nil) {
         guard var share = shares.removeValue(forKey: owner) else { return }
         share.calls -= count
         if let request { share.waiting.removeAll { $0 == request } }

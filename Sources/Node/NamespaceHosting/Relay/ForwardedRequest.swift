@@ -8,6 +8,8 @@ import Store
 
 /// Passes one request to a replica on another node, and its response back to the client.
 final class ForwardedRequest: RelayedWork {
+    private static let growthDivisor: Int = 8
+
     private unowned let service: RelayService
     /// The request without its body.
     private var request: Request
@@ -18,6 +20,7 @@ final class ForwardedRequest: RelayedWork {
     private var writer: StreamWriter
     private var isEndless = false
     private var unacknowledged = 0
+    private var remainingGrowth: Int = 1 << 20
     private var nextSilenceCheck: Instant
 
     init(_ request: Request, to namespace: Namespace, on handle: RequestHandle, service: RelayService) {
@@ -85,7 +88,10 @@ final class ForwardedRequest: RelayedWork {
 
     func resume() {
         guard writer.isReady() else { return }
-        call.acknowledge(unacknowledged)
+        // The window grows while the client keeps up, or a distant replica would limit a download's rate.
+        let growth: Int = isEndless ? 0 : min(unacknowledged / Self.growthDivisor, remainingGrowth)
+        remainingGrowth -= growth
+        call.acknowledge(unacknowledged + growth)
         unacknowledged = 0
     }
 

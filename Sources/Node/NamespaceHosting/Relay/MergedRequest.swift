@@ -7,8 +7,8 @@ import Primitives
 import ReplicaRuntime
 import Store
 
-/// Performs the steps of a request that spans shards. Local shards are also called through the relay, so that
-/// all are authorized and paced alike.
+/// Performs the steps of a request that spans shards. Local shards are called through a channel in
+/// memory, so that all are authorized and paced alike.
 final class MergedRequest: RelayedWork {
     private unowned let service: RelayService
     private let merger: any ShardMerger
@@ -18,9 +18,11 @@ final class MergedRequest: RelayedWork {
     private var calls: [RelayCall?]
     private var unacknowledged: [Int]
     private var hasEnded = false
-    /// Nil for a watch, which needs all shards at once.
+    /// Nil for a long poll, which needs all shards at once.
     private let limitedOwner: RelayShares.Owner?
-    private var callsInFlight: Int = 0
+    private let fanOut: FanOutLimiter<RelayShares.Owner, RequestHandle>
+    /// The shards whose calls count against the limit.
+    private var counted: Set<Int> = []
     /// The call that waits for the fan-out limit.
     private var deferred: MergeStep?
     /// Until the first call, the request can be rejected without any effect.
@@ -41,8 +43,9 @@ final class MergedRequest: RelayedWork {
         writer = StreamWriter(transport: service.services.transport, handle: handle)
         (calls, unacknowledged) = (shards.map { _ in nil }, shards.map { _ in 0 })
         let api: HTTPAPI = service.services.responder.api
-        let waits: Bool = merger.isEndless || api.isWatch(request) || api.isLongLived(request)
+        let waits: Bool = !merger.isEndless && (api.isWatch(request) || api.isLongLived(request))
         limitedOwner = waits ? nil : shards.first.map { service.client.owner(of: handle, in: $0.name) }
+        fanOut = merger.isEndless ? service.startingWatches : service.listCalls
         unsent = request
         deadline = service.now + api.timeout(of: request)
     }
@@ -64,20 +67,20 @@ final class MergedRequest: RelayedWork {
         switch step {
         case .request(_, let shard) where hasWaited && hasUnavailableShard && deadline <= service.now:
             // In an outage, each further round of calls would take the whole timeout again.
-            if let owner = limitedOwner { service.fanOut.release(0, of: owner, withdrawing: writer.handle) }
+            if let owner = limitedOwner { fanOut.release(0, of: owner, withdrawing: writer.handle) }
             merger.fail(
                 Problem(.namespaceUnavailable, "unavailable shards have used up the timeout"), from: shard)
             return true
         case .request(let request, let shard):
             if let owner = limitedOwner,
-                !service.fanOut.acquire(for: writer.handle, of: owner, hasBegun: unsent == nil)
+                !fanOut.acquire(for: writer.handle, of: owner, hasBegun: unsent == nil)
             {
                 deferred = step
                 hasWaited = true
                 return false
             }
             unsent = nil
-            callsInFlight += 1
+            counted.insert(shard)
             let call = RelayCall(request, to: shards[shard], for: writer.handle, through: service.client)
             (calls[shard], unacknowledged[shard]) = (call, 0)
             call.start { [self] in receive($0, from: shard) }
@@ -110,8 +113,8 @@ final class MergedRequest: RelayedWork {
             merger.receive(head: head, body: body, isLast: isLast, from: shard)
             unacknowledged[shard] += body.count
             if head?.status ?? 0 >= 500 { hasUnavailableShard = true }
-            if isLast { release(1) }
-            countInput()
+            if isLast || merger.isEndless, counted.remove(shard) != nil { release(1) }
+            if !body.isEmpty { countInput() }
             if !isLast, exceedsMemory {
                 calls[shard].take()?.cancel()
                 merger.fail(Problem(.slowConsumer), from: shard)
@@ -119,7 +122,7 @@ final class MergedRequest: RelayedWork {
         case .failed(let problem):
             hasUnavailableShard = true
             merger.fail(problem, from: shard)
-            release(1)
+            if counted.remove(shard) != nil { release(1) }
         }
         service.pause(writer.handle)
     }
@@ -138,13 +141,12 @@ final class MergedRequest: RelayedWork {
 
     private func release(_ count: Int) {
         guard let owner = limitedOwner else { return }
-        callsInFlight -= count
-        service.fanOut.release(count, of: owner, withdrawing: hasEnded ? writer.handle : nil)
+        fanOut.release(count, of: owner, withdrawing: hasEnded ? writer.handle : nil)
         resumeNextRequest()
     }
 
     private func resumeNextRequest() {
-        if let owner = limitedOwner, let next = service.fanOut.next(of: owner) { service.pause(next) }
+        if let owner = limitedOwner, let next = fanOut.next(of: owner) { service.pause(next) }
     }
 
     private func withFreshness(_ response: consuming Response) -> Response {
@@ -158,7 +160,7 @@ final class MergedRequest: RelayedWork {
         countInput()
         for call in calls { call?.cancel() }
         calls = shards.map { _ in nil }
-        release(callsInFlight)
+        release(exchange(&counted, with: []).count)
         service.finish(writer.handle)
     }
 

@@ -11,11 +11,12 @@ import PeerTransport
 import Primitives
 import ReplicaRuntime
 import Store
-import TLS
 
 /// One request to a namespace's replicas. It tries another replica only if the last one has certainly not
 /// executed the request, or if repeating the request is harmless.
 final class RelayCall {
+    typealias Attempt = (node: NodeID, call: PeerCall)
+
     enum Event {
         /// The next part of the response. Only the first has a head.
         case part(head: Response?, length: Int?, body: [UInt8], isLast: Bool)
@@ -30,6 +31,8 @@ final class RelayCall {
     /// How much longer than its timeout a request may take, to transfer and render large bodies.
     private static let grace = Instant.TimeAmount.seconds(5)
 
+    private static let maxControlBytes: Int = 1 << 10
+
     private unowned let client: RelayClient
     private let name: String
     let owner: RelayShares.Owner
@@ -39,9 +42,9 @@ final class RelayCall {
     private let waits: Bool, isLongLived: Bool
     private let startedAt: Instant, deadline: Instant
     private var retryUntil: Instant
-    /// The current transfer. Between two rounds of attempts it has no node.
     private var number: UInt64 = 0
-    private(set) var node: NodeID?
+    /// Nil between two rounds of attempts.
+    private var attempt: Attempt?
     private var (sentAt, wasAlive, hasHead) = (Instant.zero, false, false)
     private var untried: [NodeID] = []
     private var failures: [String] = []
@@ -84,15 +87,27 @@ final class RelayCall {
         beginRound()
     }
 
+    private var node: NodeID? { attempt?.node }
+
+    /// Requests that keep a lease alive must not wait behind large values or lists.
+    private var trafficClass: TrafficClass {
+        let request: Request = content.request
+        let isSmall: Bool = request.body.count <= Self.maxControlBytes && !request.hasPathPrefix("/kv")
+        return content.hold != nil || isSmall && (!request.method.isSafe || request.hasPathPrefix("/leases/"))
+            ? .control : .relay
+    }
+
     var isUrgent: Bool { !hasHead && (node == nil || !waits) }
 
-    func acknowledge(_ count: Int) { if count > 0, handler != nil { client.acknowledge(count, of: number) } }
+    func acknowledge(_ count: Int) {
+        if count > 0, let attempt { client.peers.acknowledge(count, of: attempt.call) }
+    }
 
     /// Ends the call without an event. The replica releases a hold only if `clientClosed` is set.
     func cancel(clientClosed: Bool = false) {
         guard handler != nil else { return }
         handler = nil
-        client.end(number, isRunning: node != nil, notifying: clientClosed ? node : nil)
+        client.end(number, attempt.take(), clientClosed: clientClosed)
     }
 
     /// Passes the remaining events to another handler.
@@ -114,40 +129,45 @@ final class RelayCall {
                 ? HTTPAPI.problem(NamespaceRejection.notFound(name))
                 : Problem(.namespaceUnavailable, "the namespace '\(name)' has just been replaced")
             return finish(
-                .failed(isUncertain ? Problem(.outcomeUnknown, problem.detail) : problem), isRunning: false)
+                .failed(isUncertain ? Problem(.outcomeUnknown, problem.detail) : problem))
         }
-        (untried, failures) = (client.candidates(of: namespace).reversed(), [])
-        tryNext(isRunning: false)
+        (untried, failures) = (
+            client.candidates(
+                of: namespace, isWrite: !content.request.method.isSafe && content.request.hasPathPrefix("/kv")
+            ).reversed(), []
+        )
+        tryNext()
     }
 
-    private func tryNext(isRunning: Bool) {
-        client.end(number, isRunning: isRunning)
-        (number, node) = (client.register(self), nil)
-        while let next = untried.popLast() {
-            if let reason = client.send(content, to: next, as: number) {
-                failures.append("\(client.name(of: next)): \(reason)")
-                continue
+    private func tryNext() {
+        client.end(number, attempt.take())
+        number = client.register(self)
+        if let next = untried.popLast() {
+            let call: PeerCall = client.send(content, to: next, as: number, trafficClass) { [self] in
+                receive($0)
             }
-            (node, sentAt, wasAlive) = (next, client.now, client.gossipState(of: next) == .alive)
+            attempt = (next, call)
+            sentAt = client.now
+            wasAlive = client.gossipState(of: next) == .alive
             return
         }
-        if let rejection, !isUncertain { return finish(rejection, isRunning: false) }
+        if let rejection, !isUncertain { return finish(rejection) }
         guard isUncertain || retryUntil <= client.now else { return }
         let causes = failures.isEmpty ? "" : " (\(failures.joined(separator: "; ")))"
         finish(
             .failed(
                 Problem(
                     isUncertain ? .outcomeUnknown : .namespaceUnavailable,
-                    "no replica of '\(name)' can be reached\(causes)")), isRunning: false)
+                    "no replica of '\(name)' can be reached\(causes)")))
     }
 
-    private func finish(_ event: Event, isRunning: Bool) {
-        client.end(number, isRunning: isRunning)
+    private func finish(_ event: Event) {
+        client.end(number, attempt.take())
         handler.take()?(event)
     }
 
     /// Handles an attempt that has ended without a complete response.
-    private func fail(_ reason: String, mayHaveExecuted: Bool, isRunning: Bool) {
+    private func fail(_ reason: String, mayHaveExecuted: Bool) {
         guard let node else { return }
         avoidReplica()
         let cause = "\(client.name(of: node)): \(reason)"
@@ -156,20 +176,15 @@ final class RelayCall {
         if !hasHead, mayRepeat, client.now < deadline {
             failures.append(cause)
             if mayHaveExecuted, !isSafe { isUncertain = true }
-            return tryNext(isRunning: isRunning)
+            return tryNext()
         }
         let detail = "the replica of '\(name)' did not finish its response (\(cause))"
         finish(
-            .failed(Problem(isSafe ? .namespaceUnavailable : .outcomeUnknown, detail)), isRunning: isRunning)
+            .failed(Problem(isSafe ? .namespaceUnavailable : .outcomeUnknown, detail)))
     }
 
-    /// A single node gives no other sign that it must trust its own certificate.
-    private func advice(on reason: String) -> String {
-        let lacksCA: Bool = client.configuration.tls?.authorities == nil
-        return lacksCA && reason.hasPrefix("SSL certificate") ? "; set --tls-ca to the CA of the nodes" : ""
-    }
-
-    func receive(_ report: RelayReport) {
+    private func receive(_ report: CallReport) {
+        guard handler != nil else { return }
         var head: Response?
         if let (status, lines) = report.head {
             var response = Response(status: status, fieldLines: lines)
@@ -179,7 +194,7 @@ final class RelayCall {
                 }
                 let detail = status == 503 ? (try? JSONValue(parsing: report.body))?["detail"]?.string : nil
                 let reason = detail ?? "it rejected the request with \(status)"
-                return fail(reason, mayHaveExecuted: false, isRunning: report.end == nil)
+                return fail(reason, mayHaveExecuted: false)
             }
             response.removeField(RelayMessage.servedHeader)
             head = response
@@ -195,30 +210,33 @@ final class RelayCall {
                     startedAt + client.root.responder.api.timeout(of: content.request))
             }
             return fail(
-                error.reason + advice(on: error.reason), mayHaveExecuted: error.reached, isRunning: false)
+                error.reason, mayHaveExecuted: error.reached)
         }
         let isLast = if case .success? = report.end { true } else { false }
-        let length = isLast ? nil : report.head.flatMap { Self.contentLength(in: $0.lines) }
+        let length = isLast ? nil : report.field("content-length").flatMap { Int($0) }
         let event = Event.part(head: head, length: length, body: report.body, isLast: isLast)
         // These rejections come before the idempotency key is looked up, so they say nothing of the first
         // attempt.
         if isUncertain, let status = head?.status, [401, 403, 429, 507].contains(status) {
             let detail =
                 "one replica of '\(name)' did not respond, and the next rejected the request with \(status)"
-            return finish(.failed(Problem(.outcomeUnknown, detail)), isRunning: report.end == nil)
+            return finish(.failed(Problem(.outcomeUnknown, detail)))
         }
         if head?.status == 503 {
             avoidReplica()
             if isLast, isUncertain || client.now - startedAt < Self.quickRejection {
                 rejection = event
-                return tryNext(isRunning: false)
+                return tryNext()
             }
         }
-        (hasHead, content.request.body) = (true, [])
-        if isLast { return finish(event, isRunning: false) }
+        if !exchange(&hasHead, with: true), !isLast {
+            client.recordHead(of: number)
+            content.request.body = []
+        }
+        if isLast { return finish(event) }
         handler?(event)
         if case .failure(let error)? = report.end, handler != nil {
-            fail(error.reason, mayHaveExecuted: true, isRunning: false)
+            fail(error.reason, mayHaveExecuted: true)
         }
     }
 
@@ -231,13 +249,7 @@ final class RelayCall {
         let state = wasAlive ? client.gossipState(of: node) : .alive
         let isOverdue = !hasHead && !waits && client.now - sentAt > Self.quickRejection
         if state == .dead || state == .suspect && isOverdue || !hasHead && deadline <= client.now {
-            fail("it does not respond", mayHaveExecuted: true, isRunning: true)
+            fail("it does not respond", mayHaveExecuted: attempt?.call.isSent == true)
         }
-    }
-
-    private static func contentLength(in lines: [UInt8]) -> Int? {
-        let name = "Content-Length: ".utf8
-        let line = lines.split(separator: UInt8(ascii: "\n")).first { $0.starts(with: name) }
-        return line.flatMap { Int(String(decoding: $0.dropFirst(name.count).dropLast(), as: UTF8.self)) }
     }
 }

@@ -19,34 +19,40 @@ final class RelayClient: EnvironmentAccess {
 
     /// How long a replica that has failed is tried last.
     private static let avoidance = Instant.TimeAmount.seconds(5)
-    private static let noticeTimeout = Instant.TimeAmount.seconds(2)
+    private static let noticeDelivery: PeerCall.Delivery = .whole(maxBytes: 64 << 10, timeout: .seconds(2))
+    /// The memory that the limit on calls assumes for one on a channel, and for one with a connection.
+    private static let callBytes: Int = 8 << 10
+    private static let transferBytes: Int = 128 << 10
+    private static let minTransfers: Int = 512
     private static let heartbeatInterval: Instant.TimeAmount = .seconds(1)
 
     let environment: NodeEnvironment
     let root: RootReplica
     let host: NamespaceHost
-    /// The maximum number of calls. Each has a connection and may buffer some of its response.
-    private let capacity: Int
+    let peers: PeerClient
+    private let maxCalls: Int
+    private let maxTransfers: Int
     private let descriptorLimit = ProcessLimits.raiseDescriptorLimit(0)
     private let processID = Entropy.seed()
-    /// Started for the first request, because most clusters relay none.
-    private var transport: RelayTransport?
-    private var isRegistered = false
-    private var keyringVersion: Int?
-    private var commands: [RelayCommand] = []
-    private var reports: [RelayReport] = []
+    private var template: (keyringVersion: Int, value: RequestTemplate)?
     private var lastNumber: UInt64 = 0
     private var calls: [UInt64: RelayCall] = [:]
-    /// For each notice that a client has disconnected, the transfer to cancel once it has been delivered.
-    /// A heartbeat has none.
-    private var notices: [UInt64: (transfer: UInt64?, deadline: Instant)] = [:]
+    /// The calls whose responses have not begun. The others need a check only when a node's state changes.
+    private var waiting: [UInt64: RelayCall] = [:]
+    private var callsByNode: [NodeID: Int] = [:]
+    private var nodeStates: [NodeID: MemberState] = [:]
     private var shares: RelayShares = RelayShares()
     private var avoided: [Route: Instant] = [:]
     private var nextHeartbeat: Instant = .zero
 
     init(root: RootReplica, host: NamespaceHost) {
         (environment, self.root, self.host) = (root.environment, root, host)
-        capacity = max(512, min(root.configuration.httpMaxConnections, environment.memoryBudget.limit >> 17))
+        peers = root.process.peers
+        maxCalls = environment.memoryBudget.limit / Self.callBytes
+        maxTransfers = max(
+            Self.minTransfers,
+            min(root.configuration.httpMaxConnections, environment.memoryBudget.limit / Self.transferBytes))
+        root.transport.limitRelayedRequests(to: maxCalls)
     }
 
     /// Whether another call may start.
@@ -56,7 +62,9 @@ final class RelayClient: EnvironmentAccess {
         let free = DescriptorBudget.relayConnections(
             descriptors: descriptorLimit, inbound: root.transport.openConnections,
             replicas: host.loops.all.count)
-        let limit = min(capacity, free)
+        let limit: Int =
+            root.level < .peerChannels || peers.transferCount >= Self.minTransfers
+            ? min(maxTransfers, free) : maxCalls
         return shares.hasRoom(for: owner, isLongLived: isLongLived, limit: limit)
             || !isLongLived && calls.count < limit && isLeaseTraffic()
     }
@@ -73,67 +81,41 @@ final class RelayClient: EnvironmentAccess {
 
     // MARK: Event loop
 
-    var hasCommands: Bool { !commands.isEmpty }
-    var isIdle: Bool { calls.isEmpty && notices.isEmpty }
-
-    func drainReports() {
-        transport?.reports.drain(into: &reports)
-        for report in reports {
-            if let call = calls[report.id] { call.receive(report) } else { finishNotice(report.id) }
-        }
-        reports.removeAll(keepingCapacity: true)
-    }
+    var isIdle: Bool { calls.isEmpty }
 
     /// Checks the timeouts, and returns whether any call has one that is due soon.
     func checkTimeouts() -> Bool {
         avoided = avoided.filter { now < $0.value }
-        for (number, notice) in notices where notice.deadline <= now { finishNotice(number) }
-        for call in Array(calls.values) { call.checkTimeouts() }
+        var hasChanged: Bool = false
+        for node in callsByNode.keys {
+            let state: MemberState = gossipState(of: node)
+            if nodeStates.updateValue(state, forKey: node) != state { hasChanged = true }
+        }
+        for call in Array((hasChanged ? calls : waiting).values) { call.checkTimeouts() }
         if nextHeartbeat <= now { sendHeartbeats() }
-        return calls.values.contains { $0.isUrgent }
+        return waiting.values.contains { $0.isUrgent }
     }
 
     /// Tells the replicas' nodes that this process still watches the clients that hold or wait for something.
     private func sendHeartbeats() {
         nextHeartbeat = now + Self.heartbeatInterval
-        for node in Set(calls.values.compactMap(\.node)) where !isPartitioned(from: node) {
-            lastNumber += 1
-            guard send(nil, to: node, as: lastNumber, about: RelayMessage.heartbeatNumber) == nil else {
-                continue
-            }
-            notices[lastNumber] = (nil, now + Self.noticeTimeout)
+        for node in callsByNode.keys where !isPartitioned(from: node) {
+            _ = send(nil, to: node, as: RelayMessage.heartbeatNumber, .control) { _ in }
         }
     }
-
-    func flush(on poller: borrowing Poller) {
-        guard hasCommands, let transport else { return }
-        if !isRegistered {
-            do {
-                try poller.add(transport.reports.wakeup.descriptor, token: PollerToken.relay, for: .read)
-            } catch {
-                environment.failure = "can't wait for relayed responses: \(error)"
-            }
-            isRegistered = true
-        }
-        let keyring = root.gate.keyring
-        if keyringVersion != keyring.version {
-            keyringVersion = keyring.version
-            commands.insert(.setHeaders(keyring.headers.map { "\($0.name): \($0.value)" }), at: 0)
-        }
-        transport.post(commands)
-        commands.removeAll(keepingCapacity: true)
-    }
-
-    func stop() { transport?.stop() }
 
     // MARK: Calls
 
     /// Returns the nodes that may serve a namespace, the best first. A node keeps choosing the same replica,
     /// which a client that downloads a backup depends on.
-    func candidates(of namespace: Namespace) -> [NodeID] {
+    func candidates(of namespace: Namespace, isWrite: Bool = false) -> [NodeID] {
         let replicas = namespace.replicas
-        let first = Int(
-            (memberList.localID.rawValue &+ namespace.group.rawValue) % UInt64(max(1, replicas.count)))
+        // Any other replica than the leader would forward a write once more.
+        let leader: NodeID? = isWrite ? namespace.preferredLeader : nil
+        let first: Int =
+            replicas.firstIndex { $0.id == leader }
+            ?? Int(
+                (memberList.localID.rawValue &+ namespace.group.rawValue) % UInt64(max(1, replicas.count)))
         var ranked: [(rank: (Int, Int, Int), node: NodeID)] = []
         for (index, replica) in replicas.enumerated() where !isPartitioned(from: replica.node) {
             let isLocal = replica.node == memberList.localID
@@ -165,63 +147,54 @@ final class RelayClient: EnvironmentAccess {
     func register(_ call: RelayCall) -> UInt64 {
         lastNumber += 1
         calls[lastNumber] = call
+        waiting[lastNumber] = call
         shares.add(1, for: call.owner)
         return lastNumber
     }
 
-    /// Returns why the request can't be sent, or nil if it has been queued.
+    func recordHead(of number: UInt64) { waiting[number] = nil }
+
+    /// Sends a request, or without content a notice about the request with this number.
     func send(
-        _ content: RelayMessage.Content?, to node: NodeID, as number: UInt64, about subject: UInt64? = nil
-    )
-        -> String?
-    {
-        let address =
-            node == memberList.localID ? root.transport.boundAddress : root.addresses[node]?.all.first
-        guard let member = memberList.member(node), let address else { return "its address is not known" }
-        do {
-            transport =
-                try transport
-                ?? root.process.shared.makeRelayTransport(
-                    idleConnections:
-                        max(256, min(capacity, root.configuration.sparePeerConnections)))
-        } catch { return "\(error)" }
-        let message = RelayMessage(
-            cluster: memberList.cluster, recipient: node,
-            id: .init(process: processID, number: subject ?? number),
+        _ content: RelayMessage.Content?, to node: NodeID, as number: UInt64, _ trafficClass: TrafficClass,
+        handler: @escaping (CallReport) -> Void
+    ) -> PeerCall {
+        let message: RelayMessage = RelayMessage(
+            cluster: memberList.cluster, recipient: node, id: .init(process: processID, number: number),
             content: content)
-        commands.append(
-            .send(
-                id: number, url: member.url + RelayMessage.path, address: address.description,
-                body: message.encode()))
-        return nil
+        if content != nil { callsByNode[node, default: 0] += 1 }
+        return peers.start(
+            currentTemplate(), body: message.encode(), to: node, as: trafficClass,
+            content == nil ? Self.noticeDelivery : .parts, handler: handler)
     }
 
-    /// Makes the next request to a node use another of its addresses.
+    private func currentTemplate() -> RequestTemplate {
+        let keyring: PeerKeyring = root.gate.keyring
+        let version: Int = keyring.version
+        if let template, template.keyringVersion == version { return template.value }
+        let headers: [String] =
+            ["Content-Type: application/octet-stream"] + keyring.headers.map { "\($0.name): \($0.value)" }
+        let value: RequestTemplate = RequestTemplate(key: 0, url: RelayMessage.path, headers: headers)
+        template = (version, value)
+        return value
+    }
+
+    /// The node may have a new address.
     func recordConnectFailure(of node: NodeID) {
-        guard node != memberList.localID, memberList.member(node) != nil else { return }
-        root.addresses[node]?.rotate()
-        root.locator.relocate(node)
+        if node != memberList.localID, memberList.member(node) != nil { root.locator.relocate(node) }
     }
 
-    func acknowledge(_ count: Int, of number: UInt64) {
-        commands.append(.acknowledge(id: number, count: count))
-    }
-
-    /// Ends a transfer. If `node` is set, that node first learns that the client has disconnected.
-    func end(_ number: UInt64, isRunning: Bool, notifying node: NodeID? = nil) {
+    /// Ends an attempt. With `clientClosed`, its node learns that the client has disconnected.
+    func end(_ number: UInt64, _ attempt: RelayCall.Attempt?, clientClosed: Bool = false) {
         if let call = calls.removeValue(forKey: number) { shares.add(-1, for: call.owner) }
-        guard isRunning else { return }
-        lastNumber += 1
-        guard let node, send(nil, to: node, as: lastNumber, about: number) == nil else {
-            return commands.append(.cancel(id: number))
+        waiting[number] = nil
+        guard let (node, call) = attempt else { return }
+        callsByNode[node] = callsByNode[node].flatMap { $0 > 1 ? $0 - 1 : nil }
+        if callsByNode[node] == nil { nodeStates[node] = nil }
+        guard clientClosed, peers.isTransfer(call) else {
+            return peers.cancel(call, clientClosed: clientClosed)
         }
-        notices[lastNumber] = (number, now + Self.noticeTimeout)
-    }
-
-    private func finishNotice(_ number: UInt64) {
-        guard let notice = notices.removeValue(forKey: number) else { return }
-        if let transfer = notice.transfer { commands.append(.cancel(id: transfer)) }
-        commands.append(.cancel(id: number))
+        _ = send(nil, to: node, as: number, .control) { [peers] _ in peers.cancel(call) }
     }
 
     private func isPartitioned(from node: NodeID) -> Bool {

@@ -2,7 +2,6 @@ import API
 import Admission
 import HTTP
 import NodeServices
-import Platform
 import Primitives
 import ReplicaRuntime
 import Store
@@ -24,7 +23,9 @@ final class RelayService: EnvironmentAccess {
 
     let environment: NodeEnvironment
     let client: RelayClient
-    var fanOut: FanOutLimiter<RelayShares.Owner, RequestHandle> = FanOutLimiter()
+    let listCalls: FanOutLimiter<RelayShares.Owner, RequestHandle> = FanOutLimiter(total: 96)
+    /// A watch's call counts only until its stream has begun, and needs little memory.
+    let startingWatches: FanOutLimiter<RelayShares.Owner, RequestHandle> = FanOutLimiter(total: 512)
     private var work: [RequestHandle: any RelayedWork] = [:]
     /// The requests to resume in the next turn.
     private var paused: Set<RequestHandle> = []
@@ -88,7 +89,7 @@ final class RelayService: EnvironmentAccess {
 
     // MARK: Event loop
 
-    var deadline: Instant { paused.isEmpty && !client.hasCommands ? nextCheck : .zero }
+    var deadline: Instant { paused.isEmpty ? nextCheck : .zero }
 
     func requestClosed(_ handle: RequestHandle) {
         if !work.isEmpty { work.removeValue(forKey: handle)?.clientClosed() }
@@ -108,7 +109,7 @@ final class RelayService: EnvironmentAccess {
         }
     }
 
-    func finishTurn(on poller: borrowing Poller) {
+    func finishTurn() {
         guard deadline != .never else { return }
         if !paused.isEmpty {
             let handles = paused
@@ -128,6 +129,5 @@ final class RelayService: EnvironmentAccess {
             nextCheck = now + (client.checkTimeouts() ? Self.urgentInterval : Self.idleInterval)
             if work.isEmpty, client.isIdle { nextCheck = .never }
         }
-        client.flush(on: poller)
     }
 }

@@ -83,6 +83,9 @@ final class NamespaceRouter: EnvironmentAccess {
             !gate.hasOnlyRestoreProof(request, from: connection)
         else { return root.responder.rejectUnprovenPeer(on: handle) }
         if let replica = group.flatMap({ host.loops[$0] }) {
+            guard replica.loop.hasRoom(forPeer: true, bytes: request.body.count) else {
+                return root.responder.rejectPeer(handle, .overloaded, "the replica's event loop is behind")
+            }
             return pass(request, to: replica, on: handle, nil)
         }
         guard gate.rejection(of: request, from: connection) == nil else {
@@ -95,8 +98,10 @@ final class NamespaceRouter: EnvironmentAccess {
     private func routeRelayed(_ request: Request, on handle: RequestHandle) {
         let (gate, http) = (root.gate, root.transport)
         // The message names the client's certificate, so it must come from a node.
-        guard gate.rejection(of: request, from: http.connectionInfo(of: handle)) == nil,
-            gate.admitsRelay(request, from: http.connectionInfo(of: handle))
+        guard
+            http.isLocal(handle)
+                || gate.rejection(of: request, from: http.connectionInfo(of: handle)) == nil
+                    && gate.admitsRelay(request, from: http.connectionInfo(of: handle))
         else { return root.responder.rejectUnprovenPeer(on: handle) }
         guard request.method == .post, let message = try? RelayMessage(decoding: request.body) else {
             return root.responder.rejectPeer(
@@ -209,6 +214,9 @@ final class NamespaceRouter: EnvironmentAccess {
                 replica.status.isWaking
                     ? "was idle, and has not heard from its leader since"
                     : "has not adopted a change of users or permissions; it may have no quorum")
+        }
+        guard replica.loop.hasRoom(forPeer: false, bytes: pending.request.body.count) else {
+            return expire(pending, "has too many large requests waiting for its event loop")
         }
         pass(pending.request, to: replica, on: pending.handle, pending.route)
         return true

@@ -15,15 +15,14 @@ package struct DescriptorBudget: Equatable {
     package static let peerConnections = 128
     /// Files and outbound peer connections.
     static let internalUse = 96
-    /// The files, pollers and peer connections of a namespace's replica.
+    /// The files of a namespace's replica, and its connections to peers that have no channels.
     package static let replicaUse = 28
     /// The poller and the events with which an I/O thread runs replicas.
     static let eventLoopUse: Int = 4
     /// The I/O threads may have one part in this many of all descriptors.
     static let threadShareDivisor: Int = 8
-    /// The most connections that one peer opens to another, without the streams of a small cluster. Those
-    /// are at most 18, and fit in the fixed reserves.
-    static let connectionsPerPeer = PeerTransport.Limits().inFlightPerPeer
+    /// The most connections that one peer opens for the root group.
+    static let connectionsPerPeer = PeerLimits.connectionsPerGroup
     /// Further peer connections, in both directions, for the largest cluster of 1,000 members. They are used
     /// only as far as the descriptor limit leaves room for them.
     static let largeClusterUse = 2 * connectionsPerPeer * 1_000
@@ -51,7 +50,7 @@ package struct DescriptorBudget: Equatable {
 
     /// Returns the number of peers to which all outbound connections can stay open.
     package static func supportedPeers(spare: Int) -> Int {
-        (PeerTransport.Limits().idleConnections + spare) / connectionsPerPeer
+        (PeerLimits().idleConnections + spare) / connectionsPerPeer
     }
 
     /// Returns how many outbound connections the relay may have beside the open inbound ones.
@@ -102,8 +101,8 @@ package func makeServer(
 }
 
 /// Returns the transport's limits, with as many idle connections as the descriptor limit allows.
-package func peerLimits(_ configuration: NodeConfiguration) -> PeerTransport.Limits {
-    var limits = PeerTransport.Limits()
+package func peerLimits(_ configuration: NodeConfiguration) -> PeerLimits {
+    var limits = PeerLimits()
     limits.idleConnections += configuration.sparePeerConnections
     return limits
 }

@@ -29,6 +29,7 @@ package protocol ClientTransport: AnyObject {
     func isWaiting(_ handle: RequestHandle) -> Bool
     func isStreaming(_ handle: RequestHandle) -> Bool
     func connectionInfo(of handle: RequestHandle) -> ConnectionInfo
+    /// All channels of one peer count as one connection.
     func connection(of handle: RequestHandle) -> ConnectionID?
     /// Nil unless another node has relayed the request.
     func origin(of handle: RequestHandle) -> RelayOrigin?
@@ -45,7 +46,7 @@ package protocol ClientTransport: AnyObject {
     func dropReaders(stalledFor duration: Instant.TimeAmount)
 
     func watch(_ handle: RequestHandle, _ isWatched: Bool)
-    /// Marks a peer's connection, which is read in every turn however many clients are ready.
+    /// Marks a peer's connection: it is read however many clients are ready, and replicas learn of its end.
     func prioritize(_ connection: ConnectionID)
     func beginLongPoll(on handle: RequestHandle)
     func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount)

@@ -2,21 +2,31 @@ package import API
 package import Admission
 package import HTTP
 package import HTTPServer
+package import PeerTransport
 package import Platform
 package import Primitives
 
-/// Owns the HTTP server, and translates between its connections and request handles.
+/// Owns the HTTP server, and translates between request handles and its connections or channel streams.
 package final class HTTPTransport {
     package enum Event {
         case request(RequestHandle, Request)
         case closed(RequestHandle)
         case drained(RequestHandle)
+        /// What ``ClientTransport/connection(of:)`` has returned for a peer's requests is closed.
+        case peerClosed(ConnectionID)
     }
+
+    /// A channel is read again in the same turn while it has this much input, up to this many times.
+    private static let largeInputBytes: Int = 16 << 10
+    private static let maxChannelReads: Int = 16
 
     package let clock: LoopClock
     private var server: HTTPServer
     private var inbound: [Inbound]
+    private let channels: ChannelServer
+    /// The connections of peers, including their channels.
     private var peerConnections: Set<ConnectionID> = []
+    @exclusivity(unchecked) private var closedPeers: [ConnectionID] = []
     // No access to these tables calls back into the transport, so they need no exclusivity checks.
     @exclusivity(unchecked) private var handles = RequestHandleTable()
     @exclusivity(unchecked) private var origins = RelayOrigins()
@@ -28,6 +38,7 @@ package final class HTTPTransport {
     /// `inbound` holds the requests that arrived before the event loop started.
     package init(clock: LoopClock, server: consuming HTTPServer, inbound: [Inbound]) {
         self.clock = clock
+        channels = ChannelServer(limits: server.limits, clock: clock)
         self.server = server
         self.inbound = inbound
     }
@@ -46,7 +57,7 @@ package final class HTTPTransport {
     package var deadline: Instant {
         // Sending or flushing a response can produce new input, which the next event loop iteration handles
         // without waiting.
-        inbound.isEmpty ? server.deadline : .zero
+        inbound.isEmpty && closedPeers.isEmpty && !channels.needsTurn ? server.deadline : .zero
     }
 
     /// Handles a poller event. Returns false if the event does not belong to the HTTP server.
@@ -60,6 +71,7 @@ package final class HTTPTransport {
     /// otherwise those with a large batch, which would take many turns.
     package func finishReading(readsAllPeers: Bool, on poller: borrowing Poller) {
         server.decrypt(into: &inbound)
+        defer { readChannels(on: poller) }
         guard readsAllPeers || server.isReceivingBodies else { return }
         for connection in peerConnections where readsAllPeers || server.isReceivingBody(connection) {
             server.read(connection, at: now, on: poller, into: &inbound)
@@ -71,6 +83,7 @@ package final class HTTPTransport {
     }
 
     package func forEachEvent(_ body: (Event) -> Void) {
+        if !channels.events.isEmpty { forEachStreamEvent(body) }
         var index = 0
         // Responding to a request may append the next pipelined one to the queue.
         while index < inbound.count {
@@ -81,19 +94,29 @@ package final class HTTPTransport {
                 holders.release(connection.slot)
                 body(.request(handles.open(on: connection), request))
             case .closed(let connection):
-                peerConnections.remove(connection)
+                if peerConnections.remove(connection) != nil {
+                    let isChannel: Bool = channels.byConnection[connection] != nil
+                    if let peer = isChannel ? channels.close(connection) : connection {
+                        closedPeers.append(peer)
+                    }
+                }
                 if let handle = handles.latestHandle(on: connection) {
                     holders.release(connection.slot)
                     body(.closed(handle))
                 }
             case .drained(let connection):
+                if let channel = channels.byConnection[connection] { channels.touch(channel) }
                 if let handle = handles.latestHandle(on: connection) { body(.drained(handle)) }
             }
         }
         inbound.removeAll(keepingCapacity: true)
+        guard !closedPeers.isEmpty else { return }
+        forEachStreamEvent(body)
+        for peer in exchange(&closedPeers, with: []) { body(.peerClosed(peer)) }
     }
 
     package func flush(on poller: borrowing Poller) {
+        channels.flush(to: &server)
         server.flush(at: now, on: poller, into: &inbound)
         guard !finishedRelays.isEmpty else { return }
         // An idle connection of a relaying node must not count against its last client's limit.
@@ -104,6 +127,79 @@ package final class HTTPTransport {
     }
 
     package func setReservedSlots(_ count: Int) { server.setReservedSlots(count) }
+
+    // MARK: Channels
+
+    package var peerConnectionCount: Int { peerConnections.count }
+
+    package func limitRelayedRequests(to count: Int) { channels.maxStreams = count }
+
+    /// Turns a request's connection into a channel. Returns false if the request still needs a response.
+    package func accept(_ upgrade: ChannelUpgrade, on handle: RequestHandle) -> Bool {
+        guard !channels.isGoingAway, let connection = handles.openConnection(of: handle),
+            server.upgrade(connection, to: ChannelUpgrade.protocolName, at: now)
+        else { return false }
+        _ = handles.finish(handle)
+        server.limitUnsent(connection, to: Int32(Multiplexer.batchBytes))
+        peerConnections.insert(connection)
+        channels.open(connection, from: upgrade.process, server.connectionInfo(of: connection))
+        return true
+    }
+
+    package var hasLocalOutput: Bool { channels.local.frames.hasOutput }
+
+    /// Takes the frames of this node's own requests, and returns those of their responses.
+    package func exchangeLocally(_ bytes: [UInt8]) -> [UInt8] {
+        do {
+            try channels.receive(bytes, on: channels.local) { server.reserveSlot() }
+        } catch { preconditionFailure("the node can't read its own frames") }
+        return channels.takeOutput(of: channels.local)
+    }
+
+    /// Whether this node has sent the request itself.
+    package func isLocal(_ handle: RequestHandle) -> Bool { stream(of: handle)?.channel === channels.local }
+
+    private func stream(of handle: RequestHandle) -> ChannelStream? {
+        handles.connection(of: handle).flatMap { channels.streams[$0] }
+    }
+
+    private func readChannels(on poller: borrowing Poller) {
+        for round in 0...Self.maxChannelReads {
+            let input: [(connection: ConnectionID, bytes: [UInt8])] = server.takeTunnelInput()
+            guard !input.isEmpty else { return }
+            for (connection, bytes) in input where server.isOpen(connection) {
+                guard let channel = channels.byConnection[connection] else { continue }
+                do {
+                    try channels.receive(bytes, on: channel) { server.reserveSlot() }
+                } catch {
+                    server.close(connection)
+                    inbound.append(.closed(connection))
+                }
+                guard bytes.count >= Self.largeInputBytes, round < Self.maxChannelReads else { continue }
+                server.read(connection, at: now, on: poller, into: &inbound)
+            }
+        }
+    }
+
+    private func forEachStreamEvent(_ body: (Event) -> Void) {
+        for event in channels.events.takeBatch() {
+            switch event {
+            case .request(let id, let request):
+                // A request whose cancellation has arrived with it is never executed.
+                if channels.streams[id]?.isWaiting == true { body(.request(handles.open(on: id), request)) }
+            case .closed(let id):
+                guard let stream = channels.streams[id] else { continue }
+                if let handle = handles.latestHandle(on: id) {
+                    if stream.hasClientClosed { origins[handle]?.recordClientClosed() }
+                    holders.release(id.slot)
+                    body(.closed(handle))
+                    if stream.hasResponseBegun { origins.remove(handle) }
+                }
+                channels.release(stream)
+            case .drained(let id): if let handle = handles.latestHandle(on: id) { body(.drained(handle)) }
+            }
+        }
+    }
 
     // MARK: Relayed requests
 
@@ -120,7 +216,7 @@ package final class HTTPTransport {
 
     /// Treats a relayed request as if its client had been connected to this node and had disconnected.
     package func closeRelayed(_ id: RelayMessage.ID) {
-        guard let origin = origins[id], isWaiting(origin.handle),
+        guard id.number != RelayMessage.heartbeatNumber, let origin = origins[id], isWaiting(origin.handle),
             let connection = handles.openConnection(of: origin.handle)
         else { return }
         origin.recordClientClosed()
@@ -141,7 +237,8 @@ package final class HTTPTransport {
     func client(of handle: RequestHandle) -> ForwardedClient? {
         guard let connection = handles.connection(of: handle) else { return nil }
         let state: ForwardedClient.State = ForwardedClient.State(
-            handle: handle, connection: connection, socket: server.socketNumber(of: connection),
+            handle: handle, connection: channels.streams[connection]?.channel.peer ?? connection,
+            socket: server.socketNumber(of: connection),
             account: server.account(of: connection), outputCount: server.outputCount(of: connection),
             isWaiting: isWaiting(handle))
         return ForwardedClient(state: state, info: connectionInfo(of: handle), origin: origins[handle])
@@ -150,6 +247,9 @@ package final class HTTPTransport {
     /// Writes bytes that the other loop has found room for.
     func writeForwarded(_ handle: RequestHandle, _ bytes: [UInt8], mayBatch: Bool) {
         guard let connection = handles.openConnection(of: handle) else { return }
+        if let stream = channels.streams[connection], stream.state == .streaming {
+            return channels.write(bytes, isLast: false, on: stream)
+        }
         _ = server.write(connection, bytes, mayBatch: mayBatch, ignoresLimit: true, at: now)
     }
 
@@ -168,9 +268,13 @@ package final class HTTPTransport {
         get { server.maxConnections }
         set { server.maxConnections = newValue }
     }
-    package var isQuiet: Bool { server.isDrained }
+    package var isQuiet: Bool { server.isDrained && channels.bufferedOutput == 0 }
 
-    package func finishConnections() { server.finishConnections(at: now) }
+    package func finishConnections() {
+        channels.goAway()
+        server.finishConnections(at: now)
+    }
+
     package func dropNewConnections() { server.dropNewConnections() }
 
     // MARK: Requests whose bodies are still arriving, and which have no handle yet
@@ -190,6 +294,10 @@ extension HTTPTransport: ClientTransport {
     package func respond(to handle: RequestHandle, _ response: Response) {
         guard let connection = handles.finish(handle) else { return }
         holders.release(connection.slot)
+        if let stream = channels.streams[connection], stream.isWaiting {
+            return channels.send(
+                origins[handle] == nil ? response : markedAsRelayed(response), isLast: true, on: stream)
+        }
         guard origins[handle] != nil else {
             return server.respond(to: connection, response, at: now, into: &inbound)
         }
@@ -216,6 +324,9 @@ extension HTTPTransport: ClientTransport {
     package func endStream(_ handle: RequestHandle, _ last: [UInt8]) {
         guard let connection = handles.finish(handle) else { return }
         holders.release(connection.slot)
+        if let stream = channels.streams[connection], stream.state == .streaming {
+            return channels.write(last, isLast: true, on: stream)
+        }
         server.endStream(connection, last, at: now, into: &inbound)
         if origins[handle] != nil { finishedRelays.append(connection) }
     }
@@ -224,35 +335,52 @@ extension HTTPTransport: ClientTransport {
     {
         guard let connection = handles.openConnection(of: handle) else { return false }
         let head = origins[handle] == nil ? head : markedAsRelayed(head)
+        if let stream = channels.streams[connection], stream.isWaiting {
+            channels.send(head, length: length, isLast: false, on: stream)
+            return true
+        }
         if server.beginStream(connection, head, length: length, isFinite: isFinite, at: now) { return true }
         holders.release(connection.slot)
         return false
     }
 
     package func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
-        guard let connection = handles.openConnection(of: handle) else { return false }
-        return server.write(connection, bytes, at: now)
+        write(handle, bytes, mayBatch: false)
     }
 
     package func writeBatched(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
+        write(handle, bytes, mayBatch: true)
+    }
+
+    private func write(_ handle: RequestHandle, _ bytes: [UInt8], mayBatch: Bool) -> Bool {
         guard let connection = handles.openConnection(of: handle) else { return false }
-        return server.write(connection, bytes, mayBatch: true, at: now)
+        guard let stream = channels.streams[connection] else {
+            return server.write(connection, bytes, mayBatch: mayBatch, at: now)
+        }
+        guard stream.state == .streaming, limits.allowsOutput(bytes.count, after: stream.response.unsentBytes)
+        else { return false }
+        channels.write(bytes, isLast: false, on: stream)
+        return true
     }
 
     package func close(_ handle: RequestHandle) {
         guard let connection = handles.openConnection(of: handle) else { return }
         holders.release(connection.slot)
-        server.close(connection)
+        if let stream = channels.streams[connection] {
+            channels.reset(stream)
+        } else {
+            server.close(connection)
+        }
     }
 
     package func isWaiting(_ handle: RequestHandle) -> Bool {
         guard let connection = handles.openConnection(of: handle) else { return false }
-        return server.isWaiting(connection)
+        return server.isWaiting(connection) || channels.streams[connection]?.isWaiting == true
     }
 
     package func isStreaming(_ handle: RequestHandle) -> Bool {
         guard let connection = handles.openConnection(of: handle) else { return false }
-        return server.isStreaming(connection)
+        return server.isStreaming(connection) || channels.streams[connection]?.state == .streaming
     }
 
     package func origin(of handle: RequestHandle) -> RelayOrigin? { origins[handle] }
@@ -260,18 +388,19 @@ extension HTTPTransport: ClientTransport {
     package func connectionInfo(of handle: RequestHandle) -> ConnectionInfo {
         if let origin = origins[handle] { return origin.client }
         guard let connection = handles.connection(of: handle) else { return ConnectionInfo() }
-        return server.connectionInfo(of: connection)
+        return channels.streams[connection]?.channel.info ?? server.connectionInfo(of: connection)
     }
 
-    package var bufferedOutput: Int { server.bufferedOutput }
+    package var bufferedOutput: Int { server.bufferedOutput + channels.bufferedOutput }
 
     package func outputCount(of handle: RequestHandle) -> Int {
         guard let connection = handles.connection(of: handle) else { return 0 }
-        return server.outputCount(of: connection)
+        return channels.streams[connection]?.response.unsentBytes ?? server.outputCount(of: connection)
     }
 
     package func reportDrain(of handle: RequestHandle) {
         guard let connection = handles.connection(of: handle) else { return }
+        if let stream = channels.streams[connection] { return channels.reportDrain(of: stream) }
         server.reportDrain(of: connection)
     }
 
@@ -281,6 +410,7 @@ extension HTTPTransport: ClientTransport {
     }
 
     package func dropReaders(stalledFor duration: Instant.TimeAmount) {
+        channels.dropReaders(stalledFor: duration)
         server.dropReaders(stalledFor: duration, at: now, into: &inbound)
     }
 
@@ -290,7 +420,11 @@ extension HTTPTransport: ClientTransport {
     }
 
     package func prioritize(_ connection: ConnectionID) {
-        if server.isOpen(connection) { peerConnections.insert(connection) }
+        if server.isOpen(connection) {
+            peerConnections.insert(connection)
+        } else if !channels.isConnected(connection) {
+            closedPeers.append(connection)
+        }
     }
 
     package func beginLongPoll(on handle: RequestHandle) {
@@ -310,10 +444,13 @@ extension HTTPTransport: ClientTransport {
 }
 
 extension HTTPTransport: ConnectionAccounting {
-    package func connection(of handle: RequestHandle) -> ConnectionID? { handles.connection(of: handle) }
+    package func connection(of handle: RequestHandle) -> ConnectionID? {
+        stream(of: handle)?.channel.peer ?? handles.connection(of: handle)
+    }
 
     package func assignConnection(of handle: RequestHandle, to account: Int) -> Bool {
         guard let connection = handles.connection(of: handle) else { return false }
+        guard channels.streams[connection] == nil else { return true }
         defer { server.assign(connection, to: account) }
         return server.account(of: connection) == account
     }

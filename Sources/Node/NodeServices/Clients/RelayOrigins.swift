@@ -55,6 +55,10 @@ struct RelayOrigins {
 
     var processes: Set<UInt64> { Set(bySlot.compactMap { $0?.id.process }) }
 
+    mutating func remove(_ handle: RequestHandle) {
+        if self[handle] != nil { bySlot[Int(handle.slot)] = nil }
+    }
+
     mutating func insert(_ origin: RelayOrigin) {
         while bySlot.count <= origin.handle.slot { bySlot.append(nil) }
         bySlot[Int(origin.handle.slot)] = origin

@@ -14,7 +14,7 @@ package struct RequestServices {
     package let delegates: ReplicaDelegates = ReplicaDelegates()
 
     /// The client requests in flight.
-    package let inFlight = InFlightRequests()
+    package let inFlight: InFlightRequests
     /// Requests that wait for an event.
     package let waiters = Waiters()
     /// The open streams other than key watches: events, transitions, audit records, inboxes and locks.
@@ -48,12 +48,21 @@ package struct RequestServices {
     package var outbox: Outbox { shared.mainLoop.outbox }
     package var auditTrail: AuditTrail { shared.mainLoop.auditTrail }
 
+    /// The threads that write the replica's log, and its small durable files.
+    var logWorkers: WorkerPool {
+        environment.policy.isMovable ? shared.workers.namespaceLogs : shared.workers.rootLog
+    }
+
     /// The threads for scheduled backups, of which one namespace never gets all.
     var uploads: WorkerPool {
         WorkerPool(sharing: shared.workers.uploads, tenant: environment.account.namespace)
     }
 
-    package init(core: ReplicaCore, shared: SharedServices, resources: ReplicaResources) {
+    package init(
+        core: ReplicaCore, shared: SharedServices, resources: ReplicaResources,
+        requests: InFlightRequests.Storage = .init()
+    ) {
+        inFlight = InFlightRequests(in: requests)
         environment = core.environment
         self.core = core
         self.shared = shared

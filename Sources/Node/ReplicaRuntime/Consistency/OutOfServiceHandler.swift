@@ -8,6 +8,7 @@ import NodeServices
 import NodeSettings
 import Primitives
 import WAL
+import Workers
 
 extension Plan {
     /// Whether the request is about the node rather than about the replicated data.
@@ -36,6 +37,8 @@ extension OutOfService {
 /// Handles a node that is out of service (see `Node.takeOutOfService`): ends the client requests in
 /// flight and fails `/readyz`.
 package final class OutOfServiceHandler: LoopComponent {
+    private static let pollInterval: Instant.TimeAmount = .milliseconds(10)
+
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -47,6 +50,8 @@ package final class OutOfServiceHandler: LoopComponent {
     private let reaper: StaleClientReaper
     /// Whether the data directory has the marker file that records that this node is out of service.
     private var isMarked = false
+    private let pool: WorkerPool
+    private var markerWrite: BackgroundTask<Result<Bool, DiskError>>?
     private var hasLoggedMarkerFailure = false
     private var markerRetry = Instant.never
 
@@ -59,6 +64,7 @@ package final class OutOfServiceHandler: LoopComponent {
         streams = services.streams
         responder = services.responder
         self.validator = validator
+        pool = services.logWorkers
         self.reaper = reaper
     }
 
@@ -106,9 +112,18 @@ package final class OutOfServiceHandler: LoopComponent {
     /// later.
     func writeMarker() {
         guard !isMarked, let reason = core.node.outOfService else { return }
+        let directory: String = configuration.dataDirectory
+        markerWrite =
+            markerWrite
+            ?? BackgroundTask(on: pool) { _ in
+                Result { () throws(DiskError) in
+                    try OutOfServiceMarker.write(reason, to: directory, on: PosixDisk())
+                }
+            }
+        guard let result = markerWrite?.result else { return markerRetry = now + Self.pollInterval }
+        markerWrite = nil
         do throws(DiskError) {
-            isMarked = try OutOfServiceMarker.write(
-                reason, to: configuration.dataDirectory, on: PosixDisk())
+            isMarked = try result.get()
         } catch {
             markerRetry = min(markerRetry, now + .seconds(1))
             guard !hasLoggedMarkerFailure else { return }

@@ -1,11 +1,9 @@
 import Admission
-import Primitives
 import Telemetry
 
 /// The metrics of the node's schedulers. They are added to each scrape, because their labels change.
 struct LoadMetrics {
     let load: NodeLoad
-    let now: Instant
     /// Metrics need no credentials, so they name no client while authentication is on.
     let namesSource: Bool
 
@@ -30,7 +28,7 @@ struct LoadMetrics {
             "parley_overloaded", .gauge,
             help: "Whether the node was overloaded in the last minute, and its heaviest client.",
             labels: ["source"])
-        let source: String? = namesSource ? load.heaviestFlow(at: now)?.description : nil
+        let source: String? = namesSource ? load.heaviestFlow?.description : nil
         metrics.set(metrics.gauge(in: overloaded, [source ?? ""]), to: load.overload == nil ? 0 : 1)
     }
 }

@@ -72,7 +72,7 @@ package final class MetricsExporter: EnvironmentAccess {
             status: status, server: transport.counters, connections: transport.openConnections,
             connectionLimit: transport.maxConnections, requests: core.pending.count, waiters: waiters.count)
         let load: LoadMetrics = LoadMetrics(
-            load: admission.scheduler.node.load, now: now,
+            load: admission.scheduler.node.load,
             namesSource: admission.knowsAuthState && !admission.access.isEnabled)
         return metrics.exposition(openMetrics: openMetrics, sample, load: load)
     }

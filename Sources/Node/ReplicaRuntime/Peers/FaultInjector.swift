@@ -4,7 +4,7 @@ import NodeServices
 import NodeSettings
 import PeerTransport
 import Platform
-import Primitives
+package import Primitives
 import Wire
 
 /// Applies the active faults to peer traffic, the disk and the event loop. It exists only if fault injection
@@ -16,8 +16,8 @@ package final class FaultInjector: LoopComponent {
     private let control: FaultControl
     /// Called to send or receive a delayed transfer once its injected delay is over.
     var onRelease: (FaultControl.DelayedTransfer) -> Void = { _ in }
-    /// Stops the other event loops until the end of the turn.
-    package var onPause: () -> Void = {}
+    /// Stops the other event loops for this time.
+    package var onPause: (Instant.TimeAmount) -> Void = { _ in }
 
     init(services: RequestServices, control: FaultControl) {
         environment = services.environment
@@ -136,7 +136,7 @@ package final class FaultInjector: LoopComponent {
     private func pauseIfRequested() {
         guard let duration = control.pause else { return }
         control.pause = nil
-        onPause()
+        onPause(duration)
         CurrentThread.sleep(for: duration)
     }
 

@@ -5,7 +5,7 @@ import Primitives
 
 /// Sends requests to peers.
 package protocol PeerChannel: AnyObject {
-    /// Returns false if the queue is full.
+    /// Returns false if the peer can't be addressed.
     func post(_ command: PeerCommand) -> Bool
 }
 

@@ -1,4 +1,4 @@
-import HTTPServer
+package import HTTPServer
 import NodeCore
 import NodeServices
 import NodeSettings
@@ -24,10 +24,13 @@ package final class PeerConnections: LoopComponent {
     }
 
     package func register(with scheduler: TurnScheduler) {
-        scheduler.onRequestClosed { [self] in remove($0) }
+        scheduler.onRequestClosed { [self] handle in
+            guard transport.connection(of: handle).map(contains) == true else { return }
+            core.step(.peerRequestClosed(PeerRequestID(handle)))
+        }
     }
 
-    package var count: Int { byLink.reduce(0) { $0 + $1.count } }
+    package func contains(_ connection: ConnectionID) -> Bool { byLink.contains { $0.contains(connection) } }
 
     package func isConnected(link index: Int) -> Bool { !byLink[index].isEmpty }
 
@@ -47,10 +50,8 @@ package final class PeerConnections: LoopComponent {
         invariant(byLink.count == memberList.peers.count, "each peer has one set of connections")
     }
 
-    private func remove(_ handle: RequestHandle) {
-        guard let connection = transport.connection(of: handle) else { return }
+    package func remove(_ connection: ConnectionID) {
         for index in byLink.indices where byLink[index].remove(connection) != nil {
-            core.step(.peerRequestClosed(PeerRequestID(handle)))
             guard byLink[index].isEmpty else { continue }
             formatLevels.forgetPeer(at: index)
             let peer = core.node.links[index].id

@@ -6,6 +6,8 @@ import NodeServices
 import NodeSettings
 import PeerTransport
 import Primitives
+import WAL
+import Workers
 
 /// Polls the peers at startup to learn whether the cluster is new, and whether this node's data directory is
 /// older than the peers remember. `VoteEligibility` decides whether the node may vote; this class performs
@@ -25,6 +27,8 @@ package final class VoteEligibilityCheck: LoopComponent {
     private let validator: PeerValidator
     private let peerSender: PeerSender
     private let formatLevels: FormatLevelManager
+    private let pool: WorkerPool
+    private var pendingWrite: BackgroundTask<Result<VoterState, DiskError>>?
     /// When to next log why the node has no vote.
     private var nextWarning = Instant.never
 
@@ -37,6 +41,7 @@ package final class VoteEligibilityCheck: LoopComponent {
         transport = services.transport
         peerChannel = services.peerChannel
         responder = services.responder
+        pool = services.logWorkers
         self.validator = validator
         self.peerSender = peerSender
         self.formatLevels = formatLevels
@@ -58,15 +63,29 @@ package final class VoteEligibilityCheck: LoopComponent {
                     peer: peer, batch: Self.firstQueryNumber | number, url: url,
                     body: validator.queryBody(from: memberList.localID, to: peer)))
         }
-        log(
-            core.eligibility.progress(
-                &core.node, at: now, wall: logTime, directory: configuration.dataDirectory, on: PosixDisk()))
+        log(core.eligibility.progress(&core.node, at: now, wall: logTime, write: persist))
         guard !environment.isJoining, let missingVote = core.missingVote else { return }
         if nextWarning == .never { nextWarning = now + .seconds(3) }
         if now >= nextWarning {
             nextWarning = now + .seconds(30)
             report(.warning("this node has no vote yet: \(missingVote)"))
         }
+    }
+
+    /// Returns whether the state is durable, and has a worker write it otherwise.
+    private func persist(_ state: VoterState) throws(DiskError) -> Bool {
+        guard let write = pendingWrite else {
+            pendingWrite = BackgroundTask(on: pool) { [directory = configuration.dataDirectory] _ in
+                Result { () throws(DiskError) in
+                    try state.write(to: directory, on: PosixDisk())
+                    return state
+                }
+            }
+            return false
+        }
+        guard let result = write.result else { return false }
+        pendingWrite = nil
+        return try result.get() == state
     }
 
     private func log(_ event: VoteEligibility.Change?) {

@@ -25,6 +25,7 @@ package final class InFlightRequest: Ticket {
     /// The request ID of a write.
     var id: RequestID?
     fileprivate var generation: UInt32 = 0
+    fileprivate var owner: Int = 0
     /// The request without its body. It is kept while authentication is off, so that its credentials can be
     /// checked if authentication is enabled.
     private(set) var head: Request?
@@ -54,7 +55,22 @@ package final class InFlightRequest: Ticket {
 /// The request in flight on each connection. Stored in an array indexed by connection slot for speed, because
 /// every request accesses it twice.
 package final class InFlightRequests {
-    @exclusivity(unchecked) private var bySlot: [InFlightRequest?] = []
+    /// The replicas of an event loop share one, or each would keep a request for every slot.
+    package final class Storage {
+        @exclusivity(unchecked) fileprivate var bySlot: [InFlightRequest?] = []
+        fileprivate var lastOwner: Int = 0
+
+        package init() {}
+    }
+
+    private let storage: Storage
+    private let owner: Int
+
+    init(in storage: Storage) {
+        storage.lastOwner += 1
+        owner = storage.lastOwner
+        self.storage = storage
+    }
 
     /// The request in flight on a connection.
     subscript(handle: RequestHandle) -> InFlightRequest? {
@@ -64,7 +80,9 @@ package final class InFlightRequests {
     /// Returns the request with this handle even if its response has already begun, as with an open stream.
     package func last(on handle: RequestHandle) -> InFlightRequest? {
         let slot = Int(handle.slot)
-        guard slot < bySlot.count, let request = bySlot[slot], request.generation == handle.generation else {
+        guard slot < storage.bySlot.count, let request = storage.bySlot[slot],
+            request.generation == handle.generation, request.owner == owner
+        else {
             return nil
         }
         return request
@@ -72,15 +90,21 @@ package final class InFlightRequests {
 
     package func begin(_ request: InFlightRequest, on handle: RequestHandle) {
         let slot = Int(handle.slot)
-        while bySlot.count <= slot { bySlot.append(nil) }
+        while storage.bySlot.count <= slot { storage.bySlot.append(nil) }
         request.generation = handle.generation
-        bySlot[slot] = request
+        request.owner = owner
+        storage.bySlot[slot] = request
+    }
+
+    package func remove(_ handle: RequestHandle) {
+        if last(on: handle) != nil { storage.bySlot[Int(handle.slot)] = nil }
     }
 
     /// The last request in each connection slot, with its handle. The connection may have closed since.
     package var all: [(RequestHandle, InFlightRequest)] {
-        bySlot.enumerated().compactMap { slot, request in
-            request.map { (RequestHandle(slot: UInt32(slot), generation: $0.generation), $0) }
+        storage.bySlot.enumerated().compactMap { slot, request in
+            guard let request, request.owner == owner else { return nil }
+            return (RequestHandle(slot: UInt32(slot), generation: request.generation), request)
         }
     }
 

@@ -6,7 +6,7 @@ import ReplicaRuntime
 package final class PeerSlots: EnvironmentAccess {
     let environment: NodeEnvironment
     private let http: HTTPTransport
-    /// The number of peers of all namespace replicas on this node. Each has its own connections.
+    /// The number of peers of all namespace replicas on this node. Without channels, each needs connections.
     private var namespaceLinks = 0
     private var hasWarned = false
 

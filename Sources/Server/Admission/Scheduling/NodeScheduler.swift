@@ -16,8 +16,8 @@ package final class NodeScheduler {
     package let reads: JobPool
     package let passwords: JobPool
     package private(set) var now: Instant
-    /// Returns the schedulers of the node's other event loops, which must not be running.
-    package var others: () -> [NodeScheduler] = { [] }
+    /// Returns what the node's other event loops have published.
+    package var others: () -> [LoopLoad] = { [] }
     let queue: FairQueue
     /// The priority of the step that is running.
     private(set) var running: Priority?
@@ -53,7 +53,7 @@ package final class NodeScheduler {
                 memory: QueueMemory(maxBytes: maxBytes), maxWait: Self.maxPasswordWait, sheds: false))
     }
 
-    package var load: NodeLoad { NodeLoad([self] + others()) }
+    package var load: NodeLoad { NodeLoad([LoopLoad(of: self)] + others()) }
 
     private var queues: [FairQueue] { [queue, reads.queue, passwords.queue] }
 

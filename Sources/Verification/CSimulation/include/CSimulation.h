@@ -23,6 +23,8 @@ enum simulation_call {
     simulation_remove,
     simulation_begin_sync,
     simulation_end_sync,
+    /// An event loop has waited between two of its turns. The payload names the call.
+    simulation_blocked_loop,
 };
 
 /// From a process. A payload may follow it. All calls but a datagram get a reply.

@@ -30,6 +30,8 @@ void receive_reply(void);
 uint64_t next_random(void);
 /// Lets other threads and processes run.
 void sleep_for(int64_t nanoseconds);
+/// Notes a call that an event loop must not make.
+void record_blocking(const char *call);
 /// The last readings.
 extern int64_t memory_bytes, disk_bytes;
 

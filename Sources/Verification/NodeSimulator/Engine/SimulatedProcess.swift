@@ -137,6 +137,11 @@ final class SimulatedProcess {
                 }
                 return request.deadline == .max
                     ? .never : Instant(nanoseconds: request.deadline - Self.uptime.nanoseconds)
+            case simulation_blocked_loop:
+                scheduler.fail(
+                    Invariant.blockedLoop.violation(
+                        "an event loop on \(machine.name) waited in \(text(buffer[size..<count]))"))
+                reply(error: 0)
             default: serveDisk(request, payload: buffer[size..<count])
             }
         }

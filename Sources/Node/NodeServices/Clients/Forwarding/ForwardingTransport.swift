@@ -51,6 +51,12 @@ package final class ForwardingTransport {
         release(client.state.handle)
     }
 
+    /// Frees what is known about a closed request, unless it may still become a hold.
+    package func forget(_ handle: RequestHandle) {
+        guard self[handle] != nil, origin(of: handle)?.hold == nil else { return }
+        origins[Int(handle.slot)] = nil
+    }
+
     /// Stops serving a request, without ending its response.
     package func release(_ handle: RequestHandle) {
         guard self[handle] != nil else { return }
@@ -174,15 +180,17 @@ extension ForwardingTransport: ClientTransport {
     /// If the socket has just been closed, its number may be another's. That is harmless, because the query
     /// changes nothing, and the close is about to be reported.
     package func silence(of handle: RequestHandle) -> Instant.TimeAmount {
-        guard let state = self[handle], state.isWaiting, let socket = state.socket else { return .zero }
-        return max(Descriptor.silence(of: socket), heartbeats.silence(of: origin(of: handle), at: clock.now))
+        guard let state = self[handle], state.isWaiting else { return .zero }
+        return max(
+            state.socket.map(Descriptor.silence(of:)) ?? .zero,
+            heartbeats.silence(of: origin(of: handle), at: clock.now))
     }
 }
 
 extension ForwardingTransport: ConnectionAccounting {
     package func assignConnection(of handle: RequestHandle, to account: Int) -> Bool {
         guard let previous = self[handle]?.account else { return false }
-        guard previous != account else { return true }
+        guard previous != account, self[handle]?.socket != nil else { return true }
         // The limit on connections is checked right after this call.
         accounts.moveConnection(from: previous, to: account)
         states[Int(handle.slot)]?.account = account

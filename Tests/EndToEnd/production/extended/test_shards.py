@@ -1,4 +1,4 @@
-"""Expected failures. Each fails once Parley is fixed: then remove its marker, and move it to the other tests."""
+"""Shards need no connections of their own, and creating them delays nothing."""
 
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +14,6 @@ READ_INTERVAL_SECONDS = 0.02
 RELAYED_CALLS = 60
 
 
-@pytest.mark.known_violation("each replica has its own connections to its peers", match="connections per peer:")
 def test_peer_connections_do_not_grow_with_shards(cluster, checks):
     for node, usage in measure(cluster.nodes).items():
         count = max(count for peer, count in usage.peer_connections.items() if peer is not node)
@@ -22,7 +21,6 @@ def test_peer_connections_do_not_grow_with_shards(cluster, checks):
 
 
 @pytest.mark.cluster(voters=1, hosts=0)
-@pytest.mark.known_violation("a merged watch opens a connection to each local shard", match="connections to itself:")
 def test_local_shards_need_no_connections(cluster, checks):
     node = cluster.nodes[0]
     cluster.client().stream("GET", f"/ns/{SHARDED}/watch?prefix=config/")
@@ -31,7 +29,6 @@ def test_local_shards_need_no_connections(cluster, checks):
 
 
 @pytest.mark.cluster(hosts=1, shards=1)
-@pytest.mark.known_violation("each concurrent relayed call leaves a connection open", match="peer connections:")
 def test_relayed_calls_return_their_connections(cluster):
     relay = next(node for node, usage in measure(cluster.nodes).items() if usage.replicas == 0)
     path = f"/ns/{SHARDED}/watch?prefix=relayed&max=1"
@@ -42,7 +39,6 @@ def test_relayed_calls_return_their_connections(cluster):
 
 
 @pytest.mark.cluster(voters=1, hosts=0, shards=4)
-@pytest.mark.known_violation("the event loop waits for the syncs of each new replica", match="delay:")
 def test_creating_shards_delays_no_client(cluster, checks):
     client = cluster.client()
     client.put("/kv/app/key", b"1")
@@ -59,9 +55,8 @@ def test_creating_shards_delays_no_client(cluster, checks):
     checks.expect(delay <= MAX_DELAY_SECONDS, f"delay: a read took {delay:.2f} s")
 
 
-# With 20 ms syncs, the stall only sometimes exceeds the randomised election timeout.
+# With 20 ms syncs, a stall would only sometimes exceed the randomised election timeout.
 @pytest.mark.cluster(hosts=0, shards=4, sync_delay_ms=80, election_timeout=None)
-@pytest.mark.known_violation("a leader sends no heartbeats while it creates a replica", match="election:")
 def test_creating_a_namespace_causes_no_election(cluster):
     cluster.create_namespace("new", nodes=[cluster.leader().name])
     cluster.delete_namespace("new")

@@ -1,0 +1,82 @@
+import Consensus
+package import Diagnostics
+package import NodeCore
+import NodeSettings
+import NodeStorage
+package import Primitives
+package import ReplicaRuntime
+import Replication
+package import Store
+
+/// What a replica's event loop publishes about it shortly after its turns, for placement and monitoring.
+package struct ReplicaStatistics: Sendable {
+    /// How long a replica may be without a leader before that is reported.
+    private static let leaderTimeout: Instant.TimeAmount = .seconds(5)
+
+    package var sampledAt: Instant = .zero
+    package var health: ReplicaHealth = ReplicaHealth()
+    /// Nil until the replica has started.
+    package var position: ReplicaPosition?
+    package var memoryBytes: Int = 0
+    package var storedBytes: Int = 0
+    package var isLeader: Bool = false
+    /// Whether the replica leads a group that can have a size limit.
+    package var mayLimitSize: Bool = false
+    package var abstains: Bool = true
+    package var sizeLimit: SizeLimit = SizeLimit()
+    package var rejectedGrowth: (bytes: Int, time: WallTime)?
+    package var backupLag: Instant.TimeAmount = .zero
+    package var hasFailedBackup: Bool = false
+    package var checks: [any DiagnosticCheck] = []
+    package var failure: String?
+    package var isLeaderless: Bool = false
+    package var missingVote: String?
+    /// Set only while the group has no leader.
+    package var unreachableReplicas: Set<NodeID> = []
+    package var hasEtcdURL: Bool = false
+
+    package init(group: GroupID) { health.group = group }
+
+    package init(of replica: NamespaceReplica) {
+        let core: ReplicaCore = replica.core
+        let startedAt: Instant = replica.environment.startedAt
+        sampledAt = replica.now
+        health = ReplicaHealth(of: core, in: replica.directory.group)
+        position = ReplicaPosition(group: replica.directory.group, node: core.node)
+        memoryBytes = core.node.replica.memoryUsage.total
+        storedBytes = core.keyspace.storedBytes
+        isLeader = core.isLeader
+        mayLimitSize = core.isReady && core.keyspace.agreedLevel >= .namespaceLimits
+        abstains = core.raft.abstains
+        sizeLimit = core.keyspace.sizeLimit
+        rejectedGrowth = core.keyspace.rejectedGrowth
+        backupLag = replica.backups.lag?.age ?? .zero
+        hasFailedBackup = replica.backups.schedule.map { $0.failure != nil || $0.isOverdue } ?? false
+        checks = replica.backups.stats
+        if var stats = replica.doctor.healthChecks {
+            stats.namespace = replica.namespace.name
+            checks.append(stats)
+        }
+        failure =
+            core.outOfService?.reason
+            ?? (core.node.consistency.undecided == nil ? nil : "its state differs from another replica's")
+        isLeaderless =
+            !core.isReady && !replica.isWaking && !replica.environment.isStopping
+            && sampledAt - (core.currentAsOf ?? startedAt) > Self.leaderTimeout
+        if sampledAt - startedAt > Self.leaderTimeout * 2 { missingVote = core.missingVote }
+        if isLeaderless { unreachableReplicas = replica.handle.quorum.unreachableMembers }
+        hasEtcdURL = core.keyspace.etcdURL(of: replica.directory.replica) != nil
+    }
+}
+
+extension ReplicaHealth {
+    /// A replica lags if its leader has not confirmed it for this many election timeouts.
+    private static let maxLagInTimeouts: Int = 4
+
+    package init(of core: ReplicaCore, in group: GroupID) {
+        self.init(
+            group: group, node: core.node, eligibility: core.eligibility,
+            maxLag: core.configuration.electionTimeout * Self.maxLagInTimeouts, at: core.now)
+        if core.environment.isStopping { state = .unavailable }
+    }
+}

@@ -1,0 +1,241 @@
+import HTTP
+import HTTPServer
+import PeerTransport
+import Primitives
+
+/// Turns the frames of the peers' channels into requests, and responses into frames.
+final class ChannelServer {
+    private static let maxBodyBytes: Int = 65 << 20
+    /// Raft messages may exceed the limits of relayed requests by this factor.
+    private static let raftAllowance: Int = 4
+    private static let maxFields: Int = 100
+
+    /// The most relayed requests at a time.
+    var maxStreams: Int = 1 << 16
+    @exclusivity(unchecked) var events: [Inbound] = []
+    @exclusivity(unchecked) private(set) var streams: StreamTable = StreamTable()
+    @exclusivity(unchecked) private(set) var bufferedOutput: Int = 0
+    private(set) var byConnection: [ConnectionID: ServerChannel] = [:]
+    let local: ServerChannel = ServerChannel(
+        connection: nil, peer: ConnectionID(slot: .max, generation: 0), info: ConnectionInfo())
+    private let limits: Limits
+    private let clock: LoopClock
+    private var peers: [UInt64: ConnectionID] = [:]
+    private var lastPeer: UInt32 = 0
+    @exclusivity(unchecked) private var unflushed: [ServerChannel] = []
+    private var partialBytes: Int = 0
+    private(set) var isGoingAway: Bool = false
+
+    init(limits: Limits, clock: LoopClock) {
+        self.limits = limits
+        self.clock = clock
+    }
+
+    // Channels and their streams retain each other.
+    deinit { for channel in byConnection.values + [local] { channel.streams = [:] } }
+
+    var needsTurn: Bool { !events.isEmpty || !unflushed.isEmpty || local.frames.hasOutput }
+
+    // MARK: Channels
+
+    func open(_ connection: ConnectionID, from process: UInt64, _ info: ConnectionInfo) {
+        lastPeer &+= 1
+        let peer: ConnectionID = peers[process] ?? ConnectionID(slot: .max, generation: lastPeer)
+        peers[process] = peer
+        byConnection[connection] = ServerChannel(connection: connection, peer: peer, info: info)
+    }
+
+    func isConnected(_ peer: ConnectionID) -> Bool { peers.values.contains(peer) }
+
+    /// Ends the streams of a closed connection. Returns their peer if it has no channel left.
+    func close(_ connection: ConnectionID) -> ConnectionID? {
+        guard let channel = byConnection.removeValue(forKey: connection) else { return nil }
+        for (_, stream) in channel.streams.sorted(by: { $0.key < $1.key }) { cancel(stream) }
+        _ = channel.frames.takeOutput(at: clock.now)
+        count(channel)
+        guard !byConnection.values.contains(where: { $0.peer == channel.peer }) else { return nil }
+        peers = peers.filter { $0.value != channel.peer }
+        return channel.peer
+    }
+
+    /// Asks the peers to relay no further requests.
+    func goAway() {
+        isGoingAway = true
+        for channel in byConnection.values {
+            channel.frames.send(.goAway, on: 0)
+            touch(channel)
+        }
+    }
+
+    func touch(_ channel: ServerChannel) {
+        count(channel)
+        if channel !== local, !exchange(&channel.needsFlush, with: true) { unflushed.append(channel) }
+    }
+
+    func flush(to server: inout HTTPServer) {
+        while let channel = unflushed.popLast(), let connection = channel.connection {
+            channel.needsFlush = false
+            if server.outputCount(of: connection) < Multiplexer.batchBytes / 2 {
+                server.writeTunnel(connection, takeOutput(of: channel), isLast: false, at: clock.now)
+            }
+            if channel.frames.hasOutput { server.reportDrain(of: connection) }
+        }
+    }
+
+    func takeOutput(of channel: ServerChannel) -> [UInt8] {
+        var drained: [UInt64] = []
+        let bytes: [UInt8] = channel.frames.takeOutput(at: clock.now) { drained.append($0) }
+        for number in drained { if let stream = channel.streams[number] { settle(stream) } }
+        count(channel)
+        return bytes
+    }
+
+    private func count(_ channel: ServerChannel) {
+        let bytes: Int = channel.frames.bufferedBytes
+        bufferedOutput += bytes - exchange(&channel.countedBytes, with: bytes)
+    }
+
+    // MARK: Requests
+
+    func receive(_ bytes: [UInt8], on channel: ServerChannel, newSlot: () -> UInt32) throws(ByteReaderError) {
+        try channel.frames.receive(bytes) { frame throws(ByteReaderError) in
+            // A stream may have ended while its frames were in transit.
+            let stream: ChannelStream? = channel.streams[frame.stream]
+            switch frame.kind {
+            case .template: channel.templates[frame.stream] = try Self.request(in: frame)
+            case .head:
+                guard stream == nil else { throw .malformed }
+                try begin(frame, on: channel, newSlot)
+            case .data: if let stream { try append(frame.payload, isLast: frame.isLast, to: stream, newSlot) }
+            case .credit:
+                var reader: ByteReader = ByteReader(frame.payload)
+                if let stream { channel.frames.addCredit(try reader.count(), to: stream.response) }
+                touch(channel)
+            case .reset, .clientClosed:
+                stream?.hasClientClosed = frame.kind == .clientClosed
+                if let stream { cancel(stream) }
+            case .goAway: throw .malformed
+            }
+        }
+    }
+
+    private static func request(in frame: Frame) throws(ByteReaderError) -> Request {
+        let template: RequestTemplate = try RequestTemplate(decoding: frame)
+        guard template.target.hasPrefix("/peer/"), template.headers.count <= maxFields,
+            frame.payload.count <= UInt16.max
+        else { throw .malformed }
+        let fields: [(name: String, value: String)] = template.headers.map { line in
+            (
+                String(line.prefix { $0 != ":" }),
+                String(line.drop { $0 != ":" }.dropFirst().drop { $0 == " " })
+            )
+        }
+        return Request(method: template.isGet ? .get : .post, target: template.target, fields: fields)
+    }
+
+    private func begin(_ frame: Frame, on channel: ServerChannel, _ newSlot: () -> UInt32)
+        throws(ByteReaderError)
+    {
+        var (head, body) = try frame.splitHead()
+        guard let request = channel.templates[try head.varint()] else { throw .malformed }
+        let stream: ChannelStream = ChannelStream(
+            on: channel, response: OutgoingStream(number: frame.stream, credit: try head.count()),
+            isRelayed: request.hasPathPrefix("/peer/relay"))
+        stream.partialRequest = request
+        channel.streams[frame.stream] = stream
+        guard max(streams.count, channel.streams.count) < maxStreams * allowance(of: stream) else {
+            return reject(stream, "it serves too many requests of other nodes")
+        }
+        try append(body, isLast: frame.isLast, to: stream, newSlot)
+    }
+
+    private func append(
+        _ bytes: ArraySlice<UInt8>, isLast: Bool, to stream: ChannelStream, _ newSlot: () -> UInt32
+    )
+        throws(ByteReaderError)
+    {
+        guard var request = stream.partialRequest.take() else { throw .malformed }
+        partialBytes -= request.body.count
+        request.body += bytes
+        guard request.body.count <= Self.maxBodyBytes else { throw .malformed }
+        if isLast {
+            stream.state = .waiting
+            events.append(.request(streams.insert(stream, newSlot: newSlot), request))
+        } else if partialBytes > 0,
+            partialBytes + request.body.count > limits.partialBodies * allowance(of: stream)
+        {
+            reject(stream, "it receives too many large requests at a time")
+        } else {
+            partialBytes += request.body.count
+            stream.partialRequest = request
+        }
+    }
+
+    private func allowance(of stream: ChannelStream) -> Int { stream.isRelayed ? 1 : Self.raftAllowance }
+
+    private func reject(_ stream: ChannelStream, _ detail: StaticString) {
+        send(Response(status: 503, body: Array(#"{"detail":"\#(detail)"}"#.utf8)), isLast: true, on: stream)
+    }
+
+    // MARK: Responses
+
+    /// Begins a response. `length` is that of the whole body, if it is known.
+    func send(_ response: Response, length: Int? = nil, isLast: Bool, on stream: ChannelStream) {
+        let frames: Multiplexer = stream.channel.frames
+        var head: ByteWriter = ByteWriter(capacity: MemoryLayout<UInt64>.size + response.fieldLines.count)
+        head.varint(UInt64(response.status))
+        head.raw(response.fieldLines)
+        let isSplit: Bool = isLast && !frames.fits(response.body.count, in: stream.response)
+        if let length = isSplit ? response.body.count : length {
+            head.raw("Content-Length: \(length)\r\n".utf8)
+        }
+        stream.hasResponseBegun = true
+        write(head: head.take(), response.body, isLast: isLast, on: stream)
+    }
+
+    func write(head: [UInt8]? = nil, _ bytes: [UInt8], isLast: Bool, on stream: ChannelStream) {
+        stream.state = isLast ? .responded : .streaming
+        stream.channel.frames.write(head: head, bytes, isLast: isLast, to: stream.response, at: clock.now)
+        touch(stream.channel)
+        settle(stream)
+    }
+
+    func reportDrain(of stream: ChannelStream) {
+        stream.reportsDrain = true
+        settle(stream)
+    }
+
+    /// Aborts a response. A `.closed` event follows only if `reports` is set.
+    func reset(_ stream: ChannelStream, reports: Bool = false) {
+        guard stream.state != .closed else { return }
+        stream.channel.frames.send(.reset, on: stream.response.number)
+        touch(stream.channel)
+        if !reports { stream.state = .responded }
+        cancel(stream)
+    }
+
+    func dropReaders(stalledFor duration: Instant.TimeAmount) {
+        for stream in (byConnection.values + [local]).flatMap(\.streams.values)
+        where stream.response.unsentBytes > 0 && clock.now - stream.response.progressAt >= duration {
+            reset(stream, reports: true)
+        }
+    }
+
+    /// Frees the slot of a stream whose `.closed` event has been handled.
+    func release(_ stream: ChannelStream) { streams.remove(stream) }
+
+    private func settle(_ stream: ChannelStream) {
+        guard stream.response.unsentBytes == 0 else { return }
+        if exchange(&stream.reportsDrain, with: false), let id = stream.id { events.append(.drained(id)) }
+        if stream.state == .responded { cancel(stream) }
+    }
+
+    private func cancel(_ stream: ChannelStream) {
+        if stream.isWaiting, let id = stream.id { events.append(.closed(id)) } else { streams.remove(stream) }
+        stream.state = .closed
+        stream.channel.streams[stream.response.number] = nil
+        stream.channel.frames.discard(stream.response)
+        partialBytes -= stream.partialRequest.take()?.body.count ?? 0
+        count(stream.channel)
+    }
+}

@@ -1,0 +1,192 @@
+import Curl
+import Platform
+import Primitives
+
+/// Does what would delay an event loop: it opens channels, and sends the requests to peers that have none.
+final class CurlThread {
+    struct Transfer: Sendable {
+        let url: String
+        let address: String?
+        let headers: [String]
+        /// Nil for a GET.
+        let body: [UInt8]?
+        /// For how long it may make no progress. Without a timeout, its parts must be acknowledged.
+        let timeout: Instant.TimeAmount?
+    }
+
+    enum Command: Sendable {
+        case openChannel(UInt64, url: String, address: String?, request: [UInt8])
+        case start(UInt64, Transfer)
+        case acknowledge(UInt64, count: Int)
+        /// Closes a transfer's connection without a report.
+        case cancel(UInt64)
+        case stop
+    }
+
+    enum Report: Sendable {
+        case channel(UInt64, ChannelHandshake.Outcome)
+        case transfer(UInt64, CallReport)
+    }
+
+    /// The calls and their windows bound this queue, and that of the reports.
+    private let commands: Mailbox<Command>
+    private var thread: OwnedThread?
+
+    init(named name: String, limits: PeerLimits, files: ClientFiles, reports: Mailbox<Report>)
+        throws(SystemError)
+    {
+        commands = try Mailbox(capacity: .max)
+        let loop: CurlLoop = try CurlLoop(limits, files, commands: commands, reports: reports)
+        thread = try startThread(named: name, owning: loop) { $0.run() }
+    }
+
+    deinit {
+        post(.stop)
+        thread.take()?.join()
+    }
+
+    func post(_ command: Command) { _ = commands.post(command) }
+}
+
+private struct CurlLoop: ~Copyable {
+    private struct Running {
+        let number: UInt64
+        let timeout: Instant.TimeAmount?
+        let startedAt: Instant
+        var progressAt: Instant
+        var progress: Int64 = 0
+    }
+
+    private static let wakeupToken: UInt64 = .max
+
+    private let limits: PeerLimits
+    private let files: ClientFiles
+    private let commands: Mailbox<CurlThread.Command>
+    private let reports: Mailbox<CurlThread.Report>
+    private var poller: Poller
+    private var multi: MultiHandle
+    private var sockets: CurlSockets = CurlSockets()
+    private var handshakes: [ChannelHandshake] = []
+    private var slots: [UInt64: Int] = [:]
+    private var running: [Int: Running] = [:]
+    private var output: [CurlThread.Report] = []
+    private var nextCheck: Instant = .never
+
+    init(
+        _ limits: PeerLimits, _ files: ClientFiles, commands: Mailbox<CurlThread.Command>,
+        reports: Mailbox<CurlThread.Report>
+    ) throws(SystemError) {
+        let poller: Poller = try Poller()
+        try poller.add(commands.wakeup.descriptor, token: Self.wakeupToken, for: .read)
+        var settings: MultiHandle.Settings = MultiHandle.Settings()
+        settings.files = files
+        settings.idleConnections = limits.idleConnections
+        // libcurl has one timeout for both handshakes, so `failStalled` enforces TCP's.
+        settings.connectTimeout = limits.handshakeTimeout
+        self.limits = limits
+        self.files = files
+        self.commands = commands
+        self.reports = reports
+        self.poller = poller
+        multi = MultiHandle(settings)
+    }
+
+    consuming func run() {
+        var ready: [Poller.Ready] = []
+        var batch: [CurlThread.Command] = []
+        while true {
+            poller.wait(
+                until: handshakes.reduce(min(multi.deadline, nextCheck)) { min($0, $1.deadline) },
+                into: &ready)
+            let now: Instant = Clock.now()
+            for event in ready {
+                if event.token == Self.wakeupToken {
+                    commands.drain(into: &batch)
+                } else {
+                    multi.act(on: event, at: now)
+                }
+            }
+            for command in batch where !perform(command, at: now) { return }
+            batch.removeAll(keepingCapacity: true)
+            if multi.deadline <= now { multi.timeout(at: now) }
+            while let finished = multi.takeFinished() { report(finished) }
+            while let (slot, part) = multi.takePart() { report(part, in: slot, at: now) }
+            if nextCheck <= now { failStalled(at: now) }
+            sockets.update(poller, from: &multi)
+            advanceHandshakes(at: now)
+            _ = reports.post(contentsOf: output)
+            output.removeAll(keepingCapacity: true)
+        }
+    }
+
+    /// Returns false for the stop command.
+    private mutating func perform(_ command: CurlThread.Command, at now: Instant) -> Bool {
+        switch command {
+        case .openChannel(let number, let url, let address, let request):
+            let stream: CurlStream = CurlStream(url: url, via: address, files: files)
+            handshakes.append(ChannelHandshake(number: number, stream: stream, request: request, at: now))
+        case .start(let number, let transfer):
+            let slot: Int = multi.start(
+                transfer.url, via: transfer.address, headers: transfer.headers, body: transfer.body, at: now)
+            slots[number] = slot
+            running[slot] = Running(
+                number: number, timeout: transfer.timeout, startedAt: now, progressAt: now)
+            nextCheck = min(nextCheck, now + limits.checkInterval)
+        case .acknowledge(let number, let count):
+            if let slot = slots[number] { multi.acknowledge(count, in: slot, at: now) }
+        case .cancel(let number):
+            guard let slot = slots.removeValue(forKey: number) else { break }
+            running[slot] = nil
+            _ = multi.cancel(slot)
+        case .stop: return false
+        }
+        return true
+    }
+
+    private mutating func advanceHandshakes(at now: Instant) {
+        for handshake in exchange(&handshakes, with: []) {
+            if handshake.deadline <= now, let outcome = handshake.advance(limits, at: now) {
+                output.append(.channel(handshake.number, outcome))
+            } else {
+                handshakes.append(handshake)
+            }
+        }
+    }
+
+    private mutating func failStalled(at now: Instant) {
+        nextCheck = .never
+        for (slot, transfer) in running {
+            let timeout: Instant.TimeAmount? =
+                switch multi.phase(of: slot) {
+                case .connect: limits.connectTimeout
+                case .handshake: limits.handshakeTimeout
+                case .request: transfer.timeout
+                }
+            guard let timeout else { continue }
+            nextCheck = now + limits.checkInterval
+            var progress: Int64 = multi.progress(of: slot)
+            if isPlanted(.endsMovingBatch) { progress = 0 }
+            if progress != transfer.progress, now - transfer.startedAt < limits.sendLimit {
+                running[slot]?.progress = progress
+                running[slot]?.progressAt = now
+            } else if now - transfer.progressAt >= timeout {
+                report(multi.failWithTimeout(slot))
+            }
+        }
+    }
+
+    private mutating func report(_ finished: MultiHandle.Finished) {
+        guard let number = running.removeValue(forKey: finished.slot)?.number else { return }
+        slots[number] = nil
+        var report: CallReport = CallReport(
+            head: finished.lastPart?.head, body: finished.lastPart?.body ?? [])
+        report.end = finished.outcome.map { _ in }.mapError { .init(reason: $0.reason, reached: $0.reached) }
+        output.append(.transfer(number, report))
+    }
+
+    private mutating func report(_ part: MultiHandle.Part, in slot: Int, at now: Instant) {
+        guard let transfer = running[slot] else { return }
+        output.append(.transfer(transfer.number, CallReport(head: part.head, body: part.body)))
+        if transfer.timeout != nil { multi.acknowledge(part.body.count, in: slot, at: now) }
+    }
+}

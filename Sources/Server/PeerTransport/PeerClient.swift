@@ -1,0 +1,391 @@
+package import Curl
+package import Platform
+package import Primitives
+
+/// Sends the requests of a whole node to its peers, and to itself. The main event loop drives it.
+package final class PeerClient {
+    private static let reportsToken: UInt64 = .max
+    private static let idleInterval: Instant.TimeAmount = .seconds(5)
+    /// When to ask again for an upgrade that was refused: by a node that may be starting, and by any other.
+    private static let startupRetry: Instant.TimeAmount = .seconds(1)
+    private static let upgradeRetry: Instant.TimeAmount = .seconds(10)
+
+    /// The header lines of an upgrade request.
+    package var headers: [String] = []
+    /// Returns a member's current URL. The one in a request may be out of date.
+    package var locate: (NodeID) -> String? = { _ in nil }
+    let limits: PeerLimits
+    private let files: ClientFiles
+    private let cluster: ClusterID
+    private let localID: NodeID
+    private let process: UInt64
+    private let queue: ReportQueue = ReportQueue()
+    private let reports: Mailbox<CurlThread.Report>
+    private let thread: CurlThread
+    /// Relayed requests have connections of their own, because closing one would alarm the peer's groups.
+    private var relayThread: CurlThread?
+    private let local: ClientChannel
+    private var poller: Poller
+    private var ready: [Poller.Ready] = []
+    private var buffer: [UInt8] = Array(repeating: 0, count: 64 << 10)
+    /// Indexed by ``TrafficClass``.
+    private var slots: [NodeID: [ChannelSlot]] = [:]
+    private var channels: [Int32: ClientChannel] = [:]
+    private var attempts: [UInt64: ChannelSlot] = [:]
+    private var transfers: [UInt64: (call: PeerCall, slot: ChannelSlot, thread: CurlThread)] = [:]
+    @exclusivity(unchecked) private var unflushed: [ChannelSlot] = []
+    /// The sockets whose TLS sessions may hold more input.
+    @exclusivity(unchecked) private var unread: [Int32] = []
+    @exclusivity(unchecked) private var nextCheck: Instant = .never
+    @exclusivity(unchecked) private var now: Instant = Clock.now()
+    private var lastNumber: UInt64 = 0
+
+    package init(cluster: ClusterID, localID: NodeID, limits: PeerLimits, files: ClientFiles)
+        throws(SystemError)
+    {
+        let reports: Mailbox<CurlThread.Report> = try Mailbox(capacity: .max)
+        let poller: Poller = try Poller()
+        try poller.add(reports.wakeup.descriptor, token: Self.reportsToken, for: .read)
+        thread = try CurlThread(named: "peers", limits: limits, files: files, reports: reports)
+        self.cluster = cluster
+        self.localID = localID
+        self.limits = limits
+        self.files = files
+        self.reports = reports
+        self.poller = poller
+        process = Entropy.seed()
+        local = ClientChannel(nil, address: nil, queue: queue, at: .zero)
+    }
+
+    // MARK: Calls
+
+    /// Queues a request for the next ``flush()``. Only ``poll()`` calls the handler.
+    package func start(
+        _ template: RequestTemplate, body: [UInt8], to node: NodeID, as trafficClass: TrafficClass,
+        _ delivery: PeerCall.Delivery, handler: @escaping (CallReport) -> Void
+    ) -> PeerCall {
+        lastNumber += 1
+        now = Clock.now()
+        let call: PeerCall = PeerCall(number: lastNumber, template, body: body, delivery, at: now)
+        call.handler = handler
+        if node == localID {
+            local.open(call, at: now)
+        } else if let slot = slots[node]?[trafficClass.rawValue], !slot.route.addresses.isEmpty {
+            slot.pending.append(call)
+            scheduleFlush(of: slot)
+        } else {
+            queue.fail(call, "the peer's address is not known")
+        }
+        return call
+    }
+
+    /// Allows this many more bytes of a response that is delivered in parts.
+    package func acknowledge(_ count: Int, of call: PeerCall) {
+        transfers[call.number]?.thread.post(.acknowledge(call.number, count: count))
+        call.channel?.acknowledge(count, of: call)
+        scheduleFlush(of: call.channel?.slot)
+    }
+
+    /// Ends a call without a report. Only a channel can pass on `clientClosed`.
+    package func cancel(_ call: PeerCall, clientClosed: Bool = false) {
+        call.handler = nil
+        transfers.removeValue(forKey: call.number)?.thread.post(.cancel(call.number))
+        scheduleFlush(of: call.channel?.slot)
+        call.channel?.reset(call, clientClosed: clientClosed)
+    }
+
+    /// Whether a call has a connection of its own, because its peer has no channel.
+    package func isTransfer(_ call: PeerCall) -> Bool { transfers[call.number] != nil }
+    package var transferCount: Int { transfers.count }
+
+    // MARK: Peers
+
+    /// There are no DNS lookups here, so a peer is unreachable until this has been called.
+    package func setAddresses(_ addresses: [SocketAddress], of node: NodeID) {
+        let route: PeerRoute = slots[node]?.first?.route ?? PeerRoute(node: node)
+        slots[node] = slots[node] ?? TrafficClass.allCases.map { _ in ChannelSlot(route: route) }
+        route.setAddresses(addresses.map(\.description))
+        for slot in slots[node] ?? [] {
+            if let address = slot.current?.address, !route.addresses.contains(address) {
+                slot.replaceCurrent()
+            }
+            if let address = slot.attempt?.address, !route.addresses.contains(address) { slot.attempt = nil }
+            scheduleFlush(of: slot)
+        }
+    }
+
+    /// Drops a peer's addresses and channels. Its calls fail.
+    package func forget(_ node: NodeID) {
+        let reason: String = "the peer was removed"
+        for slot in slots.removeValue(forKey: node) ?? [] {
+            slot.attempt = nil
+            slot.needsReplacement = false
+            for channel in slot.channels { close(channel, reason) }
+            for transfer in transfers.values where transfer.slot === slot {
+                queue.fail(transfer.call, reason)
+            }
+            for call in slot.takePending() { queue.fail(call, reason) }
+        }
+    }
+
+    /// Reconnects at the next address, because another node has responded at the current one.
+    package func recordMisdirection(of node: NodeID) {
+        guard let slots = slots[node], !slots.contains(where: \.needsReplacement) else { return }
+        slots.first?.route.rotate()
+        replaceChannels(in: slots)
+    }
+
+    /// Opens new channels, which present this node's current certificate. No call is interrupted.
+    package func replaceChannels() { replaceChannels(in: slots.values.flatMap { $0 }) }
+
+    private func replaceChannels(in slots: [ChannelSlot]) {
+        for slot in slots where slot.current != nil {
+            slot.needsReplacement = true
+            scheduleFlush(of: slot)
+        }
+    }
+
+    /// Closes all channels, and releases the handlers without calling them.
+    package func stop() {
+        for node in slots.keys { forget(node) }
+        local.failCalls("the node has stopped")
+        for (call, _) in exchange(&queue.reports, with: []) { cancel(call) }
+    }
+
+    // MARK: Event loop
+
+    /// Makes `outer` report `token` whenever ``poll()`` has I/O to do.
+    package func register(with outer: borrowing Poller, token: UInt64) throws(SystemError) {
+        try outer.add(poller, token: token)
+    }
+
+    /// When ``poll()`` and ``flush()`` are due even without I/O.
+    package var deadline: Instant {
+        queue.reports.isEmpty && unflushed.isEmpty && unread.isEmpty && !hasLocalOutput
+            ? nextCheck : .zero
+    }
+
+    package func poll() {
+        poller.wait(until: .zero, into: &ready)
+        now = Clock.now()
+        for socket in exchange(&unread, with: []) { if let channel = channels[socket] { read(channel) } }
+        for event in ready {
+            if event.token == Self.reportsToken {
+                receiveReports()
+            } else if let channel = channels[Int32(event.token)] {
+                if event.isReadable || event.hasFailed { read(channel) }
+                if event.isWritable { write(channel) }
+            }
+        }
+        // Only now, because a response that waits in a socket is not a stall.
+        if nextCheck <= now { checkTimeouts() }
+        deliver()
+    }
+
+    /// Writes what has been queued, with one system call for each channel.
+    package func flush() {
+        while let slot = unflushed.popLast() {
+            slot.needsFlush = false
+            now = Clock.now()
+            nextCheck = min(nextCheck, now + limits.checkInterval)
+            if !slot.pending.isEmpty { sendPending(of: slot) }
+            if slot.needsReplacement, slot.nextAttemptAt <= now { connect(slot) }
+            for channel in slot.replaced { write(channel) }
+            if let channel = slot.current { write(channel) }
+        }
+    }
+
+    package var hasLocalOutput: Bool { local.frames.hasOutput }
+
+    /// Passes the frames for this node to `server`, which returns its own.
+    package func exchangeLocally(with server: ([UInt8]) -> [UInt8]) {
+        do {
+            try local.receive(server(local.frames.takeOutput(at: now)), at: now)
+        } catch { preconditionFailure("the node can't read its own frames") }
+    }
+
+    private func deliver() {
+        for (call, report) in exchange(&queue.reports, with: []) {
+            guard let handler = call.handler, let report = assemble(report, of: call) else { continue }
+            if report.end != nil { cancel(call) }
+            handler(report)
+        }
+    }
+
+    /// Returns nil while a response that is delivered whole is incomplete.
+    private func assemble(_ report: CallReport, of call: PeerCall) -> CallReport? {
+        guard case .whole(let maxBytes, _) = call.delivery else { return report }
+        if report.head == nil { call.response.body += report.body } else { call.response = report }
+        call.response.end = report.end
+        if call.response.body.count > maxBytes {
+            call.response.end = .failure(
+                .init(reason: "the response is larger than \(maxBytes) bytes", reached: true))
+        }
+        return call.response.end == nil ? nil : exchange(&call.response, with: CallReport())
+    }
+
+    // MARK: Channels
+
+    private func scheduleFlush(of slot: ChannelSlot?) {
+        if let slot, !exchange(&slot.needsFlush, with: true) { unflushed.append(slot) }
+    }
+
+    private func sendPending(of slot: ChannelSlot) {
+        // Noticing a closed connection now keeps it certain that the requests have not reached the peer.
+        if let channel = slot.current, !channel.hasCalls { read(channel) }
+        if let channel = slot.current { verify(channel) }
+        if let channel = slot.current {
+            for call in slot.takePending() { channel.open(call, at: now) }
+            return
+        }
+        slot.route.origin = locate(slot.route.node) ?? slot.pending[0].template.origin
+        if now < slot.route.backoffUntil, slot.attempt == nil {
+            for call in slot.takePending() {
+                queue.fail(call, "backing off after a failed connection to the peer")
+            }
+            return
+        }
+        if slot.usesTransfers { for call in slot.takePending() { startTransfer(call, in: slot) } }
+        if !slot.usesTransfers || slot.nextAttemptAt <= now { connect(slot) }
+    }
+
+    private func connect(_ slot: ChannelSlot) {
+        let route: PeerRoute = slot.route
+        guard slot.attempt == nil, !route.addresses.isEmpty else { return }
+        lastNumber += 1
+        slot.attempt = (lastNumber, route.address)
+        attempts[lastNumber] = slot
+        let upgrade: ChannelUpgrade = ChannelUpgrade(
+            cluster: cluster, recipient: route.node, process: process)
+        let request: [UInt8] = upgrade.request(to: route.origin, headers: headers)
+        thread.post(.openChannel(lastNumber, url: route.origin, address: route.address, request: request))
+    }
+
+    private func finishAttempt(_ number: UInt64, _ outcome: ChannelHandshake.Outcome) {
+        guard let slot = attempts.removeValue(forKey: number), slot.attempt?.number == number else { return }
+        let address: String? = slot.attempt.take()?.address
+        slot.usesTransfers = false
+        slot.nextAttemptAt = now + Self.startupRetry
+        scheduleFlush(of: slot)
+        switch outcome {
+        case .upgraded(let stream, let input):
+            let channel: ClientChannel = ClientChannel(stream, address: address, queue: queue, at: now)
+            channel.slot = slot
+            channels[stream.socket] = channel
+            slot.route.recordSuccess()
+            slot.replaceCurrent()
+            slot.current = channel
+            slot.needsReplacement = false
+            use(channel) {
+                try poller.add(number: stream.socket, token: UInt64(stream.socket), for: .read)
+                try channel.receive(input, at: now)
+            }
+        case .refused(let status):
+            slot.route.recordSuccess()
+            slot.usesTransfers = true
+            if ![403, 421, 503].contains(status) { slot.nextAttemptAt = now + Self.upgradeRetry }
+        case .failed(let reason):
+            slot.route.recordFailure(limits, at: now)
+            guard slot.current == nil else { return }
+            slot.needsReplacement = false
+            for call in slot.takePending() { queue.fail(call, reason) }
+        }
+    }
+
+    private func verify(_ channel: ClientChannel) { use(channel) { try channel.stream?.verifyServer() } }
+
+    private func read(_ channel: ClientChannel) {
+        use(channel) {
+            let hasMore: Bool = try buffer.withUnsafeMutableBytes { try channel.read(through: $0, at: now) }
+            if hasMore, let socket = channel.stream?.socket, !unread.contains(socket) {
+                unread.append(socket)
+            }
+        }
+    }
+
+    private func write(_ channel: ClientChannel) {
+        guard let socket = channel.stream?.socket, channel.slot != nil else { return }
+        use(channel) {
+            try channel.write(at: now)
+            guard exchange(&channel.awaitsWritability, with: channel.hasOutput) != channel.hasOutput else {
+                return
+            }
+            try poller.set(
+                number: socket, token: UInt64(socket), for: channel.hasOutput ? [.read, .write] : .read)
+        }
+    }
+
+    /// Closes the channel if `body` fails.
+    private func use(_ channel: ClientChannel, _ body: () throws -> Void) {
+        do { try body() } catch { close(channel, "\(error)") }
+    }
+
+    private func close(_ channel: ClientChannel, _ reason: String) {
+        guard let slot = channel.slot.take(), let socket = channel.stream?.socket else { return }
+        if slot.current === channel { slot.current = nil }
+        slot.replaced.removeAll { $0 === channel }
+        poller.remove(number: socket)
+        channels[socket] = nil
+        channel.failCalls(reason)
+    }
+
+    private func checkTimeouts() {
+        nextCheck = channels.isEmpty ? .never : now + min(Self.idleInterval, limits.idleTimeout)
+        for slot in slots.values.joined() {
+            // The attempt goes on, for the sake of later calls.
+            for call in slot.takePending() {
+                let isLate: Bool =
+                    slot.current == nil && now - call.startedAt >= call.timeout ?? limits.connectTimeout
+                if isLate { queue.fail(call, PeerCall.timeoutReason) } else { slot.pending.append(call) }
+            }
+            for channel in slot.channels {
+                verify(channel)
+                guard !channel.checkProgress(limits, at: now), channel === slot.current else { continue }
+                slot.replaceCurrent()
+                connect(slot)
+            }
+            for channel in slot.unusedChannels(limits, at: now) {
+                close(channel, "the connection was replaced")
+            }
+            if !slot.pending.isEmpty || slot.needsReplacement
+                || slot.channels.contains(where: { $0.needsChecks || $0.hasOutput })
+            {
+                scheduleFlush(of: slot)
+            }
+        }
+    }
+
+    // MARK: Peers without channels
+
+    private func startTransfer(_ call: PeerCall, in slot: ChannelSlot) {
+        if call.timeout == nil, relayThread == nil {
+            relayThread = try? CurlThread(named: "relay", limits: limits, files: files, reports: reports)
+        }
+        let thread: CurlThread = call.timeout == nil ? relayThread ?? thread : thread
+        let transfer: CurlThread.Transfer = CurlThread.Transfer(
+            url: slot.route.origin + call.template.target, address: slot.route.address,
+            headers: call.template.headers,
+            body: call.template.isGet ? nil : exchange(&call.body, with: []), timeout: call.timeout)
+        call.isSent = true
+        transfers[call.number] = (call, slot, thread)
+        thread.post(.start(call.number, transfer))
+    }
+
+    private func receiveReports() {
+        var batch: [CurlThread.Report] = []
+        reports.drain(into: &batch)
+        for report in batch {
+            switch report {
+            case .channel(let number, let outcome): finishAttempt(number, outcome)
+            case .transfer(let number, let report):
+                guard let (call, slot, _) = transfers[number] else { continue }
+                queue.reports.append((call, report))
+                if report.end != nil { transfers[number] = nil }
+                guard case .failure(let failure)? = report.end, !failure.reached else { continue }
+                slot.route.recordFailure(limits, at: now)
+                // The peer may return with a later release.
+                slot.usesTransfers = false
+            }
+        }
+    }
+}

@@ -1,0 +1,123 @@
+"""shard_costs.py DIRECTORY PORT PROGRAM MEASUREMENT: prints what shards cost on the production fixture."""
+
+import contextlib
+import json
+import resource
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from fixture.client import lines
+from fixture.cluster import ADMIN, SHARDED, Cluster
+from fixture.resources import MIB, measure
+from fixture.settings import Settings
+
+SHARDS = 48
+WATCHES = 1000
+CREATED_SHARDS = 200
+READ_INTERVAL_SECONDS = 0.02
+# A tenth of a core, so that twelve nodes and their clients fit on two.
+CPU_QUOTA_MICROSECONDS = 10_000
+
+
+@contextlib.contextmanager
+def running(**fields):
+    directory, port, program = sys.argv[1:4]
+    settings = Settings(**{"hosts": 0, "shards": SHARDS, "sync_delay_ms": 0} | fields)
+    cluster = Cluster(settings, program, Path(tempfile.mkdtemp(dir=directory)), int(port))
+    try:
+        cluster.start()
+        yield cluster
+    finally:
+        cluster.stop()
+
+
+def bench(cluster, namespace, nodes, warm_up="5s"):
+    """Returns the rate of puts through these nodes, and the whole cluster's CPU time for each."""
+    endpoints = ",".join(f"{cluster.url(node)}/ns/{namespace}" for node in nodes)
+    pids = ",".join(str(node.process.pid) for node in cluster.nodes)
+    options = ["--json", "--no-load", "--connections=256", f"--warm-up={warm_up}", "--duration=8s"]
+    return json.loads(cluster.parley("bench", "put", *options, f"--endpoints={endpoints}", f"--pids={pids}"))
+
+
+def compare(field, first, second):
+    return {field: [first[field], second[field]], "ratio": round(first[field] / second[field], 2)}
+
+
+def puts(**fields):
+    with running(**fields) as cluster:
+        cluster.create_namespace("one")
+        many = bench(cluster, SHARDED, cluster.nodes)
+        cluster.delete_namespace(SHARDED)
+        return compare("requests_per_second", many, bench(cluster, "one", cluster.nodes))
+
+
+def puts_without_tls():
+    return puts(tls=False)
+
+
+def relayed_put():
+    with running(hosts=1, shards=0) as cluster:
+        cluster.create_namespace("one", nodes=[node.name for node in cluster.voters])
+        name = cluster.client(user=ADMIN).get("/ns/one/leader").json()["name"]
+        leader = [node for node in cluster.voters if node.name == name]
+        return compare("server_cpu_us_per_request", bench(cluster, "one", cluster.hosts), bench(cluster, "one", leader))
+
+
+def watches():
+    with running(hosts=3) as cluster, ThreadPoolExecutor(WATCHES) as pool:
+        clients = [cluster.client(cluster.nodes[index % len(cluster.nodes)]) for index in range(WATCHES)]
+        for client in clients:
+            client.get("/livez")
+        start = time.monotonic()
+        streams = list(pool.map(lambda client: client.stream("GET", f"/ns/{SHARDED}/watch?prefix=config/"), clients))
+        seconds = time.monotonic() - start
+        cluster.client().put(f"/ns/{SHARDED}/kv/config/a", b"new")
+        usage = measure(cluster.nodes).values()
+        return {
+            "seconds": round(seconds, 1),
+            "delivered": sum(any(b'"new"' in line for line in lines(stream)) for stream in streams),
+            "connections": max(max(each.peer_connections.values()) for each in usage),
+            "memory_mib": max(each.memory_bytes for each in usage) // MIB,
+        }
+
+
+def creation():
+    with running(hosts=3, shards=0, sync_delay_ms=20) as cluster, ThreadPoolExecutor() as pool:
+        client = cluster.client()
+        client.put("/kv/app/key", b"1")
+        delays = []
+        created = pool.submit(cluster.create_namespace, "new", shards=CREATED_SHARDS)
+        while not created.done():
+            start = time.monotonic()
+            client.get("/kv/app/key")
+            delays.append(round(1000 * (time.monotonic() - start)))
+            time.sleep(READ_INTERVAL_SECONDS)
+        created.result()
+        delays.sort()
+        return {"reads": len(delays), "median_ms": delays[len(delays) // 2], "max_ms": delays[-1]}
+
+
+def capped_puts(**fields):
+    version_1 = Path("/sys/fs/cgroup/cpu/cpu.cfs_quota_us")
+    quota = version_1 if version_1.exists() else Path("/sys/fs/cgroup/cpu.max")
+    with contextlib.ExitStack() as cleanup, running(**fields) as cluster:
+        for node in cluster.nodes:
+            group = quota.with_name(f"parley-shards-{node.process.pid}")
+            group.mkdir()
+            cleanup.callback(group.rmdir)
+            (group / quota.name).write_text(str(CPU_QUOTA_MICROSECONDS))
+            (group / "cgroup.procs").write_text(str(node.process.pid))
+        return bench(cluster, SHARDED, cluster.nodes, warm_up="10s")
+
+
+def scale_out():
+    return compare("requests_per_second", capped_puts(hosts=9), capped_puts(shards=1))
+
+
+if __name__ == "__main__":
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    measurements = {each.__name__: each for each in (puts, puts_without_tls, relayed_put, watches, creation, scale_out)}
+    print(json.dumps(measurements[sys.argv[4]]()))
