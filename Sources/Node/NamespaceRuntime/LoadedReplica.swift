@@ -5,6 +5,7 @@ package import NodeSettings
 package import NodeStorage
 import Platform
 package import Primitives
+import ReplicaRuntime
 import Replication
 package import Store
 
@@ -18,6 +19,7 @@ package final class LoadedReplica: @unchecked Sendable {
     let configuration: NodeConfiguration
     let cluster: ClusterID
     let seed: UInt64 = Entropy.seed()
+    private(set) var backupWriter: UInt64?
     var restored: Restored<PosixDisk>?
 
     /// Opens the directory, or creates it. The replica gets one part in `divisor` of the node's budgets.
@@ -41,6 +43,7 @@ package final class LoadedReplica: @unchecked Sendable {
         var state: Restored<PosixDisk> = try restore(
             settings, disk: PosixDisk(), seed: seed, now: Clock.now())
         if let note = recordNamespace(state.replica.keyspace) { state.notes.append(note) }
+        backupWriter = ReplicaResources.backupWriter(of: state.directory)
         restored = consume state
     }
 

@@ -81,7 +81,8 @@ package final class NamespaceReplica: EnvironmentAccess {
         if namespace.isReady { core.assumeBootstrapped() }
 
         let resources: ReplicaResources = ReplicaResources(
-            queues: queues, peerChannel: locator, directory: restored.directory)
+            queues: queues, peerChannel: locator, directory: restored.directory,
+            backupWriter: loaded.backupWriter)
         let services: RequestServices = RequestServices(
             core: core, shared: shared, resources: resources, requests: requests)
         let network: NetworkComponents = NetworkComponents(services: services, resources: resources)

@@ -15,12 +15,19 @@ package struct ReplicaResources {
     /// The faults to inject into the replica's messages.
     package var faultControl: FaultControl?
 
+    /// Without `backupWriter`, this may wait for the disk, which a running event loop must not do.
     package init(
-        queues: ReplicaQueues, peerChannel: any PeerChannel, directory: borrowing DataDirectory<PosixDisk>
+        queues: ReplicaQueues, peerChannel: any PeerChannel, directory: borrowing DataDirectory<PosixDisk>,
+        backupWriter: UInt64? = nil
     ) {
         self.queues = queues
         self.peerChannel = peerChannel
         persistedLevel = directory.level
-        backupWriter = BackupOwner.writer(of: directory.path, salt: directory.identity?.salt ?? 0)
+        self.backupWriter = backupWriter ?? Self.backupWriter(of: directory)
+    }
+
+    /// Reads the directory's ID, or creates and syncs it.
+    package static func backupWriter(of directory: borrowing DataDirectory<PosixDisk>) -> UInt64 {
+        BackupOwner.writer(of: directory.path, salt: directory.identity?.salt ?? 0)
     }
 }
