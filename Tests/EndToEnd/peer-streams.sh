@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Enough load to open streams between peers, with TLS and authentication: their renewal, node failures and a revocation.
+# Channels between peers under load, with TLS and authentication: their replacement, node failures and a revocation.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=Tests/EndToEnd/secured.sh
