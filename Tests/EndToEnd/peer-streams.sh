@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Channels between peers under load, with TLS and authentication: their replacement, node failures and a revocation.
+# Channels between peers under load, with TLS and authentication: steady traffic, node failures and a revocation.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=Tests/EndToEnd/secured.sh
@@ -28,7 +28,7 @@ act_as root
 
 before=$(term)
 load 70s
-check "requests are linearizable while streams are renewed" wait "${PID[load]}"
+check "requests are linearizable under steady load" wait "${PID[load]}"
 same "without an election" "$before" "$(term)"
 check "and with few sockets" test "$(descriptors "$(leader)")" -le 40
 
