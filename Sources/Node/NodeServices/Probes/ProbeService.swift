@@ -7,6 +7,8 @@ package final class ProbeService {
     private let networks: CheckNetworks
     private let authorities: String?
     private weak var thread: ProbeThread?
+    /// The latest thread, which is joined only after the event loop has ended.
+    private var handle: OwnedThread?
     private var lastSession: UInt64 = 0
 
     init(_ configuration: NodeConfiguration) {
@@ -14,10 +16,16 @@ package final class ProbeService {
         authorities = configuration.checkAuthorities
     }
 
+    deinit {
+        thread?.send(.stop)
+        handle.take()?.join()
+    }
+
     package func openSession(report: @escaping ProbeThread.ReportHandler) throws(SystemError) -> ProbeSession
     {
         let running: ProbeThread =
             if let thread { thread } else { try ProbeThread(networks: networks, authorities: authorities) }
+        if thread == nil { handle = running.takeHandle() }
         thread = running
         lastSession += 1
         running.send(.open(session: lastSession, report))

@@ -36,10 +36,10 @@ package final class ProbeThread {
         }
     }
 
-    deinit {
-        send(.stop)
-        thread.take()?.join()
-    }
+    deinit { send(.stop) }
+
+    /// An event loop releases this object, so someone else must join the thread.
+    func takeHandle() -> OwnedThread? { thread.take() }
 
     func send(_ command: Command) { inbox.deliver(command) }
 }
