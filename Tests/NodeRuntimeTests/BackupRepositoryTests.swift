@@ -88,8 +88,40 @@ import Testing
         try expect(ours, 5, at: 60)
         #expect(failure(at: 61)?.kind == .outsideSpan)
         try Files.remove(last)
-        #expect(failure(at: 60)?.kind == .outsideSpan)
-        #expect(try load().summary.warnings.first?.contains("they are missing") == true)
+        #expect(failure(at: 60)?.kind == .damaged)
+    }
+
+    @Test func `the latest state is refused if a marker shows that the last file is missing`() throws {
+        try full(ours, 2)
+        try changes(ours, 3...4)
+        let store: StorePlan = try repository().plan(namespace: "default", at: .latest).stores[0]
+        try mark(ours, 6, until: 60)
+        #expect(failure()?.kind == .damaged)
+        #expect(failure()?.message.hasSuffix("--at \(ours.time(4).rfc3339)") == true)
+        try expect(ours, 4, at: 4)
+        let rest: LoadedBackup = try repository().load(store, at: .latest, assumesIdle: true) { _ in true }
+        #expect(rest.keyspace.digest == ours.state(4).digest)
+        #expect(rest.summary.warnings.first?.contains("they are missing") == true)
+
+        var state: Keyspace = ours.state(4)
+        let adjacent: AdjacentFiles = try AdjacentFiles(
+            after: rest.header, of: ours.identity, named: nil, in: directory.path)
+        let error = #expect(throws: BackupReadError.self) {
+            _ = try adjacent.replay(on: &state, to: .latest, assumesIdle: false)
+        }
+        #expect(error?.message.contains("entry 5 is missing") == true)
+    }
+
+    @Test func `a file that was written between the listing and its marker is not missing`() throws {
+        try full(ours, 2)
+        try mark(ours, 2, until: 2)
+        let files: BackupFiles = BackupFiles(try BackupTarget(directory.path) { _ in nil }, identities: [])
+        let listing: BackupListing = try #require(try files.listing(of: ""))
+        try changes(ours, 3...4)
+        try mark(ours, 4, until: 4)
+        var contents: DirectoryContents = DirectoryContents()
+        try contents.add(listing, at: "", in: files)
+        #expect(contents.files.map(\.name.last) == [2, 4])
     }
 
     @Test func `a missing file is an error until a later full backup makes it a gap`() throws {

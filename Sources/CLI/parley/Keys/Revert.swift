@@ -99,6 +99,9 @@ struct Revert: ParsableCommand, AcceptsRawBytes {
     }
 
     private func reading<Value>(_ body: () throws(BackupReadError) -> Value) throws(CommandFailure) -> Value {
-        do throws(BackupReadError) { return try body() } catch { throw CommandFailure(error) }
+        do throws(BackupReadError) { return try body() } catch {
+            // The messages name the option of the restore commands.
+            throw CommandFailure(BackupReadError(error.kind, error.message.replacing("--at ", with: "--to ")))
+        }
     }
 }

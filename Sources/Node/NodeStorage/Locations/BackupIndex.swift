@@ -45,13 +45,10 @@ struct BackupIndex {
         try histories(in: try contents(of: names))
     }
 
-    func histories(in contents: DirectoryContents, withOwnMarkers: Bool = true) throws(BackupReadError)
-        -> [BackupHistory]
-    {
+    func histories(in contents: DirectoryContents) throws(BackupReadError) -> [BackupHistory] {
         let finalClaims: [BackupMarker.Claim] = contents.markers.flatMap(\.claims)
-        return try BackupHistory.all(
-            in: contents, markers: markers + (withOwnMarkers ? contents.markers : []), in: files
-        ).map { history in
+        return try BackupHistory.all(in: contents, markers: markers + contents.markers, in: files).map {
+            history in
             var marked: BackupHistory = history
             marked.isClosed = finalClaims.contains {
                 $0.history == history.id && $0.index.rawValue >= history.lastIndex

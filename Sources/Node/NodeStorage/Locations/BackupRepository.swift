@@ -103,9 +103,9 @@ package final class BackupRepository {
     }
 
     /// Loads a store as of a time. `progress` gets the number of bytes read, and returns whether to continue.
-    package func load(_ store: StorePlan, at time: RestoreTime, progress: (_ bytes: Int) -> Bool)
-        throws(BackupReadError) -> LoadedBackup
-    {
+    package func load(
+        _ store: StorePlan, at time: RestoreTime, assumesIdle: Bool = false, progress: (_ bytes: Int) -> Bool
+    ) throws(BackupReadError) -> LoadedBackup {
         try withoutActuallyEscaping(progress) { progress throws(BackupReadError) -> LoadedBackup in
             if case .file(let archive) = source {
                 return try archive.load(store, at: time, progress: progress)
@@ -113,8 +113,9 @@ package final class BackupRepository {
             let index: BackupIndex = try index(requiring: store.history)
             let history: BackupHistory = try index.history(of: store.name, cluster: store.cluster, at: time)
             do throws(BackupReadError) {
-                var backup: LoadedBackup = try StoreSelection(history, at: time, in: index.files).load(
-                    progress: progress)
+                var backup: LoadedBackup = try StoreSelection(
+                    history, at: time, assumesIdle: assumesIdle, in: index.files
+                ).load(progress: progress)
                 backup.keyspace.start(backup.laterLocks)
                 return backup
             } catch { throw error.about(store.name) }

@@ -1,4 +1,5 @@
 import BackupStorage
+import Primitives
 
 /// The backups, markers and manifests in directories of a location.
 struct DirectoryContents {
@@ -12,22 +13,34 @@ struct DirectoryContents {
     mutating func add(_ listing: BackupListing, at prefix: String, in location: BackupFiles)
         throws(BackupReadError)
     {
-        let names: [String] = listing.files.keys.sorted()
-        files += names.compactMap { name in
-            BackupFileName(name).map {
-                StoredFile(path: prefix + name, name: $0, bytes: listing.files[name] ?? 0)
-            }
-        }
-        let markerNames: [String] = names.filter(BackupMarker.isMarker)
-        let manifestNames: [String] = names.filter { BackupManifest.parse(name: $0) != nil }
-        markers += readable(
+        let markerNames: [String] = listing.files.keys.filter(BackupMarker.isMarker).sorted()
+        let found: [BackupMarker] = readable(
             try markerNames.concurrentMap(limit: location.concurrency) {
                 try location.marker(at: prefix + $0)
             })
+        markers += found
+        var sizes: [String: Int] = listing.files
+        // A node may have written a file and its marker since the listing. That file is not missing.
+        if Self.areAhead(found, of: listing) {
+            sizes = try location.listing(of: String(prefix.dropLast()))?.files ?? [:]
+        }
+        let names: [String] = sizes.keys.sorted()
+        files += names.compactMap { name in
+            BackupFileName(name).map { StoredFile(path: prefix + name, name: $0, bytes: sizes[name] ?? 0) }
+        }
+        let manifestNames: [String] = names.filter { BackupManifest.parse(name: $0) != nil }
         manifests += readable(
             try manifestNames.concurrentMap(limit: location.concurrency) {
                 try location.manifest(at: prefix + $0)
             })
+    }
+
+    private static func areAhead(_ markers: [BackupMarker], of listing: BackupListing) -> Bool {
+        var ends: [UInt64: UInt64] = [:]
+        for file in listing.files.keys.compactMap({ BackupFileName($0) }) where file.isCommitted {
+            if let tag = file.tag { ends[tag] = max(file.last, ends[tag, default: 0]) }
+        }
+        return markers.flatMap(\.claims).contains { $0.index.rawValue > ends[$0.history.rawValue] ?? .max }
     }
 
     private mutating func readable<Value>(_ outcomes: [BackupFiles.Outcome<Value>]) -> [Value] {

@@ -30,9 +30,7 @@ extension BackupRepository {
             // Retention continues meanwhile, so each store gets a new listing.
             let index: BackupIndex = try index()
             let contents: DirectoryContents = try index.contents(of: [name])
-            // Only markers that were read before the listing prove that a file is missing.
-            let histories: [BackupHistory] = try index.histories(
-                in: contents, withOwnMarkers: name != Namespace.defaultName)
+            let histories: [BackupHistory] = try index.histories(in: contents)
             if choice.required.isEmpty {
                 problems += contents.failures.filter { $0.kind != .notFound }.map(\.message)
             }

@@ -23,7 +23,7 @@ struct RestorableSpan {
 
     /// The segments in log order.
     private(set) var segments: [Segment] = []
-    /// Why later files than those of the last segment can't be used; nil if there are none.
+    /// Why later files than those of the last segment can't be used; nil if no file or marker shows any.
     private(set) var endFailure: BackupReadError?
     /// Why earlier full backups than that of the first segment can't be used; nil if there are none.
     private var startFailure: BackupReadError?
@@ -51,12 +51,14 @@ struct RestorableSpan {
             return
         }
         let next: UInt64 = last.indexes.upperBound + 1
-        guard history.lastIndex >= next || endFailure != nil else { return }
+        let isLastMissing: Bool = history.lastIndex < next && endFailure == nil
+        guard !isLastMissing || history.claims.contains(where: { $0.index.rawValue >= next }) else { return }
         if history.lastIndex < next { unreadable = endFailure }
         let cause: String = unreadable?.message ?? "the incremental file with log entry \(next) is missing"
         endFailure = BackupReadError(
             unreadable?.kind ?? .damaged,
-            "\(cause); the files before it can be restored with --at \(last.end.rfc3339)")
+            "\(cause); the files before it can be restored with --at \(last.end.rfc3339)",
+            isAfterEnd: isLastMissing)
     }
 
     private mutating func addSegments(
@@ -136,7 +138,8 @@ struct RestorableSpan {
         return ranges
     }
 
-    /// Returns the segment that restores a time. `assumesIdle` extends the last one indefinitely.
+    /// Returns the segment that restores a time. `assumesIdle` extends the last one indefinitely, even if a
+    /// marker shows that its last files are missing.
     func segment(for time: RestoreTime, assumesIdle: Bool) throws(BackupReadError) -> Segment {
         let limit: WallTime = time.limit
         guard !isAmbiguous(limit) else { throw .ambiguous(time) }
@@ -160,7 +163,7 @@ struct RestorableSpan {
                     + cause
             )
         }
-        if let endFailure { throw endFailure }
+        if let endFailure, !(assumesIdle && endFailure.isAfterEnd) { throw endFailure }
         guard let last = segments.last else { preconditionFailure("an empty span has a failure") }
         if time == .latest || assumesIdle { return last }
         throw BackupReadError(

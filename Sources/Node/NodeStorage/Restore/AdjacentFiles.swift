@@ -50,7 +50,7 @@ struct AdjacentFiles {
         return period
     }
 
-    /// Rolls the backup's state forward. If `assumesIdle` has accepted an early end, returns that end.
+    /// Rolls the backup's state forward. Returns the end of the files if they do not reach `time`.
     func replay(on state: inout Keyspace, to time: RestoreTime, assumesIdle: Bool) throws(BackupReadError)
         -> WallTime?
     {
@@ -68,7 +68,11 @@ struct AdjacentFiles {
         // The entries before a tail were committed, so it too can prove a gap.
         let hasGap: Bool = own.contains { $0.name.first > next }
         let fuller: StoredFile? = own.first { $0.name.isFull && hasChanges($0, after: state) }
-        if assumesIdle, !hasGap, fuller == nil {
+        let last: UInt64 = own.filter(\.name.isCommitted).map(\.name.last).reduce(next - 1, max)
+        let isLastMissing: Bool = contents.markers.flatMap(\.claims).contains {
+            $0.history == history && $0.index.rawValue > last
+        }
+        if assumesIdle || time == .latest && !isLastMissing, !hasGap, fuller == nil {
             try replay.applyTail(to: &state)
             return replay.completeUntil
         }
@@ -77,6 +81,8 @@ struct AdjacentFiles {
             + "backup, or more incremental files"
         if let fuller {
             text += "; \(fuller.path) has changes that they lack"
+        } else if isLastMissing, !hasGap {
+            text += "; the file with entry \(next) is missing, and --at with that time restores the others"
         } else if !hasGap {
             text += "; if nothing was written since, use --at latest, or add --assume-idle to parley restore"
         }

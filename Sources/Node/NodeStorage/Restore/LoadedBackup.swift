@@ -58,8 +58,7 @@ package struct LoadedBackup {
             if let completeUntil, timestamp <= completeUntil { return }
         }
         let end: WallTime? = try asStartError {
-            try adjacent.get().replay(
-                on: &keyspace, to: point.time, assumesIdle: point.assumesIdle || point.time == .latest)
+            try adjacent.get().replay(on: &keyspace, to: point.time, assumesIdle: point.assumesIdle)
         }
         updateSummary()
         if let end { warnOfEnd(at: end) }

@@ -118,7 +118,9 @@ package struct SeedLoader: Sendable {
         do throws(BackupReadError) {
             backup = try repository.load(
                 StorePlan(name: shard.sourceName, cluster: shard.sourceCluster, bytes: shard.contents.bytes),
-                at: job.time.map { .time($0) } ?? .latest
+                at: job.time.map { .time($0) } ?? .latest,
+                // Even without their last file, the backups that a recovery reads are newer than its replica.
+                assumesIdle: shard.survivor != nil
             ) { total in
                 // The total starts again after a damaged file.
                 let bytes: Int = max(0, total - exchange(&loadedBytes, with: total))
