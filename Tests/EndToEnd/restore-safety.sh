@@ -80,7 +80,8 @@ check "its doctor reports the other history" within 20 says "backup_location_sha
 check "and so does its log" grep -q "another history ($original)" "$WORK/n1.log"
 end TERM 1
 check "a restore asks which one to take" says "--history ID: .*$original" restore "$backups"
-check "and takes that one" says 'namespace orders: 6 keys' restore "$backups" --history "$original"
+check "so does a verification" says "--history ID: .*$original" "$PARLEY_BIN" backup verify "$backups"
+check "a restore takes the given one" says 'namespace orders: 6 keys' restore "$backups" --history "$original"
 check "a secret key is not repeated" omits QQQQ sh -c '"$@" 2>&1; true' - "$PARLEY_BIN" backup list "$backups" AGE-SECRET-KEY-1QQQQ
 
 NODES="1 2 3"

@@ -188,6 +188,11 @@ import Testing
         own.choice.preferred = [HistoryID(9)]
         #expect(try load(from: named).keyspace.digest == ours.state(6).digest)
         #expect(try load(from: own).keyspace.digest == ours.state(6).digest)
+        let error = #expect(throws: BackupReadError.self) { _ = try repository().verify { _ in } }
+        #expect(error == failure())
+        var verified: [HistoryID?] = []
+        _ = try named.verify { verified.append($0.store.history) }
+        #expect(verified == [HistoryID(9)])
     }
 
     @Test(arguments: [(true, false, true), (true, true, false), (false, false, false)])

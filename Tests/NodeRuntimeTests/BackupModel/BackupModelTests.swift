@@ -141,7 +141,9 @@ private final class LocationChecker {
 
     func checkVerification() throws {
         var problems: [String] = []
-        let others = try repository().verify { problems += $0.problems }
+        let repository = try repository()
+        repository.choice.preferred = [site.root.history]
+        let others = try repository.verify { problems += $0.problems }
         problems += others
         if isReadable, !site.hasLostFiles { #expect(problems == []) }
         for path in site.unreadable {

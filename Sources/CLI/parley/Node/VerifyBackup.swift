@@ -73,9 +73,7 @@ struct VerifyBackup: ParsableCommand {
         guard count == 0 else {
             throw CommandFailure(.failure, "the backups have \(formatCount(count, "problem"))")
         }
-        let isAmbiguous: Bool = Set(current.map(\.name)).count < current.count
-        if isAmbiguous { printError("warning: several histories are current, so a restore needs --history") }
-        let ends: [WallTime] = isAmbiguous ? [] : current.compactMap(\.spans.last?.upperBound)
+        let ends: [WallTime] = current.compactMap(\.spans.last?.upperBound)
         Terminal.line("valid" + (ends.min().map { ": no write before \($0.rfc3339) is missing" } ?? ""))
     }
 

@@ -18,14 +18,15 @@ package struct VerifiedHistory {
 extension BackupRepository {
     /// Reads every file, with one store's state in memory at a time. Returns the problems of other files.
     package func verify(onResult: (VerifiedHistory) -> Void) throws(BackupReadError) -> [String] {
+        // Backups are not valid if a restore with the same options could not choose among them.
+        let top: BackupIndex = try index()
+        if choice.required.isEmpty { _ = try choice.select(from: top.roots, at: .latest, in: top.files) }
         let (stores, warnings) = try inventory()
         var problems: [String] = warnings
         if choice.required.isEmpty, stores.first?.name != Namespace.defaultName {
             problems.append("default has no backup")
         }
-        let names: Set<String> = Set(try index().stores + stores.map(\.name)).subtracting([
-            Namespace.defaultName
-        ])
+        let names: Set<String> = Set(top.stores + stores.map(\.name)).subtracting([Namespace.defaultName])
         for name in [Namespace.defaultName] + names.sorted() {
             // Retention continues meanwhile, so each store gets a new listing.
             let index: BackupIndex = try index()
