@@ -36,6 +36,12 @@ after=$(now)
 write orders e
 same "a restore flushes the log, and finds the times around a clock step" "1 2 4" \
     "$(keys_at "$before") $(keys_at "$during") $(keys_at "$after")"
+parley ns create sized >/dev/null
+within 20 compgen -G "$backups/ns-sized/*.parley" >/dev/null
+head -c 300000 /dev/urandom | get -X PUT "$(url 1)/ns/sized/kv/large" --data-binary @- >/dev/null
+check "a plan counts the incremental files" within 20 says 'about (29|30)[0-9.]+ KiB' parley ns restore sized --dry-run
+check "also if the command reads them" says 'about (29|30)[0-9.]+ KiB' parley ns restore sized --from "$backups" --dry-run
+parley ns delete sized --confirm sized >/dev/null
 parley compact --keep 0 --ns copy >/dev/null
 compacted=$(now)
 write copy mistake

@@ -68,10 +68,11 @@ package struct RestoreSession {
     package func liveGroups() throws(CommandFailure) -> LiveGroups { try LiveGroups(from: client) }
 
     /// Shows the plan, gets a confirmation if it is needed, and starts the job. Returns false for a dry run.
-    package mutating func start(_ members: Members) throws -> Bool {
-        do throws(ClientError) { printPlan(try post("/restore", isDryRun: true, members)) } catch {
-            throw CommandFailure(error)
-        }
+    /// `backupBytes` has the size of each shard's files, if this command reads them.
+    package mutating func start(backupBytes: [Int] = [], _ members: Members) throws -> Bool {
+        do throws(ClientError) {
+            printPlan(try post("/restore", isDryRun: true, members), backupBytes: backupBytes)
+        } catch { throw CommandFailure(error) }
         return try begin("/restore", members)
     }
 
@@ -219,12 +220,13 @@ package struct RestoreSession {
         }
     }
 
-    private func printPlan(_ plan: (json: JSONValue, body: [UInt8])) {
+    private func printPlan(_ plan: (json: JSONValue, body: [UInt8]), backupBytes: [Int] = []) {
         guard !options.connection.json else { return options.dryRun ? printResponse(plan.body) : () }
-        for shard in plan.json.items("shards") ?? [] {
+        for (index, shard) in (plan.json.items("shards") ?? []).enumerated() {
             let (name, node) = (shard.text("name") ?? "", shard.text("node") ?? "")
             guard let lost = shard.items("lost")?.compactMap(\.string) else {
-                let size: String = ProgressReporter.size(Int(shard.number("bytes") ?? 0))
+                let reported: Int = Int(shard.number("backup_bytes") ?? shard.number("bytes") ?? 0)
+                let size: String = ProgressReporter.size(backupBytes.dropFirst(index).first ?? reported)
                 Terminal.line("\(name): from the backups of \(shard.text("source") ?? ""), about \(size)")
                 continue
             }

@@ -80,7 +80,7 @@ struct RestoreNamespace: ParsableCommand {
             try plan.checkOrigin(of: source) { () throws(CommandFailure) in try session.liveGroups() }
         }
         let export: NamespaceExport = NamespaceExport(plan, at: time, from: repository)
-        let hasStarted: Bool = try session.start { json in
+        let hasStarted: Bool = try session.start(backupBytes: plan.stores.map(\.bytes)) { json in
             json.field("source", name)
             json.field("upload", true)
             for (name, value) in export.settings { json.field(name, value) }

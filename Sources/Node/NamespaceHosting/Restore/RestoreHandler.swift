@@ -13,6 +13,8 @@ import Workers
 
 /// Serves the requests that start a restore job or send its data.
 final class RestoreHandler: EnvironmentAccess {
+    private typealias SearchResult = Result<SeedLoader.Plan?, RestoreJob.Failure>
+
     private static let pollInterval: Instant.TimeAmount = .milliseconds(5)
     private static let maxPending: Int = 16
     /// For how long a request waits for the backup location, or for its turn.
@@ -28,6 +30,7 @@ final class RestoreHandler: EnvironmentAccess {
         var isCurrent: Bool = false
         var failure: ProblemCode?
         var backups: RecentBackups?
+        var backupBytes: [Int] = []
         /// Other requests take their turns while this one waits for recent files.
         var nextSearch: Instant = .zero
         /// A recovery that is being compared with the backups.
@@ -48,7 +51,7 @@ final class RestoreHandler: EnvironmentAccess {
     private let uploads: UploadReceiver
     private var pending: [Pending] = []
     /// The search of the backup location. It continues after its client has gone.
-    private var search: (request: Pending, task: BackgroundTask<Result<RestoreJob?, RestoreJob.Failure>>)?
+    private var search: (request: Pending, task: BackgroundTask<SearchResult>)?
     @exclusivity(unchecked) private(set) var deadline: Instant = .never
 
     init(
@@ -141,7 +144,8 @@ final class RestoreHandler: EnvironmentAccess {
         root.responder.send(
             request.handle,
             root.responder.api.render(
-                planned: planned, traits: request.plan.traits, context: root.core.responseContext()))
+                planned: planned, backupBytes: request.backupBytes, traits: request.plan.traits,
+                context: root.core.responseContext()))
     }
 
     private func searchLocation(for source: String, at time: WallTime?, _ request: Pending) throws(Problem)
@@ -174,7 +178,9 @@ final class RestoreHandler: EnvironmentAccess {
         }
         search = nil
         owner.nextSearch = now + RecentBackups.retryInterval
-        return owner === request ? try result.mapError(\.problem).get() : nil
+        guard owner === request, let found = try result.mapError(\.problem).get() else { return nil }
+        request.backupBytes = found.backupBytes
+        return found.job
     }
 
     private func recovery(for request: Pending) throws(Problem) -> RestoreJob? {

@@ -9,6 +9,8 @@ package import Workers
 /// Reads the sources of restore jobs, and writes their seeds. Every method blocks.
 package struct SeedLoader: Sendable {
     package typealias Failure = RestoreJob.Failure
+    /// A job, and for each of its shards the size of the files to read.
+    package typealias Plan = (job: RestoreJob, backupBytes: [Int])
 
     private let node: NodeConfiguration
     private let cluster: ClusterID
@@ -31,9 +33,7 @@ package struct SeedLoader: Sendable {
 
     /// Finds a namespace in the node's backup location.
     /// Returns nil if the search is to be repeated, because more files are expected.
-    package func plan(restoring target: String, from source: RecentBackups) throws(Failure)
-        -> RestoreJob?
-    {
+    package func plan(restoring target: String, from source: RecentBackups) throws(Failure) -> Plan? {
         let repository: BackupRepository = try repository()
         let found: NamespacePlan?
         do throws(BackupReadError) { found = try source.tryPlan(in: repository) } catch {
@@ -51,7 +51,7 @@ package struct SeedLoader: Sendable {
             restoring: target, from: plan.stores.map { ($0.name, $0.cluster, $0.stateBytes) },
             settings: plan.settings)
         if case .time(let time) = source.time { job.time = time }
-        return job
+        return (job, plan.stores.map(\.bytes))
     }
 
     /// Makes a recovery take each shard from the backups if they reach beyond its survivor's log.

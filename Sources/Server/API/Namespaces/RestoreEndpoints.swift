@@ -183,8 +183,8 @@ extension RouteEntry {
     }
 
     fileprivate static func write(
-        _ job: RestoreJob, isDryRun: Bool = false, isServing: (RestoreJob.Shard) -> Bool = { _ in false },
-        to json: inout JSONWriter
+        _ job: RestoreJob, isDryRun: Bool = false, backupBytes: [Int] = [],
+        isServing: (RestoreJob.Shard) -> Bool = { _ in false }, to json: inout JSONWriter
     ) {
         json.field("namespace", job.name)
         if !isDryRun { json.field("id", "\(job.id.rawValue)") }
@@ -207,13 +207,14 @@ extension RouteEntry {
         )
         json.name("shards")
         json.beginArray()
-        for shard in job.shards {
+        for (index, shard) in job.shards.enumerated() {
             json.beginObject()
             json.field("name", shard.entry.name)
             json.field("source", shard.sourceName)
             json.field("node", shard.seed.nodeName)
             json.field("state", isServing(shard) ? "ready" : shard.isLoaded ? "loaded" : "pending")
             json.field("bytes", shard.contents.bytes)
+            if index < backupBytes.count { json.field("backup_bytes", backupBytes[index]) }
             if shard.isLoaded || job.source == .replica {
                 json.field("keys", shard.contents.keys)
                 json.field("revision", shard.contents.revision)
@@ -228,12 +229,12 @@ extension RouteEntry {
 
 extension HTTPAPI {
     /// Renders the job that a dry run would start.
-    package func render(planned job: RestoreJob, traits: RequestTraits, context: ResponseContext)
-        -> HTTP.Response
-    {
+    package func render(
+        planned job: RestoreJob, backupBytes: [Int], traits: RequestTraits, context: ResponseContext
+    ) -> HTTP.Response {
         json(revision: context.revision, traits: traits, context: context) { json in
             json.beginObject()
-            RouteEntry.write(job, isDryRun: true, to: &json)
+            RouteEntry.write(job, isDryRun: true, backupBytes: backupBytes, to: &json)
             json.endObject()
         }
     }
