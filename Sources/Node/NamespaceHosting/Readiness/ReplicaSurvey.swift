@@ -18,6 +18,8 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     static let startupPath: String = path + "/startup"
     /// The same query before a restore, followed by the namespace. It also flushes that one's backups.
     private static let restorePath: String = path + "/restore/"
+    /// Only flushes. A restore repeats this while it waits, so it must not search the leases.
+    private static let flushPath: String = path + "/flush/"
     /// The request numbers of these queries, below those of ``DiagnosticsEndpoint``.
     private static let queryNumbers: Range<UInt64> = (1 << 60)..<(1 << 61)
     /// After this time, a query without a result is given up.
@@ -114,9 +116,23 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     func flushBackups(of name: String) {
         let peers: Set<NodeID> = Set(root.core.keyspace.shards(of: name).flatMap(\.replicas).map(\.node))
         for peer in peers.sorted() where peer != memberList.localID {
-            query(peer, at: Self.restorePath + name)
+            query(peer, at: Self.flushPath + name)
         }
-        prepareRestore(of: name) { _ in }
+        flushOwnBackups(of: name)
+    }
+
+    private func openReplicas(of name: String) -> [OpenReplica] {
+        root.core.keyspace.shards(of: name).compactMap { host.loops[$0.group] }
+    }
+
+    private func flushOwnBackups(of name: String) {
+        root.backups.confirmNow()
+        for open in openReplicas(of: name) {
+            host.loops.run(on: open) { replica in
+                replica.wake()
+                replica.backups.confirmNow()
+            }
+        }
     }
 
     private func ownDetails(of name: String, since start: Instant) -> [ReplicaDetails]? {
@@ -131,15 +147,13 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     }
 
     private func prepareRestore(of name: String, completion: @escaping ([ReplicaDetails]) -> Void) {
-        let replicas: [OpenReplica] = root.core.keyspace.shards(of: name).compactMap { host.loops[$0.group] }
-        root.backups.confirmNow()
+        let replicas: [OpenReplica] = openReplicas(of: name)
+        flushOwnBackups(of: name)
         if replicas.isEmpty { completion([]) }
         var results: [ReplicaDetails?] = []
         for open in replicas {
             host.loops.run(on: open) { replica in
-                replica.wake()
-                replica.backups.confirmNow()
-                return ReplicaDetails {
+                ReplicaDetails {
                     $0.group = replica.directory.group
                     $0.history = replica.core.keyspace.historyID
                     $0.lockDelay = LockDelay(after: replica.core.keyspace)
@@ -220,9 +234,12 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
                 to: handle,
                 Response(status: 200, contentType: "application/octet-stream", body: report.encode()))
         }
-        guard request.path.starts(with: Self.restorePath.utf8) else { return send([]) }
-        prepareRestore(
-            of: String(decoding: request.path.dropFirst(Self.restorePath.utf8.count), as: UTF8.self),
-            completion: send)
+        func namespace(after prefix: String) -> String? {
+            guard request.path.starts(with: prefix.utf8) else { return nil }
+            return String(decoding: request.path.dropFirst(prefix.utf8.count), as: UTF8.self)
+        }
+        if let name = namespace(after: Self.flushPath) { flushOwnBackups(of: name) }
+        guard let name = namespace(after: Self.restorePath) else { return send([]) }
+        prepareRestore(of: name, completion: send)
     }
 }
