@@ -46,6 +46,12 @@ parley compact --keep 0 --ns copy >/dev/null
 compacted=$(now)
 write copy mistake
 check "a time after a compaction can be reverted to" parley revert --ns copy --all --to "$compacted" --yes
+for name in copy default; do
+    before=$(now)
+    write "$name" mistake
+    check "a revert of $name from the backups flushes the log" says 'reverted 1 key' \
+        parley revert --ns "$name" --all --from "$backups" --to "$before" --yes
+done
 end TERM 1
 
 start 1 --backup-to "$backups" --backup-incremental-every 1s

@@ -56,13 +56,23 @@ package struct RestoreSession {
             == notFound
     }
 
+    package func flushBackups(of source: String) -> Bool {
+        Self.flushBackups(of: source, restoring: target, with: client)
+    }
+
     /// Asks the nodes to back up a namespace now, which a dry run does. Returns whether they have agreed.
-    package mutating func flushBackups(of source: String) -> Bool {
-        let plan: JSONValue? = try? post("/restore", isDryRun: true) { json in
+    static func flushBackups(
+        of source: String, restoring target: String, with connection: ClusterClient<CurlTransport>
+    ) -> Bool {
+        var client: ClusterClient<CurlTransport> = connection.with(namespace: nil)
+        let body: [UInt8] = jsonObject { json in
             json.field("source", source)
             json.field("upload", true)
-        }.json
-        return plan != nil
+        }
+        var request: ParleyRequest = .json(
+            "POST", ParleyRequest.path("/ns", target, "/restore"), query: [("dry_run", nil)], body)
+        request.isIdempotent = true
+        return (try? client.sendChecked(request)) != nil
     }
 
     package func liveGroups() throws(CommandFailure) -> LiveGroups { try LiveGroups(from: client) }

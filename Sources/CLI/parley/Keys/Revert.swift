@@ -47,8 +47,13 @@ struct Revert: ParsableCommand, AcceptsRawBytes {
         }
         let repository: BackupRepository = try readOptions.repository(from)
         try options.run { namespace, spansShards throws(CommandFailure) in
+            var backups: RecentBackups = RecentBackups(namespace: namespace, at: time)
+            // Without --to, a flush would back up the very mistake that is to be undone.
+            let hasTarget: Bool = time != .latest || revision != nil
+            backups.isFlushing =
+                hasTarget && BackupRepository.isLocation(from) && options.flushBackups(of: namespace)
             let plan: NamespacePlan = try reading { () throws(BackupReadError) in
-                try RecentBackups(namespace: namespace, at: time).plan(in: repository)
+                try backups.plan(in: repository)
             }
             // The keys of all other shards would be deleted.
             if spansShards, plan.settings == nil {

@@ -34,6 +34,14 @@ package struct RevertOptions: ParsableArguments {
         try LiveGroups(from: try connection.client())
     }
 
+    /// Asks the nodes to back up a namespace now. Returns whether they have agreed.
+    package func flushBackups(of namespace: String) -> Bool {
+        guard let client = try? connection.client() else { return false }
+        // Even in a dry run, `default` can only be restored under another name.
+        let target: String = namespace == "default" ? "default-copy" : namespace
+        return RestoreSession.flushBackups(of: namespace, restoring: target, with: client)
+    }
+
     /// Reverts from the backup if there is one, and otherwise from the history.
     package func run(backup: BackupReader?) throws(CommandFailure) {
         guard to != nil || backup != nil else { throw .usage("specify --to, or a backup with --from") }
