@@ -4,6 +4,14 @@ import Testing
 @testable import BackupStorage
 
 @Suite struct BackupDirectoryTests {
+    @Test(arguments: ["s3:/bucket", "S3:bucket", "https:/host/bucket"])
+    func `a mistyped URL is no directory`(text: String) throws {
+        let error = #expect(throws: BackupError.self) { _ = try BackupTarget(text) { _ in nil } }
+        #expect(error?.description.contains("s3://bucket/prefix") == true)
+        let directory = try BackupTarget("./" + text) { _ in nil }
+        #expect(!directory.isBucket)
+    }
+
     @Test func `overlapping uploads of one name survive each other and the cleanup`() throws {
         let directory = try TemporaryDirectory()
         let destination = try BackupDirectory(directory.path)

@@ -1,5 +1,7 @@
 /// Where backups go: a directory or a bucket. Each worker opens its own ``BackupDestination`` from it.
 package struct BackupTarget: Sendable {
+    private static let schemes: [String] = ["s3:", "http:", "https:"]
+
     /// The directory or URL, as the operator gave it.
     package private(set) var text: String
     /// The S3 bucket's settings; nil for a directory.
@@ -10,7 +12,12 @@ package struct BackupTarget: Sendable {
     /// Parses a path, or a bucket URL, for which the `AWS_…` variables are read.
     package init(_ text: String, variables: VariableLookup) throws(BackupError) {
         self.text = text
-        if text.firstRange(of: "://") != nil { bucket = try S3BucketSettings(text, variables: variables) }
+        if Self.isURL(text) { bucket = try S3BucketSettings(text, variables: variables) }
+    }
+
+    /// Includes mistyped URLs such as `s3:/bucket`, whose backups would otherwise stay on the local disk.
+    package static func isURL(_ text: String) -> Bool {
+        text.firstRange(of: "://") != nil || schemes.contains(where: text.lowercased().hasPrefix)
     }
 
     package var isBucket: Bool { bucket != nil }

@@ -92,7 +92,7 @@ package final class BackupRepository {
 
     /// Returns whether the text names a bucket or a directory, rather than a file.
     package static func isLocation(_ text: String) -> Bool {
-        text.firstRange(of: "://") != nil || text != "-" && (try? Files.list(text)) != nil
+        BackupTarget.isURL(text) || text != "-" && (try? Files.list(text)) != nil
     }
 
     /// Finds `default`, a namespace or one shard as of a time, and checks that its files reach that time.
