@@ -60,8 +60,7 @@ check "and is valid" is_valid "$WORK/again"
 sleep 5
 check "a member's files stay while it is down" has_files '*.n3.parley'
 parley members remove n3 >/dev/null
-has_only_marker() { [ "$(compgen -G "$backups/*.n3.*" | sed 's/.*\.n3\.//')" = marker ]; }
-check "they expire after its removal, apart from its marker" within 60 has_only_marker
+check "they expire after its removal" within 60 lacks_files '*.n3.*'
 parley ns delete small --confirm small >/dev/null
 sleep 5
 check "a deleted namespace's files stay" has_files 'ns-small/*.parley'

@@ -208,6 +208,19 @@ private final class MemoryDestination: BackupDestination {
         #expect(kept.map { destination.sizes[$0.text] != nil } == [false, false, true, true, true])
     }
 
+    @Test func `a removed node's marker expires after its other files`() throws {
+        let former = BackupOwner(node: "n3", writer: 3, history: HistoryID(2))
+        let markers = ["\(HistoryID(2)).n3.marker", "\(HistoryID(2)).n2.marker", "\(HistoryID(9)).n3.marker"]
+        let destination = MemoryDestination()
+        for name in markers + [full(10, at: 10, by: former).text, full(30, at: 70).text] {
+            destination.sizes[name] = 1
+        }
+        try copy(to: destination, keep: 3)
+        #expect(markers.map { destination.sizes[$0] != nil } == [true, true, true])
+        try copy(to: destination, keep: 3)
+        #expect(markers.map { destination.sizes[$0] != nil } == [false, true, true])
+    }
+
     @Test(arguments: [(80, 1), (79, 2), (900, 2)])
     func `an unchanged store gets a new backup after a quarter of the span`(last: Int, files: Int) throws {
         let destination = MemoryDestination()

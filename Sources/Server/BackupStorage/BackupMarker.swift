@@ -52,11 +52,12 @@ package struct BackupMarker: Equatable, Sendable {
 
     package static func isMarker(_ name: String) -> Bool { name.hasSuffix(suffix) }
 
-    /// Returns the node whose closed replica of a history wrote a file; nil for any other file.
-    package static func node(ofFinal name: String, in history: HistoryID) -> String? {
+    /// Returns the node that wrote a marker of a history; nil for any other file.
+    package static func node(of name: String, in history: HistoryID) -> String? {
         let prefix: String = "\(history)."
-        guard name.hasPrefix(prefix), name.hasSuffix(finalSuffix) else { return nil }
-        return String(name.dropFirst(prefix.count).dropLast(finalSuffix.count))
+        guard name.hasPrefix(prefix), isMarker(name) else { return nil }
+        let ending: String = name.hasSuffix(finalSuffix) ? finalSuffix : suffix
+        return String(name.dropFirst(prefix.count).dropLast(ending.count))
     }
 
     package func write(to destination: any BackupDestination, node: String, isFinal: Bool) throws {

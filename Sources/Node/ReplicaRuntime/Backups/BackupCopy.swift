@@ -194,7 +194,7 @@ extension BackupJob {
         let writer: String? = BackupManifest.parse(name: name).flatMap {
             $0.history == history ? $0.node : nil
         }
-        guard let node = writer ?? BackupMarker.node(ofFinal: name, in: history) else { return false }
+        guard let node = writer ?? BackupMarker.node(of: name, in: history) else { return false }
         return !members.contains(node) && !files.contains { $0.tag == owner.tag && $0.node == node }
     }
 
