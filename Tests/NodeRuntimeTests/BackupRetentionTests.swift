@@ -41,6 +41,7 @@ private final class MemoryDestination: BackupDestination {
     var sizes: [String: Int] = [:]
     var capacity = Int.max
     var locked: Set<String> = []
+    var forbidsOverwriting = false
 
     var freeBytes: Int? { capacity - sizes.values.reduce(0, +) }
     func size(of name: String) -> Int { sizes[name] ?? 0 }
@@ -49,6 +50,7 @@ private final class MemoryDestination: BackupDestination {
 
     func create(_ name: String) -> any BackupUpload {
         Upload { [self] size in
+            if forbidsOverwriting, sizes[name] != nil { throw S3Error(status: 403, description: "denied") }
             guard size <= freeBytes ?? 0 else { throw BackupError("full") }
             sizes[name] = size
         }
@@ -246,6 +248,18 @@ private final class MemoryDestination: BackupDestination {
         _ = try Files.open("\(directory.path)/kept/\(full(1, at: 0).text)", .create)
         #expect(throws: CheckpointError.self) { try copy(to: destination, isDamaged: true) }
         #expect(try destination.list() == [full(1, at: 0).text])
+    }
+
+    @Test func `a denied manifest fails no backup, and is reported once`() throws {
+        let destination = MemoryDestination()
+        destination.forbidsOverwriting = true
+        let writer = ManifestWriter()
+        writer.update(BackupManifest())
+        for expected in [nil, "denied", nil] {
+            writer.invalidate()
+            try writer.flush(to: destination)
+            #expect(writer.takeDenial() == expected)
+        }
     }
 
     @Test func `a locked file fails the retention, not the backup`() throws {

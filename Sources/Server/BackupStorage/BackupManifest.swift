@@ -144,14 +144,18 @@ package struct BackupManifest: FieldCodable, Equatable {
 
     var name: String { "\(history).\(node)\(Self.suffix)" }
 
-    package func write(to destination: any BackupDestination) throws {
+    /// Returns the reason if a bucket has denied the write.
+    @discardableResult
+    package func write(to destination: any BackupDestination) throws -> String? {
         var body: ByteWriter = ByteWriter()
         encode(into: &body)
         do {
             try destination.write(
                 name, bytes: ChecksummedRecord.seal(body.bytes, magic: Self.magic))
+            return nil
         } catch let error as S3Error where error.status == 403 {
             // A bucket that forbids overwriting must still get its backups.
+            return error.description
         }
     }
 }

@@ -9,6 +9,8 @@ package final class ManifestWriter: Sendable {
         var written: BackupManifest?
         /// The state whose locks the next flush examines, which takes too long for an event loop.
         var unexamined: Keyspace?
+        var denial: String?
+        var isDenialReported: Bool = false
     }
 
     /// The size is updated when it has changed by an eighth, and by this much.
@@ -60,8 +62,20 @@ package final class ManifestWriter: Sendable {
             guard let manifest = state.withLock({ $0.current == $0.written ? nil : $0.current }) else {
                 return
             }
-            try manifest.write(to: destination)
-            state.withLock { $0.written = manifest }
+            let denial: String? = try manifest.write(to: destination)
+            state.withLock { state in
+                state.written = manifest
+                state.denial = denial
+            }
+        }
+    }
+
+    /// Returns why the last write was denied, but only once, because each full backup tries again.
+    package func takeDenial() -> String? {
+        state.withLock { state in
+            guard let denial = state.denial, !state.isDenialReported else { return nil }
+            state.isDenialReported = true
+            return denial
         }
     }
 }

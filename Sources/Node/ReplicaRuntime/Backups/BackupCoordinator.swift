@@ -215,6 +215,9 @@ package final class BackupCoordinator: LoopComponent {
         manifest.recordLocks(of: core.keyspace, onlyIfPending: true)
         recordClaim()
         advanceMarker(clock)
+        if let denial = manifest.takeDenial() {
+            report(.warning("the manifest in \(clock.plan.destination) may be outdated: \(denial)"))
+        }
         let isOverdue = clock.stats(since: environment.startedAt, at: now).isOverdue
         if isOverdue, !clock.isOverdue, clock.failure == nil {
             report(
