@@ -33,7 +33,6 @@ package final class BackupCoordinator: LoopComponent {
     private var nextMarker: Instant = .zero
     private var wasRemoved: Bool = false
     private let clockSteps: ClockStepRecorder
-    private let restoredLocks: LockDelayProposer?
     private let manifest: ManifestWriter = ManifestWriter()
     private var auditor: BackupAuditor = BackupAuditor()
     /// The entry after which the incremental files must be written again, because some have vanished.
@@ -51,7 +50,6 @@ package final class BackupCoordinator: LoopComponent {
         environment = services.environment
         core = services.core
         clockSteps = ClockStepRecorder(services: services)
-        restoredLocks = LockDelayProposer(services: services)
         self.mailbox = mailbox
         self.diskQueue = diskQueue
         self.backupQueue = backupQueue
@@ -72,7 +70,6 @@ package final class BackupCoordinator: LoopComponent {
     }
 
     package func register(with scheduler: TurnScheduler) {
-        restoredLocks?.register(with: scheduler)
         guard schedule != nil else { return }
         clockSteps.register(with: scheduler)
         lag?.register(with: scheduler)

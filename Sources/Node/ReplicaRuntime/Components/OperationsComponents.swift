@@ -12,6 +12,7 @@ package struct OperationsComponents {
     package let downloads: BackupDownloads
     package let exporter: MetricsExporter
     package let sampler: MetricsSampler
+    let restoredLocks: LockDelayProposer?
 
     init(
         services: RequestServices, network: NetworkComponents, replica: HostedReplica,
@@ -39,6 +40,7 @@ package struct OperationsComponents {
             uploads: services.uploads,
             reasonNotCurrent: { [statusReporter] in statusReporter.reasonNotCurrent })
         diskSpace.backedUpIndex = { [unowned backups] in backups.copiedIndex }
+        restoredLocks = LockDelayProposer(services: services)
         downloads = BackupDownloads(
             services: services, backupQueue: services.queues.backups, longPolls: replica.longPolls)
         sampler = MetricsSampler(services: services)

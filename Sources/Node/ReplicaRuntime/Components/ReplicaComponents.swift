@@ -65,7 +65,8 @@ package struct ReplicaComponents {
             services.responder, replica, effectRouter, operations.resources, operations.sampler,
             services.auditor, replica.holds, network.injector, replica.voteCheck,
             operations.consistency,
-            network.formatLevels, network.linkProber, cluster.membership, operations.backups,
+            network.formatLevels, network.linkProber, cluster.membership, operations.restoredLocks,
+            operations.backups,
             // The reauthorizer runs after membership, and before any component that delivers data to a
             // client.
             Reauthorizer(services: services, replica: replica), operations.serviceState,
