@@ -51,6 +51,9 @@ omits() {
     output=$("${@:2}") && [ -n "$output" ] && no_match -E -- "$1" <<<"$output"
 }
 
+# says PATTERN COMMAND...: the command's output or its errors match the extended regular expression, even if it fails.
+says() { grep -qE -- "$1" <<<"$("${@:2}" 2>&1 || true)"; }
+
 # no_match GREP_ARGUMENT...: grep can read all its input, and finds nothing.
 no_match() { exits_with 1 grep -a -m 3 "$@"; }
 

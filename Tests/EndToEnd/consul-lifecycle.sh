@@ -17,7 +17,7 @@ up() {
     start_consul "$1" --listen-consul "team=$(consul_address $((10 + $1)))" --listen-etcd "$(etcd_address "$1")" \
         --tls-cert "$certs/n$1.crt" --tls-key "$certs/n$1.key" --tls-ca "$certs/ca.crt" --check-networks 127.0.0.1/32 "${@:2}"
 }
-says() { check "$1" grep -qE -- "$2" <<<"$3"; }
+matches() { check "$1" grep -qE -- "$2" <<<"$3"; }
 serve() { timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/unused" "$@"; }
 
 check "a malformed address is refused" fails_with --listen-consul serve --listen-consul false
@@ -27,7 +27,7 @@ up 1
 up 2
 start 3 --tls-cert "$certs/n3.crt" --tls-key "$certs/n3.key" --tls-ca "$certs/ca.crt" --max-level 2
 wait_ready
-says "the API waits for the last upgrade" "upgrade all nodes" "$(v1_put 1 kv/app/a one)"
+matches "the API waits for the last upgrade" "upgrade all nodes" "$(v1_put 1 kv/app/a one)"
 end TERM 3
 up 3
 wait_ready
@@ -62,51 +62,51 @@ block 1 'kv/app/a?raw'
 PARLEY_AUTH_TOKEN=$(parley auth bootstrap)
 export PARLEY_AUTH_TOKEN
 parley auth enable >/dev/null
-says "enabling authentication ends an anonymous query" "403$" "$(unblocked)"
+matches "enabling authentication ends an anonymous query" "403$" "$(unblocked)"
 {
     parley role set app --allow 'read,write=kv:app/*' --allow acquire=leases --allow read,write=services:web
     parley user set ann --role app && parley user set bob --role app && parley put secret s
 } >/dev/null
 ann=$(parley token create --user ann) bob=$(parley token create --user bob)
 same "only the leader is public" "200 403 403" "$(v1_status 1 status/leader) $(v1_status 1 catalog/services) $(v1_status 11 kv/a)"
-says "a wrong token is refused" "ACL not found" "$(TOKEN=parley-a-b v1 1 kv/app/a)"
+matches "a wrong token is refused" "ACL not found" "$(TOKEN=parley-a-b v1 1 kv/app/a)"
 same "the scheme is case-insensitive" two "$(v1 1 'kv/app/a?raw' -H "Authorization: bearer $ann")"
 same "a token can be a parameter or a bearer" "two two" "$(v1 1 "kv/app/a?raw&token=$ann") $(v1 2 'kv/app/a?raw' --oauth2-bearer "$ann")"
 TOKEN=$PARLEY_AUTH_TOKEN v1 1 health/service/db >/dev/null
 TOKEN=$ann
 same "other keys are denied" "403 403 403 403" \
     "$(v1_status 1 kv/secret) $(v1_status 1 kv/secret -X PUT) $(v1_status 1 'kv/?recurse' -X DELETE) $(v1_status 11 kv/a)"
-says "a denial names the namespace" "in the namespace 'team'" "$(v1 11 kv/app/a)"
+matches "a denial names the namespace" "in the namespace 'team'" "$(v1 11 kv/app/a)"
 same "but not to an anonymous client" "Permission denied: the request has no token" "$(TOKEN='' v1 11 kv/app/a)"
 read_all='{"KV":{"Verb":"get-tree","Key":""}}'
-says "also in a transaction that reads" "^Permission denied" "$(v1_put 1 txn "[$read_all]")"
-says "or writes" "^Permission denied" "$(v1_put 1 txn '[{"KV":{"Verb":"set","Key":"app/b"}},'"$read_all]")"
+matches "also in a transaction that reads" "^Permission denied" "$(v1_put 1 txn "[$read_all]")"
+matches "or writes" "^Permission denied" "$(v1_put 1 txn '[{"KV":{"Verb":"set","Key":"app/b"}},'"$read_all]")"
 same "and are not listed" '["app/a"]' "$(v1 1 'kv/?keys')"
 v1_put 1 agent/service/register '{"Name":"web","Check":{"TTL":"10m","Status":"passing"}}'
 same "other services are hidden, also after they were cached" '{"web":[]} 403 1' \
     "$(v1 1 catalog/services) $(v1_status 1 health/service/db) $(v1 1 catalog/nodes | jq length)"
-says "an active check needs admin" "lacks 'admin'" \
+matches "an active check needs admin" "lacks 'admin'" \
     "$(v1_put 1 agent/service/register "{\"Name\":\"web\",\"Check\":{\"TCP\":\"$(consul_address 1)\",\"Interval\":\"1s\"}}")"
 session=$(v1_put 1 session/create '{"TTL":"10m","Checks":["service:web"]}' | jq -r .ID)
 same "a user takes a lock" true "$(v1_put 2 "kv/app/lock?acquire=$session&flags=18446744073709551615")"
 TOKEN=$bob
 same "another cannot see, release or destroy its session" "[] 403 403" \
     "$(v1 1 session/list) $(v1_status 1 "kv/app/lock?release=$session" -X PUT) $(v1_status 1 "session/destroy/$session" -X PUT)"
-says "the audit log has the write" '"user":"ann"[^}]*/v1/session/create' "$(native /audit)"
+matches "the audit log has the write" '"user":"ann"[^}]*/v1/session/create' "$(native /audit)"
 parley limit set bob --waiters 1 >/dev/null
 block 1 'kv/app/a?raw'
 same "blocking queries are limited" 429 "$(v1_status 1 'kv/app/a?index=99999')"
 parley role set writer --allow write=kv:inbox >/dev/null
 parley user set bob --role writer >/dev/null
-says "a revoked permission ends a query" "403$" "$(unblocked)"
+matches "a revoked permission ends a query" "403$" "$(unblocked)"
 same "and heartbeats" 403 "$(v1_status 1 agent/check/pass/service:web -X PUT)"
 same "a user that may only write can put" true "$(v1_put 1 kv/inbox v)"
-says "but gets no entry from a transaction" "lacks 'read'" "$(v1_put 1 txn '[{"KV":{"Verb":"set","Key":"inbox"}}]')"
+matches "but gets no entry from a transaction" "lacks 'read'" "$(v1_put 1 txn '[{"KV":{"Verb":"set","Key":"inbox"}}]')"
 parley limit set bob --requests 1 >/dev/null
-says "requests are limited" "rate limit" "$(v1 1 'kv/[1-20]')"
+matches "requests are limited" "rate limit" "$(v1 1 'kv/[1-20]')"
 TOKEN=$ann
 parley quota set app/ --bytes 1KiB >/dev/null
-says "quotas apply" quota "$(v1_put 1 kv/app/large "$(seq 1000)")"
+matches "quotas apply" quota "$(v1_put 1 kv/app/large "$(seq 1000)")"
 
 lock=$(v1 1 kv/app/lock)
 old=$(native /leader | jq -r '.name[1:]')
@@ -116,7 +116,7 @@ check "a session outlives the leader" within 30 prints 200 v1_status "$other" "s
 same "with its lock" "$lock" "$(v1 "$third" kv/app/lock)"
 block "$other" 'kv/app/a?raw&max_stale=2s'
 end KILL "$third"
-says "a node without a quorum ends its queries" "^No cluster leader.* 500$" "$(unblocked)"
+matches "a node without a quorum ends its queries" "^No cluster leader.* 500$" "$(unblocked)"
 same "and serves only stale reads" "500 two" "$(v1_status "$other" kv/app/a) $(v1 "$other" 'kv/app/a?raw&stale')"
 check "which show their age" test "$(v1 "$other" 'kv/app/a?stale' -o /dev/null -w '%header{x-consul-lastcontact}')" -gt 2000
 up "$old"
@@ -142,5 +142,5 @@ v1_put 1 agent/check/fail/service:web
 same "the restored session ends with its check" "[] 200" "$(unblocked)"
 block 4 'kv/app/a?raw'
 end TERM 4
-says "a stopping node ends its queries" "shutting_down.* 500$" "$(unblocked)"
+matches "a stopping node ends its queries" "shutting_down.* 500$" "$(unblocked)"
 same "and exits cleanly" 0 "$STATUS"

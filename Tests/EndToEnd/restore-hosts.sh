@@ -6,7 +6,6 @@ NODES=1
 export PARLEY_MEMORY_LIMIT=160MiB
 options=(--backup-to "$WORK/backups" --backup-incremental-every 1s)
 parley() { "$PARLEY_BIN" "$@" --endpoints "$(url 1)" </dev/null; }
-says() { grep -qE -- "$1" <<<"$("${@:2}" 2>&1 || true)"; } # says PATTERN COMMAND...
 await_backups() { local i; for i; do within 60 says '^parley_backup_lag_seconds 0$' get "$(url "$i")/metrics"; done; }
 start_hosts() {
     local i

@@ -8,7 +8,6 @@ backups=$WORK/backups
 parley() { "$PARLEY_BIN" "$@" --endpoints "$(url 1)" </dev/null; }
 write() { get -X PUT "$(url 1)/ns/$1/kv/$2" -d v >/dev/null; }
 now() { sleep 0.05; date -u +%FT%T.%3NZ; sleep 0.05; }
-says() { grep -qE -- "$1" <<<"$("${@:2}" 2>&1 || true)"; } # says PATTERN COMMAND...
 is_saved() { says '^parley_backup_lag_seconds 0$' get "$(url 1)/metrics"; }
 verifies() { "$PARLEY_BIN" backup verify "$backups" >/dev/null 2>&1; }
 restore() { rm -rf "$WORK/restored"; "$PARLEY_BIN" restore "$@" --name n1 --data-dir "$WORK/restored"; }
