@@ -54,7 +54,7 @@ import Testing
             calls[1].hasMemory(for: Ticket(client: ClientInfo(address: address)), bytes: 1 << 20)
         }
         first.node.responses.limit = 100 << 20
-        for node in nodes { node.responses.addMeter { 50 << 20 } }
+        for node in nodes { node.responses.measure = { 50 << 20 } }
         let stalled = Ticket(client: ClientInfo(address: "a"))
         calls[0].begin(stalled) {}
         calls[0].trackResponse(of: stalled) { unsent }

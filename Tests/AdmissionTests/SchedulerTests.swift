@@ -154,7 +154,7 @@ private final class Source {
         var hasRun = false
         let stalled = heavy.call()
         test.node.responses.limit = 100 << 20
-        test.node.responses.addMeter { unsent }
+        test.node.responses.measure = { unsent }
         test.calls.awaitMemory(stalled, bytes: 1 << 20) { hasRun = true }
         test.calls.trackResponse(of: stalled.ticket) { unsent }
         test.turn()

@@ -34,7 +34,7 @@ import Testing
         node.put("kv/large", String(repeating: "v", count: 10_000))
         #expect(node.get("kv/large").render != nil)
         node.scheduler.node.responses.limit = 8 << 20
-        node.scheduler.node.responses.addMeter { 200 << 10 }
+        node.scheduler.node.responses.measure = { 200 << 10 }
         let large = node.get("kv/large")
         #expect(large.status == 200 && large.render == nil)
         #expect(node.get("kv/a").render != nil)

@@ -1,7 +1,30 @@
 import Glibc
 import HTTP
 import HTTPServer
+import Platform
+import Primitives
 import Testing
+
+/// Resets its wake-up in each turn.
+private final class IdleLoop: NestedLoop {
+    let wakeup: Wakeup
+
+    init() throws { wakeup = try Wakeup() }
+
+    func register(with poller: borrowing Poller, token: UInt64) {
+        try? poller.add(wakeup.event.descriptor, token: token, for: .read)
+    }
+
+    func turn() -> Instant {
+        wakeup.reset()
+        return .never
+    }
+
+    var hasInput: Bool {
+        var input = pollfd(fd: wakeup.event.descriptor.number, events: Int16(POLLIN), revents: 0)
+        return poll(&input, 1, 0) == 1
+    }
+}
 
 @Suite(.serialized, .timeLimit(.minutes(1))) struct IOThreadTests {
     /// Returns a client whose connection has moved to an I/O thread.
@@ -31,8 +54,11 @@ import Testing
         #expect(peer.read { $0.contains("\r\n") }.hasPrefix("HTTP/1.1 400"))
     }
 
-    @Test func `an I/O thread stops reading while the event loop takes no requests`() throws {
+    @Test func `an I/O thread stops reading while the event loop takes no requests, but runs its own`() throws
+    {
         let server = try TestServer(ioThreads: 1)
+        let nested = try IdleLoop()
+        server.pool.run(nested, onThread: 0)
         let uploader = try movedClient(of: server)
         let client = try movedClient(of: server)
         let staller = try movedClient(of: server)
@@ -46,6 +72,8 @@ import Testing
         client.send("no request\r\n\r\n")
         var input = pollfd(fd: client.number, events: Int16(POLLIN), revents: 0)
         #expect(poll(&input, 1, 200) == 0)
+        nested.wakeup.signal()
+        #expect(server.reaches { _ in !nested.hasInput })
         server.order(.release)
         #expect(uploader.expects("x"))
         #expect(client.read { $0.contains("\r\n") }.hasPrefix("HTTP/1.1 400"))
@@ -87,6 +115,6 @@ import Testing
             for client in clients { client.reset() }
         }
         #expect(server.reaches { $0.counters.closed == 200 && $0.openConnections == 0 })
-        #expect(server.now.bufferedOutput == 0)
+        #expect(server.responseBytes.value == 0)
     }
 }

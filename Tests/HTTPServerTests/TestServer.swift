@@ -18,7 +18,6 @@ struct Status: Sendable {
     var closed = 0
     var turns = 0
     var waiting = 0
-    var bufferedOutput = 0
 }
 
 /// Starts the server and stops it when the test is done.
@@ -27,9 +26,10 @@ final class TestServer: Sendable {
 
     let address: String
     let port: UInt16
+    let responseBytes: SharedCounter
     private let orders: Mailbox<Command>
     private let status: Shared
-    private let pool: IOThreadPool
+    let pool: IOThreadPool
     private let thread: Mutex<OwnedThread?>
 
     init(
@@ -45,6 +45,7 @@ final class TestServer: Sendable {
             shared: status)
         address = loop.server.boundAddress.description
         port = loop.server.boundAddress.port
+        responseBytes = loop.server.responseBytes
         self.orders = orders
         self.status = status
         thread = Mutex(try startThread(named: "server", owning: loop) { $0.run() })
@@ -133,7 +134,6 @@ private struct TestLoop: ~Copyable {
             status.counters = server.counters
             status.openConnections = server.openConnections
             status.waiting = waiting.count
-            status.bufferedOutput = server.bufferedOutput
             let status = status
             shared.value.withLock { $0 = status }
         }

@@ -37,4 +37,9 @@ import Testing
         #expect(loops.map(\.count).sorted() == expected.sorted())
         #expect(threads < 4 || loops.map { $0.count(where: \.leads) } == [0, 1, 1, 1])
     }
+
+    @Test(arguments: [(1, [0, 0, 0, 0]), (2, [1, 0, 1, 0]), (4, [3, 2, 1, 3])])
+    func `the namespaces that have ports are spread too`(threads: Int, expected: [Int]) {
+        #expect((0..<4).map { LoopAssignment.loop(forPort: $0, among: threads) } == expected)
+    }
 }

@@ -264,6 +264,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "ClientUsage.swift", "QueueMemory.swift", "RateLimiter.swift", "ResponseMemory.swift",
         ]
     ],
+    "APIPorts": ["Synchronization": ["EtcdLogins.swift"]],
     "NodeRuntime": ["Curl": ["RunNode.swift"]],
     "BackupStorage": [
         "Glibc": ["BackupDirectory.swift", "BackupFileSource.swift", "S3Credentials.swift"],
@@ -278,7 +279,8 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "HTTPServer": [
         "Glibc": ["HTTPServer+Sockets.swift", "Acceptor.swift"],
         "Synchronization": [
-            "AccountTable.swift", "HTTPServer.swift", "IOThreadPool.swift", "WorkerChannel.swift",
+            "AccountTable.swift", "ConnectionAccount.swift", "ConnectionHandle.swift", "IOThreadPool.swift",
+            "SharedCounter.swift", "UnsentBytes.swift", "WorkerChannel.swift",
         ],
     ],
     // The sink: a thread writes lines to standard error.

@@ -11,67 +11,75 @@ import Store
 
 /// Connects an etcd or Consul port to the admission and the audit log of the replica that it serves.
 final class PortBinding {
-    /// That of the root replica while this node has none for the port's namespace.
-    private(set) var admission: AdmissionControl
+    /// Both are nil while this node has no replica of the port's namespace.
+    private(set) var admission: AdmissionControl?
     private var replica: ReplicaAdapter?
-    private let root: RootReplica
-    private let monitor: PortMonitor
-    private let namespace: String?
+    private let context: PortContext
     private let apiName: String
     private let minLevel: FormatLevel
     private var reviewed: (version: UInt64, count: Int) = (0, 0)
 
-    init(_ socket: APISocket, apiName: String, minLevel: FormatLevel, namespaces: NamespaceComponents) {
-        root = namespaces.root
-        monitor = namespaces.ports
-        namespace = socket.settings.namespace
+    init(_ socket: APISocket, apiName: String, minLevel: FormatLevel, in context: PortContext) {
+        self.context = context
         self.apiName = apiName
         self.minLevel = minLevel
-        admission = root.services.admission
-        admission.limiter.add(socket.meter)
+        context.shared.limiter.add(socket.meter)
     }
+
+    var deadline: Instant { admission?.deadline ?? .never }
 
     func bind(to replica: ReplicaAdapter?) {
         self.replica = replica
-        admission = (replica?.handle ?? root.handle).admission
+        admission = replica?.handle.admission
+    }
+
+    func violation(by client: ClientInfo) -> TransportPolicy.Violation? {
+        context.shared.gate.policy.violation(
+            isEncrypted: client.isEncrypted, hasCertificate: client.certificateName != nil,
+            isAuthEnabled: admission?.access.isEnabled ?? context.status.isAuthEnabled)
     }
 
     func admit<F: Frontend>(_ call: F.Call, from frontend: F) {
-        call.ticket.startedAt = root.now
-        if namespace != nil { replica?.wake() }
+        call.ticket.startedAt = context.now
+        guard let admission else {
+            return frontend.refuse(call, violation(by: call.ticket.client).map { .transport($0) } ?? absence)
+        }
+        if replica?.namespace != nil { replica?.wake() }
         admission.admit(call, from: frontend)
     }
 
     /// Continues the calls that wait for the replica. It runs after the replica's turn.
     func retryDelayed() {
+        guard let admission, admission.delayedCount > 0 else { return }
         let count: Int = admission.delayedCount
-        guard count > 0 else { return }
         // A namespace's clock advances only while its replica is awake.
-        if admission.deadline <= root.now { replica?.wake() }
+        if admission.deadline <= context.now { replica?.wake() }
         admission.retryDelayed()
         if admission.delayedCount < count { replica?.wake() }
     }
 
+    private var absence: Refusal {
+        context.status.isDraining
+            ? .shuttingDown : .unavailable("the namespace of this port \(context.status.missingReason)")
+    }
+
     /// Returns why the replica can't serve a call now.
     func obstacle(for exposure: Exposure) -> Obstacle? {
-        if root.environment.isDraining { return .permanent(.shuttingDown) }
-        guard let replica, replica.namespace?.servesRequests != false else {
-            let problem: String = monitor.reason(forMissing: namespace ?? "")
-            return .permanent(.unavailable("the namespace of this port \(problem)"))
+        guard !context.status.isDraining, let replica, replica.namespace?.servesRequests != false else {
+            return .permanent(absence)
         }
         if replica.core.isRemoved { return .permanent(.unavailable(replica.policy.removalDetail)) }
         guard exposure != .nothing else { return nil }
-        guard replica.namespace?.status.isReady(accessVersion: root.accessVersion) ?? true else {
-            return .temporary(.notCaughtUp(nil))
-        }
+        guard replica.namespace?.isReady ?? true else { return .temporary(.notCaughtUp(nil)) }
         guard replica.core.keyspace.agreedLevel < minLevel else { return nil }
-        guard admission.knowsAuthState else { return .temporary(.notCaughtUp(nil)) }
+        guard replica.handle.admission.knowsAuthState else { return .temporary(.notCaughtUp(nil)) }
         return .temporary(
             .unavailable("the \(apiName) API needs format level \(minLevel): upgrade all nodes"))
     }
 
     /// Returns whether permissions have changed, or a token has expired, since the last call.
     func takeReview() -> Bool {
+        guard let admission else { return false }
         let current: (version: UInt64, count: Int) = (
             admission.access.version, admission.authenticator.reviewCount
         )
@@ -81,8 +89,27 @@ final class PortBinding {
 
     /// Writes a call's audit record. `status` is nil if its client is gone.
     func audit(_ ticket: Ticket, _ method: HTTP.Method, path: [UInt8], status: Int?, denial: ProblemCode?) {
-        if let denial, denial != .rateLimited { root.services.doctor.recordRejection(denial, at: root.now) }
-        (replica?.handle.auditor ?? root.services.auditor).record(
-            AuditedRequest(method, path: path, of: ticket), of: ticket, status: status, problem: denial)
+        if let denial, denial != .rateLimited {
+            context.notifyRoot { $0.services.doctor.recordRejection(denial, at: $0.now) }
+        }
+        let request: AuditedRequest = AuditedRequest(method, path: path, of: ticket)
+        let record: @Sendable (AuditRecorder) -> Void = { [client = ticket.client, user = ticket.principal] in
+            $0.record(request, from: client, by: user, status: status, problem: denial)
+        }
+        if let replica {
+            record(replica.handle.auditor)
+        } else {
+            context.notifyRoot { record($0.handle.auditor) }
+        }
+    }
+}
+
+extension RootReplica {
+    /// Logs that a port is open, and returns its URL.
+    @discardableResult func announce(_ socket: APISocket, of apiName: String) -> String {
+        let scope: String = socket.settings.namespace.map { " for the namespace '\($0)'" } ?? ""
+        let url: String = socket.url(on: memberList.localMember, usesTLS: configuration.tls != nil)
+        report(.notice("serving the \(apiName) API\(scope) at \(url)"))
+        return url
     }
 }

@@ -12,7 +12,7 @@ package final class NamespaceComponents {
     package let host: NamespaceHost
     let router: NamespaceRouter
     let relay: RelayService
-    package let ports: PortMonitor
+    package let ports: PortHost
     private let startup: StartupMonitor
     private let stopChecks: StopCheckHandler
     private let balancer: LeaderBalancer
@@ -30,9 +30,10 @@ package final class NamespaceComponents {
         router = NamespaceRouter(root: root, rootRouter: components, host: host, relay: relay)
         controller = PlacementController(root: root, host: host)
         reporter = NodeReporter(root: root, host: host)
-        ports = PortMonitor(root: root, host: host)
+        ports = PortHost(root: root, host: host)
         sizeLimits = SizeLimitController(root: root, host: host)
-        monitor = NamespaceMonitor(root: root, host: host, relay: relay, ports: ports, sizeLimits: sizeLimits)
+        monitor = NamespaceMonitor(
+            root: root, host: host, relay: relay, ports: ports.monitor, sizeLimits: sizeLimits)
         let survey: ReplicaSurvey = ReplicaSurvey(root: root, host: host, network: replica.network)
         startup = StartupMonitor(root: root, survey: survey, connections: replica.cluster.peerConnections)
         stopChecks = StopCheckHandler(root: root, survey: survey)
@@ -61,6 +62,9 @@ package final class NamespaceComponents {
         replica.operations.exporter.namespaceCounts = { [unowned monitor] in monitor.counts }
         replica.operations.resources.namespaceBytes = { [unowned monitor] in monitor.memoryBytes }
     }
+
+    /// The etcd and Consul ports that the main event loop runs.
+    package var localPorts: any EventSource { host.loops.local.ports }
 
     var deadline: Instant {
         let routing: Instant = min(min(host.deadline, router.deadline), relay.deadline)
@@ -91,6 +95,7 @@ package final class NamespaceComponents {
         case .status(let status, let id): host.recordStatus(status, of: id.group)
         case .returned(let request): router.routeAgain(request)
         case .root(let request, let id): host.gateway.handle(request, from: id)
+        case .port(let index, let number, let call): ports.perform(call, number: number, ofPort: index)
         case .holdDetached(let hold, let request, let namespace, let handle):
             relay.continueHold(hold, of: request, in: namespace, on: handle)
         case .failed(let directory, let reason): host.recordFailure(reason, of: directory)

@@ -92,12 +92,6 @@ package final class NamespaceHost: EnvironmentAccess {
         }
     }
 
-    /// Returns the replica that a port for this namespace serves; nil if this node has none. The main event
-    /// loop runs it.
-    package func servingReplica(ofNamespace name: String) -> NamespaceReplica? {
-        catalogue[name].flatMap { loops.local.replica(of: $0.group) }.flatMap { $0.servesRequests ? $0 : nil }
-    }
-
     /// Returns the future catalogue entry of a group that a restore job is loading.
     func pendingSeed(of group: GroupID) -> Namespace? {
         restoreJobs.filter { $0.state == .loading }.flatMap(\.shards).first { $0.entry.group == group }?.entry

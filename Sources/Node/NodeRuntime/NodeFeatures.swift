@@ -26,18 +26,13 @@ struct NodeFeatures {
             } catch { throw .failure("can't serve DNS: \(error)") }
         }
         namespaces.host.prepare(on: poller)
-        sources.append(
-            NamespaceDriver(namespaces, rootScheduler: scheduler))
+        sources.append(NamespaceDriver(namespaces, rootScheduler: scheduler))
+        sources.append(namespaces.localPorts)
+        sources.append(EtcdURLCleaner(namespaces: namespaces))
         do throws(SystemError) {
-            let consul: ConsulComponents? = try ConsulComponents(
-                process.consulSockets, namespaces: namespaces, on: poller)
-            if let consul { sources.append(consul) }
-        } catch { throw .failure("can't serve the Consul API: \(error)") }
-        let etcd: EtcdComponents = EtcdComponents()
-        sources.append(etcd)
-        do throws(SystemError) {
-            try etcd.start(process.etcdSockets, namespaces: namespaces, on: poller)
-        } catch { throw .failure("can't serve the etcd API: \(error)") }
+            try openConsulPorts(process.consulSockets, namespaces: namespaces, on: poller)
+            try openEtcdPorts(process.etcdSockets, namespaces: namespaces, on: poller)
+        } catch { throw .failure("can't start an event loop for a port: \(error)") }
     }
 
     /// Copies the last writes to the scheduled backups.

@@ -77,12 +77,11 @@ private func start(
     var server = try withStartError {
         try makeServer(configuration, httpLimits(configuration.memory), admission, handshakes, report)
     }
-    let maxConnections = server.maxConnections
     let etcd = try withStartError {
-        try APISocket.open(.etcd, configuration, maxConnections: maxConnections, secrets, report)
+        try APISocket.open(.etcd, configuration, beside: server, secrets, report)
     }
     let consul = try withStartError {
-        try APISocket.open(.consul, configuration, maxConnections: maxConnections, secrets, report)
+        try APISocket.open(.consul, configuration, beside: server, secrets, report)
     }
     let socket = try withStartError { try UDPSocket(on: configuration.listen) }
     var poller = try withStartError { try Poller(batch: NodeLoop.eventsPerTurn) }
@@ -253,7 +252,7 @@ private func run(
         clock: LoopClock(), server: resources.server, inbound: resources.inbound)
     var shared: SharedServices = try SharedServices(
         configuration, memberList: memberList, clock: http.clock, transport: http, gate: admission,
-        socket: resources.socket, auditFile: auditFile)
+        socket: resources.socket, auditFile: auditFile, responseBytes: http.responseBytes)
     shared.limiter.add(http.meter)
     shared.serverSecrets = secrets
     shared.recoveryToken = makeMachineToken(configuration, report)

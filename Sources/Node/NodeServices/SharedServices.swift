@@ -1,6 +1,7 @@
 package import Admission
 package import Curl
 import FaultInjection
+package import HTTPServer
 package import NodeSettings
 package import NodeStorage
 package import Platform
@@ -42,7 +43,7 @@ package struct SharedServices {
     package init(
         _ configuration: NodeConfiguration, memberList: MemberList, clock: LoopClock,
         transport: some ClientTransport & ConnectionAccounting, gate: ConnectionAdmission,
-        socket: consuming UDPSocket, auditFile: AuditFile?
+        socket: consuming UDPSocket, auditFile: AuditFile?, responseBytes: SharedCounter = SharedCounter()
     ) throws(SystemError) {
         workers = try NodeWorkers(configuration)
         let main: MainLoopServices = MainLoopServices(
@@ -59,17 +60,16 @@ package struct SharedServices {
         probes = ProbeService(configuration)
         passwords = main.passwords.verified
         diskDelay = main.faultControl?.diskDelay
-        ledger = ResourceLedger(directory: configuration.dataDirectory)
+        ledger = ResourceLedger(directory: configuration.dataDirectory, responses: responseBytes)
         scheduler = NodeScheduler(
             meter: Self.makeMeter(), memoryLimit: configuration.memory.limit, reads: workers.reads,
             passwords: workers.passwords)
-        scheduler.responses.addMeter { transport.bufferedOutput }
-        scheduler.responses.heldBytes = { [ledger] in ledger.responseBytes }
+        scheduler.responses.measure = { responseBytes.value }
     }
 
-    /// Returns the services of another event loop, which reaches its clients through the main one.
+    /// Returns the services of another event loop.
     package func forOtherLoop(
-        _ configuration: NodeConfiguration, transport: ForwardingTransport, reads: ThreadExecutor
+        _ configuration: NodeConfiguration, transport: LoopTransport, reads: ThreadExecutor
     ) -> SharedServices {
         var shared: SharedServices = self
         shared.main = nil
@@ -82,8 +82,7 @@ package struct SharedServices {
         shared.scheduler = NodeScheduler(
             meter: Self.makeMeter(), memoryLimit: configuration.memory.limit,
             reads: reads, passwords: reads, first: scheduler)
-        shared.scheduler.responses.addMeter { transport.bufferedOutput }
-        shared.scheduler.responses.heldBytes = { [ledger] in ledger.responseBytes }
+        shared.scheduler.responses.measure = { [ledger] in ledger.responseBytes }
         return shared
     }
 

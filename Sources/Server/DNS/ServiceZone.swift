@@ -7,7 +7,7 @@ package struct ServiceZone {
     /// The size of an A record, which is the smallest.
     private static let minRecordBytes = 16
 
-    package enum Host {
+    package enum Host: Sendable {
         /// An IP address of 4 or 16 bytes.
         case address([UInt8])
         case name(DomainName)
@@ -23,7 +23,7 @@ package struct ServiceZone {
     }
 
     /// An instance that may receive traffic.
-    package struct Instance {
+    package struct Instance: Sendable {
         let host: Host, port: UInt16, weight: UInt16, tags: [String]
         /// Addresses for the IP version that `host` does not have.
         package var otherAddresses: [[UInt8]] = []
@@ -34,12 +34,12 @@ package struct ServiceZone {
         }
     }
 
-    package enum Subject: Hashable {
+    package enum Subject: Hashable, Sendable {
         case service(String)
         case node(String)
     }
 
-    package enum Lookup {
+    package enum Lookup: Sendable {
         case instances([Instance])
         /// There are no instances, but a longer name ends in this one.
         case emptyNonTerminal

@@ -12,22 +12,23 @@ public final class GRPCBudget: Sendable {
     private let maxPartialBytes: Int
     private let partialBytes: Atomic<Int> = Atomic(0)
     private let streams: Atomic<Int> = Atomic(0)
-    private let unsent: Atomic<Int> = Atomic(0)
+    private let countUnsent: @Sendable (Int) -> Void
 
-    /// Creates a budget.
-    public init(maxMessageBytes: Int, maxBodyBytes: Int, maxPartialBytes: Int) {
+    /// `countUnsent` gets each change in the bytes that wait for flow control or for the socket.
+    public init(
+        maxMessageBytes: Int, maxBodyBytes: Int, maxPartialBytes: Int,
+        countUnsent: @escaping @Sendable (Int) -> Void
+    ) {
+        self.countUnsent = countUnsent
         self.maxMessageBytes = maxMessageBytes
         self.maxBodyBytes = maxBodyBytes
         self.maxPartialBytes = maxPartialBytes
     }
 
-    /// The bytes of responses that wait for flow control or for the socket.
-    public var unsentBytes: Int { unsent.load(ordering: .relaxed) }
-
     var hasTooManyPartialBytes: Bool { partialBytes.load(ordering: .relaxed) > maxPartialBytes }
 
     func addPartial(_ bytes: Int) { if bytes != 0 { partialBytes.add(bytes, ordering: .relaxed) } }
-    func addUnsent(_ bytes: Int) { if bytes != 0 { unsent.add(bytes, ordering: .relaxed) } }
+    func addUnsent(_ bytes: Int) { countUnsent(bytes) }
 
     /// Returns false if there are too many streams.
     func addStream() -> Bool {

@@ -19,9 +19,7 @@ public final class AccountTable: Sendable {
         accounts.withLock { number < $0.count ? $0[number] : Account() }
     }
 
-    /// Counts a connection in another account. A thread that does not own the server calls this to make a
-    /// later ``HTTPServer/assign(_:to:countedFrom:)`` visible at once.
-    public func moveConnection(from old: Int, to new: Int) {
+    func moveConnection(from old: Int, to new: Int) {
         guard old != new else { return }
         accounts.withLock { accounts in
             while accounts.count <= max(old, new) { accounts.append(Account()) }

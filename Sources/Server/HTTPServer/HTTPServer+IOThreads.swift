@@ -18,17 +18,42 @@ extension HTTPServer {
     ) throws(SystemError) {
         guard !pool.threads.isEmpty else { return }
         let remote: RemoteConnections = try RemoteConnections(threads: pool.threads)
-        try poller.add(remote.wakeup.event.descriptor, token: Self.token(tag, Self.reportSlot, 0), for: .read)
+        try poller.add(
+            remote.writer.wakeup.event.descriptor, token: Self.token(tag, Self.reportSlot, 0), for: .read)
         self.remote = remote
         movesTunnels = makeTunnelHandler != nil
-        for (thread, channel) in zip(pool.threads, remote.channels) {
-            thread.add { [limits, reserve, name, tag, totalBodyBytes] in
+        for (thread, channel) in zip(pool.threads, remote.writer.channels) {
+            thread.add { [limits, reserve, name, tag, totalBodyBytes, responseBytes] in
                 ConnectionWorker(
                     server: HTTPServer(
-                        limits: limits, reserve: reserve, name: name, tag: tag, bodyBytes: totalBodyBytes),
+                        limits: limits, reserve: reserve, name: name, tag: tag, bodyBytes: totalBodyBytes,
+                        responseBytes: responseBytes),
                     channel: channel, tunnels: makeTunnelHandler?(), parse: parse)
             }
         }
+    }
+
+    /// Gives the server's thread a turn; nil without I/O threads.
+    public var wakeup: Wakeup? { remote?.writer.wakeup }
+
+    /// Creates the writer of another event loop, which `wakeup` wakes.
+    public func makeWriter(waking wakeup: Wakeup) -> ConnectionWriter {
+        ConnectionWriter(channels: remote?.writer.channels ?? [], wakeup: wakeup)
+    }
+
+    /// Returns a handle with which another event loop can respond to the connection's current request; nil
+    /// if the connection is closed. A connection that is to move does so now.
+    public mutating func share(_ id: ConnectionID) -> ConnectionHandle? {
+        guard let index = table.index(of: id) else { return remote?[id] }
+        guard table[index].placement != .moves else {
+            move(index, isShared: true)
+            return remote?[id]
+        }
+        table[index].handle?.output.close()
+        let handle: ConnectionHandle = ConnectionHandle(
+            table[index], id: id, thread: nil, total: responseBytes)
+        table[index].handle = handle
+        return handle
     }
 
     /// Whether an I/O thread has the connection, and would render its response.
@@ -43,21 +68,19 @@ extension HTTPServer {
     public mutating func respond(
         to id: ConnectionID, _ response: PendingResponse, at now: Instant, into inbox: inout [Inbound]
     ) {
-        guard table.index(of: id) != nil else { return forward(.render(response), to: id) }
-        respond(to: id, response.render(), at: now, into: &inbox)
+        perform(.render(response), on: id, at: now, into: &inbox)
     }
 
     /// Has the connection's I/O thread render and write a stream's chunk of about `bytes`. Returns false if
     /// it has no such thread, or the chunk does not fit.
     public func write(_ id: ConnectionID, bytes: Int, render: @escaping @Sendable () -> [UInt8]) -> Bool {
-        guard let remote, let state = remote[id], limits.allowsOutput(bytes, after: state.outputCount)
-        else { return false }
-        return remote.send(.renderChunk(bytes: bytes, render), to: id)
+        limits.allowsOutput(bytes, after: outputCount(of: id))
+            && send(.renderChunk(bytes: bytes, render), to: id)
     }
 
     /// Queues a value for the ``TunnelHandler`` of a thread. It is sent with the next flush.
     public func sendToTunnelHandler(_ value: any Sendable, on thread: Int) {
-        remote?.send(.tunnel(value), on: thread)
+        remote?.writer.send(.tunnel(value), on: thread)
     }
 
     /// Removes and returns what the ``TunnelHandler``s have reported, in order.
@@ -66,9 +89,9 @@ extension HTTPServer {
         return exchange(&remote.tunnelReports, with: [])
     }
 
-    /// Returns the ID that a ``TunnelHandler``'s connection has in the server that accepted it.
-    public func originalID(of id: ConnectionID) -> ConnectionID {
-        table.index(of: id).flatMap { table[$0].originalID } ?? id
+    /// Returns the ID that a worker's connection has in the server that accepted it; nil if it is closed.
+    public func originalID(of id: ConnectionID) -> ConnectionID? {
+        table.index(of: id).flatMap { table[$0].handle?.id }
     }
 
     // MARK: The server that accepts
@@ -81,38 +104,46 @@ extension HTTPServer {
         table[index].placement = mayMove && remote != nil && table[index].reserved == nil ? .moves : .stays
     }
 
-    mutating func move(_ index: Int, on poller: borrowing Poller) {
-        // A client that closes a connection and opens another must not be seen to have both, so this thread
-        // can't wait for the worker's report.
-        try? poller.change(table[index].socket, token: token(at: index), to: .peerClosed)
+    mutating func move(_ index: Int, isShared: Bool) {
         bodyBytes -= table[index].bodyBytes
-        localOutput -= table[index].countedOutput
         table[index].placement = .stays
         table[index].isBatched = false
+        table[index].isTouched = false
         let id: ConnectionID = table.id(at: index)
         let slot: Slot = table.detach(index)
-        remote?.add(slot, as: id)
+        remote?.add(slot, as: id, isShared: isShared, total: responseBytes)
+    }
+
+    func flushRemote(on poller: borrowing Poller) {
+        guard let remote else { return }
+        // A client that closes a connection and opens another must not be seen to have both, so this thread
+        // can't wait for the worker's report.
+        while let id = remote.moved.popLast() {
+            guard let socket = remote[id]?.socket else { continue }
+            try? poller.set(number: socket, token: token(at: Int(id.slot)), for: .peerClosed)
+        }
+        remote.writer.flush()
     }
 
     /// Handles the end of a client's input on a connection that has moved.
     mutating func handleRemoteClose(
         of id: ConnectionID, on poller: borrowing Poller, into inbox: inout [Inbound]
     ) {
-        guard let state = remote?.lastState(of: id) else { return }
-        poller.remove(number: state.socket)
-        guard state.isOpen else { return }
+        guard let handle = remote?[id], let socket = handle.socket else { return }
+        poller.remove(number: socket)
+        let state: ConnectionHandle.State = handle.state
         if state.endsAtHalfClose {
             close(id)
             inbox.append(.closed(id))
         } else if !state.awaitsResponse {
-            assign(id, to: 0)
+            handle.account?.release(isClosed: false)
         }
     }
 
     mutating func handleReports(into inbox: inout [Inbound]) {
         guard let remote else { return }
-        remote.wakeup.reset()
-        for (thread, channel) in remote.channels.enumerated() {
+        remote.writer.wakeup.reset()
+        for (thread, channel) in remote.writer.channels.enumerated() {
             channel.takeReports { handle($0, from: thread, of: remote, into: &inbox) }
         }
     }
@@ -122,20 +153,19 @@ extension HTTPServer {
         into inbox: inout [Inbound]
     ) {
         switch consume report {
-        case .request(let id, let request, let parsed, let progress):
-            accounts.add(bytes: progress.transferredBytes, to: remote.record(progress, of: id))
+        case .request(let id, let request, let parsed):
             guard remote.recordRequest(parsed, on: id) else { return }
             counters.requests += 1
             inbox.append(.request(id, request))
-        case .progress(let id, let progress):
-            accounts.add(bytes: progress.transferredBytes, to: remote.record(progress, of: id))
-        case .largeBody(let id, let head): if isOpen(id) { remote.recordLargeBody(head, on: id) }
+        case .largeBody(let id, let head):
+            guard isOpen(id) else { return }
+            remote.arriving[id] = head
+            remote.newLargeBodies.insert(id)
         case .drained(let id): if isOpen(id) { inbox.append(.drained(id)) }
-        case .closed(let id, let progress, _):
-            accounts.add(bytes: progress.transferredBytes, to: remote.record(progress, of: id))
-            assign(id, to: 0)
-            let state: RemoteConnections.State = remote.remove(id)
-            if state.isOpen, state.awaitsResponse || state.isWatched { inbox.append(.closed(id)) }
+        case .closed(let id, _):
+            if let state = remote.remove(id, from: thread), state.awaitsResponse || state.isWatched {
+                inbox.append(.closed(id))
+            }
             counters.closed += 1
             table.release(Int(id.slot))
         case .traffic(let received, let sent):
@@ -147,16 +177,12 @@ extension HTTPServer {
 
     // MARK: A worker's server
 
-    mutating func adopt(_ slot: consuming Slot, originalID: ConnectionID, on poller: borrowing Poller)
-        -> ConnectionID
-    {
-        slot.originalID = originalID
-        slot.account = 0
+    var isWorker: Bool { acceptor == nil }
+
+    mutating func adopt(_ slot: consuming Slot, on poller: borrowing Poller) -> ConnectionID {
         bodyBytes += slot.bodyBytes
-        localOutput += slot.countedOutput
         let id: ConnectionID = table.insert(slot)
         let index: Int = Int(id.slot)
-        while slotBytes.count <= index { slotBytes.append(0) }
         do throws(SystemError) {
             try poller.add(table[index].socket, token: token(at: index), for: table[index].interest)
         } catch {
@@ -169,16 +195,6 @@ extension HTTPServer {
         return id
     }
 
-    func bufferedOutput(of id: ConnectionID) -> Int {
-        table.index(of: id).map { table[$0].countedOutput } ?? 0
-    }
     func isTunnel(_ id: ConnectionID) -> Bool { table.index(of: id).map { table[$0].isTunnel } ?? false }
-
-    /// Writes once before closing, because the output may be from an earlier turn of the application.
-    mutating func closeAfterWriting(_ id: ConnectionID, at now: Instant) {
-        guard let index = table.index(of: id) else { return }
-        advance(to: now)
-        if table[index].wantsWrite { writeOutput(index) }
-        remove(index)
-    }
+    func hasFailed(_ id: ConnectionID) -> Bool { table.index(of: id).map { table[$0].hasFailed } ?? false }
 }

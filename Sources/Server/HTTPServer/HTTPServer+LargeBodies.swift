@@ -24,6 +24,7 @@ extension HTTPServer {
 
     /// Responds to the request whose body is still arriving, drops the body and ends the connection.
     public mutating func rejectArriving(on id: ConnectionID, _ response: Response, at now: Instant) {
+        remote?.arriving[id] = nil
         guard let index = table.index(of: id) else { return forward(.rejectArriving(response), to: id) }
         advance(to: now)
         table[index].http.rejectPartialRequest(response, at: tickContext)

@@ -11,6 +11,36 @@ extension HTTPServer {
     /// megabytes, which count against a container's memory limit but not against the node's memory budget.
     public static var largeOutputInKernel: Int32 { 256 << 10 }
 
+    /// Performs a command, or passes it to the connection's I/O thread. Returns false if the command adds
+    /// to a stream, and the connection is closed.
+    @discardableResult
+    public mutating func perform(
+        _ command: ConnectionCommand, on id: ConnectionID, at now: Instant, into inbox: inout [Inbound]
+    ) -> Bool {
+        guard let index = table.index(of: id) else { return send(command, to: id) }
+        switch command {
+        case .respond(let response): respond(to: id, response, at: now, into: &inbox)
+        case .render(let response): respond(to: id, response.render(), at: now, into: &inbox)
+        case .beginStream(let head, let length, let isFinite):
+            return beginStream(id, head, length: length, isFinite: isFinite, at: now)
+        case .write(let bytes, let mayBatch): return append(bytes, to: id, mayBatch: mayBatch, at: now)
+        case .renderChunk(_, let render): return append(render(), to: id, mayBatch: false, at: now)
+        case .endStream(let last): endStream(id, last, at: now, into: &inbox)
+        case .reportDrain: reportDrain(of: id)
+        case .limitUnsent(let bytes): limitUnsent(id, to: bytes)
+        case .watch(let isWatched): watch(id, isWatched)
+        case .beginLongPoll: beginLongPoll(on: id)
+        case .enableKeepalive(let timeout): enableKeepalive(on: id, timeout: timeout)
+        case .rejectArriving(let response): rejectArriving(on: id, response, at: now)
+        case .close:
+            // The output may be from an earlier turn of another thread.
+            advance(to: now)
+            if table[index].handle != nil, table[index].wantsWrite { writeOutput(index) }
+            remove(index)
+        }
+        return true
+    }
+
     /// Responds to the connection's current request. If a pipelined request is waiting behind it, that
     /// request may be appended to `inbox`.
     public mutating func respond(
@@ -31,7 +61,7 @@ extension HTTPServer {
         _ id: ConnectionID, _ head: Response, length: Int? = nil, isFinite: Bool = false, at now: Instant
     ) -> Bool {
         guard let index = indexAwaitingResponse(id) else {
-            return remote?.send(.beginStream(head, length: length, isFinite: isFinite), to: id) ?? false
+            return send(.beginStream(head, length: length, isFinite: isFinite), to: id)
         }
         advance(to: now)
         table[index].http.beginStream(head, length: length, isFinite: isFinite, at: tickContext)
@@ -43,21 +73,23 @@ extension HTTPServer {
     /// slowly that the output would exceed ``HTTP/Limits/outputBuffer``.
     ///
     /// With `mayBatch`, the chunk may wait briefly for more while many such streams are busy.
-    /// `ignoresLimit` is for a caller that has checked the limit on another thread.
-    public mutating func write(
-        _ id: ConnectionID, _ bytes: [UInt8], mayBatch: Bool = false, ignoresLimit: Bool = false,
-        at now: Instant
-    ) -> Bool {
+    public mutating func write(_ id: ConnectionID, _ bytes: [UInt8], mayBatch: Bool = false, at now: Instant)
+        -> Bool
+    {
+        limits.allowsOutput(bytes.count, after: outputCount(of: id))
+            && append(bytes, to: id, mayBatch: mayBatch, at: now)
+    }
+
+    private mutating func append(_ bytes: [UInt8], to id: ConnectionID, mayBatch: Bool, at now: Instant)
+        -> Bool
+    {
         guard let index = indexAwaitingResponse(id) else {
-            guard let state = remote?[id],
-                ignoresLimit || limits.allowsOutput(bytes.count, after: state.outputCount)
-            else { return false }
-            return remote?.send(.write(bytes, mayBatch: mayBatch), to: id) ?? false
+            return send(.write(bytes, mayBatch: mayBatch), to: id)
         }
         advance(to: now)
-        let accepted = table[index].http.writeStream(bytes, ignoresLimit: ignoresLimit, at: tickContext)
+        let accepted = table[index].http.writeStream(bytes, ignoresLimit: true, at: tickContext)
         if mayBatch, table[index].outputCount < FlushBatch.maxStreamBytes {
-            localOutput += table[index].takeOutputGrowth()
+            responseBytes.add(table[index].takeOutputGrowth())
             if !table[index].isBatched { batch.append(id) }
             table[index].isBatched = true
         } else {
@@ -68,22 +100,22 @@ extension HTTPServer {
 
     /// Returns whether the connection is open and waiting for a response, or for the rest of one.
     public func isWaiting(_ id: ConnectionID) -> Bool {
-        indexAwaitingResponse(id) != nil || remote?[id]?.awaitsResponse == true
+        indexAwaitingResponse(id) != nil || remote?[id]?.state.awaitsResponse == true
     }
 
     /// Whether the connection has not been closed.
     public func isOpen(_ id: ConnectionID) -> Bool {
-        table.index(of: id) != nil || remote?[id] != nil
+        table.index(of: id) != nil || remote?[id]?.state.isOpen == true
     }
 
     /// Whether a stream is in progress on the connection.
     public func isStreaming(_ id: ConnectionID) -> Bool {
-        indexAwaitingResponse(id).map { table[$0].isStreaming } ?? remote?[id]?.isStreaming ?? false
+        indexAwaitingResponse(id).map { table[$0].isStreaming } ?? remote?[id]?.state.isStreaming ?? false
     }
 
     /// Returns the number of bytes waiting to be written, or 0 if the connection is closed.
     public func outputCount(of id: ConnectionID) -> Int {
-        table.index(of: id).map { table[$0].outputCount } ?? remote?[id]?.outputCount ?? 0
+        table.index(of: id).map { table[$0].outputCount } ?? remote?[id]?.output.count ?? 0
     }
 
     /// Requests one ``Inbound/drained(_:)`` event once the connection's output buffer is empty. If the buffer
@@ -153,24 +185,21 @@ extension HTTPServer {
     /// Returns the time since the last packet from the client's host, or zero if the connection is closed.
     /// With TCP keepalive on and a live client, it rarely exceeds ``Platform/Descriptor/probeInterval``.
     public func silence(of id: ConnectionID) -> Instant.TimeAmount {
-        socketNumber(of: id).map(Descriptor.silence(of:)) ?? .zero
-    }
-
-    /// Returns the number of the connection's socket; nil if it is closed.
-    public func socketNumber(of id: ConnectionID) -> Int32? {
-        table.index(of: id).map { table[$0].socket.number } ?? remote?[id]?.socket
+        let socket: Int32? = table.index(of: id).map { table[$0].socket.number } ?? remote?[id]?.socket
+        return socket.map(Descriptor.silence(of:)) ?? .zero
     }
 
     /// Closes a connection immediately and discards its unwritten output. No event is reported.
     public mutating func close(_ id: ConnectionID) {
-        if let index = table.index(of: id) { return remove(index) }
-        assign(id, to: 0)
-        forward(.close, to: id)
+        if let index = table.index(of: id) { remove(index) } else { forward(.close, to: id) }
     }
 
     /// Passes a call to the connection's I/O thread, if it has one.
-    func forward(_ command: consuming ConnectionCommand, to id: ConnectionID) {
-        remote?.send(command, to: id)
+    func forward(_ command: consuming ConnectionCommand, to id: ConnectionID) { _ = send(command, to: id) }
+
+    func send(_ command: consuming ConnectionCommand, to id: ConnectionID) -> Bool {
+        guard let remote, let handle = remote[id] else { return false }
+        return remote.writer.send(command, to: handle)
     }
 
     /// Appends the connection's next request to `inbox`, unless an earlier request is still waiting for its

@@ -13,7 +13,7 @@ extension HTTPServer {
     /// All ordinary responses are written first, then a bounded number of streaming responses. If streams
     /// remain, ``deadline`` is due immediately, and later calls write them in order.
     public mutating func flush(at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]) {
-        defer { remote?.flush() }
+        defer { flushRemote(on: poller) }
         decrypt(into: &inbox)
         for id in batch.take(at: now) {
             guard let index = table.index(of: id) else { continue }
@@ -61,7 +61,7 @@ extension HTTPServer {
 
     /// Marks a connection to be flushed at the end of the event loop iteration.
     mutating func touch(_ index: Int) {
-        localOutput += table[index].takeOutputGrowth()
+        responseBytes.add(table[index].takeOutputGrowth())
         guard !table[index].isTouched else { return }
         table[index].isTouched = true
         touched.append(UInt32(index))
@@ -72,9 +72,7 @@ extension HTTPServer {
         // A half-close discards a stream's output, which may have arrived from another thread in this turn.
         if table[index].isTouched, table[index].isStreaming, table[index].wantsWrite { writeOutput(index) }
         switch table[index].receive(into: buffer.bytes, at: tickContext) {
-        case .bytes(let count):
-            counters.bytesReceived += UInt64(count)
-            self.count(count, for: index)
+        case .bytes(let count): counters.bytesReceived += UInt64(count)
         case .end: break
         case .nothing: return
         case .broken: return drop(index, into: &inbox)
@@ -100,7 +98,8 @@ extension HTTPServer {
     mutating func countBody(of index: Int) {
         let count = table[index].arrivingBytes
         if count > Self.smallBody, table[index].bodyBytes <= Self.smallBody { largeBodies.insert(index) }
-        let total: Int = totalBodyBytes.add(count - table[index].bodyBytes)
+        totalBodyBytes.add(count - table[index].bodyBytes)
+        let total: Int = totalBodyBytes.value
         bodyBytes += count - table[index].bodyBytes
         table[index].bodyBytes = count
         guard total > limits.partialBodies, count > Self.smallBody, count < total,
@@ -131,7 +130,6 @@ extension HTTPServer {
         }
         guard !table[index].finish(at: tickContext) else { return drop(index, into: &inbox) }
         if table[index].takeDrainReport() { inbox.append(.drained(table.id(at: index))) }
-        if table[index].originalID != nil { flushed.append(table.id(at: index)) }
         let interest = table[index].wantedInterest
         if interest != table[index].interest {
             table[index].interest = interest
@@ -141,7 +139,7 @@ extension HTTPServer {
                 return drop(index, into: &inbox)
             }
         }
-        guard table[index].placement != .moves else { return move(index, on: poller) }
+        guard table[index].placement != .moves else { return move(index, isShared: false) }
         schedule(index, table[index].deadline)
     }
 
@@ -149,8 +147,7 @@ extension HTTPServer {
     @discardableResult mutating func writeOutput(_ index: Int) -> Bool {
         guard let bytes = table[index].write(at: tickContext) else { return false }
         counters.bytesSent += UInt64(bytes)
-        localOutput += table[index].takeOutputGrowth()
-        count(bytes, for: index)
+        responseBytes.add(table[index].takeOutputGrowth())
         return true
     }
 
@@ -176,7 +173,7 @@ extension HTTPServer {
     public mutating func dropReaders(
         stalledFor span: Instant.TimeAmount, at now: Instant, into inbox: inout [Inbound]
     ) {
-        remote?.broadcast(.dropReaders(stalledFor: span))
+        remote?.writer.broadcast(.dropReaders(stalledFor: span))
         for index in 0..<table.slotCount where table.isOpen(index) {
             if let since = table[index].http.stalledSince, now - since >= span { drop(index, into: &inbox) }
         }
@@ -188,15 +185,18 @@ extension HTTPServer {
             if reservation == .unproven { counters.rejected += 1 }
             reserved.removeAll { $0 == UInt32(index) }
         }
-        accounts.moveConnection(from: table[index].account, to: 0)
+        table[index].account.release(isClosed: true)
         bodyBytes -= table[index].bodyBytes
-        if table[index].bodyBytes > 0 { totalBodyBytes.add(-table[index].bodyBytes) }
-        localOutput -= table[index].countedOutput
+        totalBodyBytes.add(-table[index].bodyBytes)
+        responseBytes.add(-table[index].countedOutput)
         if table[index].tlsState == .handshake { table[index].socket.shutDown() }
-        guard table[index].originalID != nil else { return table.remove(index) }
+        guard isWorker, let original = table[index].handle?.id else {
+            table[index].handle?.close()
+            return table.remove(index)
+        }
         let id: ConnectionID = table.id(at: index)
         let socket: ClosedSocket = ClosedSocket(table.detach(index).takeSocket())
-        removed.append((id, socket))
+        removed.append((id, original, socket))
         table.release(index)
     }
 }
@@ -242,8 +242,9 @@ extension HTTPServer {
                 isReserved
                 ? reservedConnection(for: connectionInfo)
                 : Connection(limits: limits, at: tickContext, admission: admission(for: connectionInfo))
-            let index = Int(
-                table.insert(Slot(socket: socket, http: http, connectionInfo: connectionInfo)).slot)
+            let id: ConnectionID = table.insert(
+                Slot(socket: socket, http: http, connectionInfo: connectionInfo, accounts: accounts))
+            let index: Int = Int(id.slot)
             if isReserved {
                 table[index].reserved = .unproven
                 reserved.append(UInt32(index))

@@ -10,7 +10,7 @@ extension HTTPServer {
 
     /// Returns the client's address and TLS details, or empty information if the connection is closed.
     public func connectionInfo(of id: ConnectionID) -> ConnectionInfo {
-        table.index(of: id).map { table[$0].connectionInfo } ?? remote?.info(of: id) ?? ConnectionInfo()
+        table.index(of: id).map { table[$0].connectionInfo } ?? remote?[id]?.info ?? ConnectionInfo()
     }
 
     /// Checks whether a client's first byte starts a TLS handshake. If so, hands the connection to the
@@ -52,7 +52,7 @@ extension HTTPServer {
     }
 
     mutating func dropWithdrawnCertificates(into inbox: inout [Inbound]) {
-        remote?.broadcast(.dropWithdrawnCertificates)
+        remote?.writer.broadcast(.dropWithdrawnCertificates)
         for index in 0..<table.slotCount where table.isOpen(index) && table[index].isCertificateWithdrawn {
             drop(index, into: &inbox)
         }

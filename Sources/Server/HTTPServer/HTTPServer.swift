@@ -1,7 +1,6 @@
 public import HTTP
 public import Platform
 public import Primitives
-import Synchronization
 public import TLS
 
 /// An HTTP/1.1 server without its own thread. It drives ``HTTP/Connection``s on the ``Platform/Poller`` of
@@ -95,16 +94,13 @@ public struct HTTPServer: ~Copyable {
     var largeBodies: Set<Int> = []
     /// The bytes that tunnels have received since the last call of ``takeTunnelInput()``.
     var tunnelInput: [(connection: ConnectionID, bytes: [UInt8])] = []
-    /// The bytes in the output buffers of this thread's connections.
-    var localOutput: Int = 0
+    /// The memory of the output that waits for clients, on all threads. Several servers can share it.
+    public let responseBytes: SharedCounter
     /// The connections on I/O threads; nil without such threads.
     var remote: RemoteConnections?
     var movesTunnels: Bool = false
-    /// In a worker's server, the connections that were flushed or removed since the worker last looked.
-    var flushed: [ConnectionID] = []
-    var removed: [(id: ConnectionID, socket: ClosedSocket)] = []
-    /// In a worker's server, the bytes of all connections that each slot has had.
-    var slotBytes: [UInt64] = []
+    /// In a worker's server, the connections that were removed since the worker last looked.
+    var removed: [(id: ConnectionID, original: ConnectionID, socket: ClosedSocket)] = []
     /// The connection and byte totals of each client.
     public let accounts: AccountTable = AccountTable()
     /// The read buffer that all connections share. After a read, a connection copies out only the bytes of a
@@ -121,10 +117,13 @@ public struct HTTPServer: ~Copyable {
     public init(
         listeningOn address: String, limits: Limits = Limits(), maxConnections: Int = 10_000,
         reserve: Reserve = Reserve(), name: String = "parley", tag: UInt8 = 0x48,
-        handshakes: HandshakeWorker? = nil, admission: Admission? = nil
+        responseBytes: SharedCounter = SharedCounter(), handshakes: HandshakeWorker? = nil,
+        admission: Admission? = nil
     ) throws(ListenError) {
         precondition(maxConnections > 0 && reserve.slots > 0)
-        self.init(limits: limits, reserve: reserve, name: name, tag: tag, bodyBytes: SharedCounter())
+        self.init(
+            limits: limits, reserve: reserve, name: name, tag: tag, bodyBytes: SharedCounter(),
+            responseBytes: responseBytes)
         acceptor = try Acceptor(listeningOn: address, token: Self.token(tag, .max, 0))
         self.maxConnections = maxConnections
         self.handshakes = handshakes
@@ -132,7 +131,11 @@ public struct HTTPServer: ~Copyable {
     }
 
     /// Creates a server that does not listen.
-    init(limits: Limits, reserve: Reserve, name: String, tag: UInt8, bodyBytes: SharedCounter) {
+    init(
+        limits: Limits, reserve: Reserve, name: String, tag: UInt8, bodyBytes: SharedCounter,
+        responseBytes: SharedCounter
+    ) {
+        self.responseBytes = responseBytes
         self.limits = limits
         self.reserve = reserve
         self.name = name
@@ -150,8 +153,10 @@ public struct HTTPServer: ~Copyable {
         return address
     }
 
-    /// The bytes in the output buffers of all connections.
-    public var bufferedOutput: Int { localOutput + (remote?.bufferedOutput ?? 0) }
+    /// Counts a connection's usage against one of the ``accounts``. Returns whether it was there already.
+    @discardableResult public func assign(_ id: ConnectionID, to account: Int) -> Bool {
+        (table.index(of: id).map { table[$0].account } ?? remote?[id]?.account)?.assign(to: account) ?? false
+    }
 
     /// Changes the number of reserved slots. Connections that already hold one stay open.
     public mutating func setReservedSlots(_ count: Int) {
@@ -164,7 +169,7 @@ public struct HTTPServer: ~Copyable {
 
     /// When ``expire(at:on:into:)`` and ``flush(at:on:into:)`` are due.
     public var deadline: Instant {
-        guard streams.isEmpty, remote?.hasCommands != true else { return .zero }
+        guard streams.isEmpty, remote?.writer.hasCommands != true else { return .zero }
         return min(wheel.deadline, acceptor?.resumesAt ?? .never, batch.deadline)
     }
 
@@ -189,7 +194,7 @@ public struct HTTPServer: ~Copyable {
     /// connections accepted later, are not affected.
     public mutating func finishConnections(at now: Instant) {
         advance(to: now)
-        remote?.broadcast(.finishConnections)
+        remote?.writer.broadcast(.finishConnections)
         for index in 0..<table.slotCount where table.isOpen(index) && !table[index].isWatched {
             table[index].http.drain(at: tickContext)
             touch(index)
@@ -298,15 +303,6 @@ public struct HTTPServer: ~Copyable {
         let id = table.id(at: index)
         return Self.token(tag, id.slot, id.generation)
     }
-}
-
-/// A total to which several threads add.
-final class SharedCounter: Sendable {
-    private let value: Atomic<Int> = Atomic(0)
-
-    /// Returns the new total.
-    @discardableResult
-    func add(_ amount: Int) -> Int { value.add(amount, ordering: .relaxed).newValue }
 }
 
 /// A reusable read buffer.

@@ -25,17 +25,18 @@ struct Slot: ~Copyable {
     var reportsDrain = false
     /// The connection's share of ``HTTPServer/bodyBytes``.
     var bodyBytes = 0
-    /// The connection's part of ``HTTPServer/bufferedOutput``.
+    /// The connection's part of ``HTTPServer/responseBytes``.
     var countedOutput = 0
-    /// The number of the client account that this connection's usage is counted against, or 0 for none.
-    var account = 0
+    let account: ConnectionAccount
+    /// Whether the last response was an error.
+    var hasFailed: Bool = false
     /// Set if the connection was admitted beyond the connection limit, into one of the slots reserved for
     /// special requests.
     var reserved: Reserved?
 
     var placement: Placement = .undecided
-    /// The ID in the server that accepted the connection; nil in that server.
-    var originalID: ConnectionID?
+    /// Set once another thread may respond on the connection.
+    var handle: ConnectionHandle?
 
     var tlsState = TLSState.unknown
     /// The client's address and TLS details.
@@ -66,7 +67,10 @@ struct Slot: ~Copyable {
         case qualified
     }
 
-    init(socket: consuming Descriptor, http: Connection, connectionInfo: ConnectionInfo) {
+    init(
+        socket: consuming Descriptor, http: Connection, connectionInfo: ConnectionInfo, accounts: AccountTable
+    ) {
+        account = ConnectionAccount(in: accounts)
         self.socket = socket
         self.http = http
         self.connectionInfo = connectionInfo
@@ -95,6 +99,7 @@ extension Slot {
     {
         switch encryption?.receive(into: buffer) ?? socket.receive(into: buffer) {
         case .transferred(let count):
+            account.add(bytes: count)
             http.received(UnsafeRawBufferPointer(rebasing: buffer[..<count]), at: tickContext)
             // TLS may deliver the end of the stream together with data. A plain socket reports it on the next
             // read.
@@ -133,6 +138,7 @@ extension Slot {
     /// Responds to the request in flight.
     mutating func respond(_ response: Response, at tickContext: TickContext) {
         (awaitsResponse, isLongPoll) = (false, false)
+        hasFailed = response.status >= 400
         http.respond(response, at: tickContext)
     }
 
@@ -156,6 +162,8 @@ extension Slot {
         case .transferred(let count):
             isBlocked = count < waiting
             http.wrote(count, at: tickContext)
+            account.add(bytes: count)
+            handle?.output.update(buffered: http.outputCount)
             return count
         case .blocked:
             isBlocked = true

@@ -39,47 +39,44 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
 
     func origin(of _: RequestHandle) -> RelayOrigin? { nil }
 
-    func respond(to handle: RequestHandle, _ response: Response) {
-        if isWaiting(handle) { responses[handle] = response }
-        close(handle)
-    }
+    func fits(_: Int, on _: RequestHandle) -> Bool { true }
 
-    func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool {
+    func send(_ command: consuming ConnectionCommand, to handle: RequestHandle) -> Bool {
         guard isWaiting(handle) else { return false }
-        responses[handle] = head
-        return streaming.insert(handle).inserted
+        let endsResponse = command.endsResponse
+        switch command {
+        case .respond(let response): responses[handle] = response
+        case .beginStream(let head, _, _):
+            responses[handle] = head
+            return streaming.insert(handle).inserted
+        case .write(let bytes, _), .endStream(let bytes):
+            guard isStreaming(handle) else { return false }
+            responses[handle]?.body += bytes
+        default: break
+        }
+        if endsResponse {
+            waiting.remove(handle)
+            holders.removeValue(forKey: handle)?.closeAccount()
+        }
+        return true
     }
 
-    func writeBatched(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool { write(handle, bytes) }
-
-    func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
-        if isStreaming(handle) { responses[handle]?.body += bytes }
-        return isStreaming(handle)
-    }
-
-    func endStream(_ handle: RequestHandle, _ last: [UInt8]) { if write(handle, last) { close(handle) } }
-    func close(_ handle: RequestHandle) {
-        waiting.remove(handle)
-        holders.removeValue(forKey: handle)?.closeAccount()
-    }
     func isWaiting(_ handle: RequestHandle) -> Bool { waiting.contains(handle) }
     func isStreaming(_ handle: RequestHandle) -> Bool { isWaiting(handle) && streaming.contains(handle) }
     func connectionInfo(of handle: RequestHandle) -> ConnectionInfo { ConnectionInfo(address: "127.0.0.1") }
 
-    var bufferedOutput = 0
+    let responseBytes = SharedCounter()
+    var bufferedOutput = 0 {
+        didSet { responseBytes.add(bufferedOutput - oldValue) }
+    }
     let counters = HTTPServer.Counters()
     let openConnections = 0
     let maxConnections = 1
     func connection(of _: RequestHandle) -> ConnectionID? { nil }
     func outputCount(of handle: RequestHandle) -> Int { 0 }
-    func reportDrain(of handle: RequestHandle) {}
-    func limitUnsent(_ handle: RequestHandle, to bytes: Int32) {}
     private(set) var hasDroppedReaders = false
     func dropReaders(stalledFor duration: Instant.TimeAmount) { hasDroppedReaders = true }
-    func watch(_ handle: RequestHandle, _ isWatched: Bool) {}
     func prioritize(_: ConnectionID) {}
-    func beginLongPoll(on handle: RequestHandle) {}
-    func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount) {}
     func silence(of handle: RequestHandle) -> Instant.TimeAmount { .zero }
 
     func assignConnection(of _: RequestHandle, to _: Int) -> Bool { false }
@@ -144,7 +141,7 @@ final class ComponentHarness {
         gate = ConnectionAdmission(configuration, try PeerKeyring(name: "n1", keys: []))
         let shared = try SharedServices(
             configuration, memberList: memberList, clock: LoopClock(), transport: transport, gate: gate,
-            socket: try UDPSocket(on: "127.0.0.1:0"), auditFile: nil)
+            socket: try UDPSocket(on: "127.0.0.1:0"), auditFile: nil, responseBytes: transport.responseBytes)
         environment = NodeEnvironment(
             configuration: configuration, memberList: memberList, policy: .root, ledger: shared.ledger
         ) {

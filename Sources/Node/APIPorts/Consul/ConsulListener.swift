@@ -15,13 +15,11 @@ import Store
 
 /// Connects one Consul port to the replica that it serves: passes calls through admission, and wakes
 /// blocking queries.
-final class ConsulListener: EnvironmentAccess {
+final class ConsulListener: EventSource {
     private static let replicaStopped: ConsulError = .unavailable("the replica on this node has stopped")
 
-    let environment: NodeEnvironment
     let socket: APISocket
-    private let root: RootReplica
-    private let host: NamespaceHost
+    private let context: PortContext
     private let port: PortBinding
     private let datacenter: String
     private let proxies: TrustedProxies
@@ -33,33 +31,36 @@ final class ConsulListener: EnvironmentAccess {
     /// When the blocked queries are next checked for lost permissions and a lost leader.
     private var nextCheck = Instant.zero
     private var deliveredIndex = LogIndex.zero
+    /// This port's part of the metric of blocked queries.
+    private var reportedCount: Int = 0
 
-    init(_ socket: APISocket, namespaces: NamespaceComponents) {
-        (root, host, environment) = (namespaces.root, namespaces.host, namespaces.root.environment)
-        port = PortBinding(socket, apiName: "Consul", minLevel: .consulAPI, namespaces: namespaces)
-        datacenter = environment.configuration.consulDatacenter
-        proxies = environment.configuration.consulProxies
+    init(_ socket: APISocket, api: HTTPAPI, in context: PortContext) {
         self.socket = socket
-        api = root.responder.api
-        root.process.shared.scheduler.responses.addMeter { socket.unsentBytes }
-        root.process.shared.scheduler.responses.onShortage { [weak self] in
+        self.api = api
+        self.context = context
+        port = PortBinding(socket, apiName: "Consul", minLevel: .consulAPI, in: context)
+        datacenter = context.configuration.consulDatacenter
+        proxies = context.configuration.consulProxies
+        context.onShortage = { [weak self] in
             guard let self else { return }
             socket.server.dropReaders(stalledFor: ResponseMemory.stallTimeout, at: now, into: &inbound)
         }
-        if socket.settings.namespace == nil { bind(root.handle, namespace: nil) }
+        if socket.settings.namespace == nil, let root = context.root { bind(root.handle, namespace: nil) }
     }
 
-    var blockedCount: Int { binding?.server.blockedCount ?? 0 }
+    private var now: Instant { context.now }
+    private var blockedCount: Int { binding?.server.blockedCount ?? 0 }
 
     private func bind(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
-        let replica = ConsulReplicaAdapter(
-            handle, namespace: namespace, root: root)
+        let replica = ConsulReplicaAdapter(handle, namespace: namespace, shared: context.shared)
         port.bind(to: replica)
-        binding = (replica, ConsulServer(backend: replica, admission: port.admission, datacenter: datacenter))
+        binding = (
+            replica, ConsulServer(backend: replica, admission: handle.admission, datacenter: datacenter)
+        )
     }
 
-    private func followNamespace(_ name: String) {
-        let replica = host.servingReplica(ofNamespace: name)
+    private func followNamespace() {
+        let replica = context.replica
         guard replica !== binding?.replica.namespace else { return }
         binding?.server.failBlocked(Self.replicaStopped)
         guard binding?.replica.namespace?.isFinishingRequests != true else { return }
@@ -78,7 +79,7 @@ final class ConsulListener: EnvironmentAccess {
     var deadline: Instant {
         guard inbound.isEmpty, binding?.replica.needsTurn != true else { return .zero }
         let blocked = blockedCount > 0 ? min(nextCheck, binding?.server.deadline ?? .never) : .never
-        return min(socket.server.deadline, blocked, port.admission.deadline)
+        return min(socket.server.deadline, blocked, port.deadline)
     }
 
     /// Returns false if the event belongs to another port.
@@ -89,7 +90,7 @@ final class ConsulListener: EnvironmentAccess {
     }
 
     func dispatch(on poller: borrowing Poller) {
-        if let name = socket.settings.namespace { followNamespace(name) }
+        if socket.settings.namespace != nil { followNamespace() }
         if binding?.replica.needsTurn == true { binding?.replica.wake() }
         socket.server.decrypt(into: &inbound)
         if socket.server.deadline <= now { socket.server.expire(at: now, on: poller, into: &inbound) }
@@ -114,7 +115,7 @@ final class ConsulListener: EnvironmentAccess {
     func finishTurn(on poller: borrowing Poller) {
         port.retryDelayed()
         if let (replica, server) = binding, server.blockedCount > 0 {
-            if environment.isDraining { server.failBlocked(ConsulError(.shuttingDown)) }
+            if context.status.isDraining { server.failBlocked(ConsulError(.shuttingDown)) }
             if nextCheck <= now || port.takeReview() { checkBlocked(replica, server) }
             if deliveredIndex != replica.core.keyspace.appliedIndex || server.deadline <= now {
                 server.deliver()
@@ -124,6 +125,8 @@ final class ConsulListener: EnvironmentAccess {
             }
         }
         socket.server.flush(at: now, on: poller, into: &inbound)
+        let change: Int = blockedCount - exchange(&reportedCount, with: blockedCount)
+        if change != 0 { context.notifyRoot { $0.services.metrics.addConsulQueries(blocked: change) } }
     }
 
     private func checkBlocked(_ replica: ConsulReplicaAdapter, _ server: ConsulServer) {
@@ -179,7 +182,7 @@ final class ConsulListener: EnvironmentAccess {
             }
             socket.respond(to: connection.id, response, at: now, into: &inbound)
             if response.body.count > ResponseMemory.smallBytes {
-                port.admission.scheduler.trackResponse(of: call) { [socket, id = connection.id] in
+                port.admission?.scheduler.trackResponse(of: call) { [socket, id = connection.id] in
                     socket.unsentBytes(on: id)
                 }
             }
@@ -201,9 +204,9 @@ final class ConsulListener: EnvironmentAccess {
             default: nil
             }
         call.conclude(isDenied: denial != nil) {
-            if let status {
-                root.services.metrics.recordConsulRequest(
-                    to: call.route, status: status, duration: now - call.startedAt)
+            guard let status else { return }
+            context.notifyRoot { [route = call.route, duration = now - call.startedAt] in
+                $0.services.metrics.recordConsulRequest(to: route, status: status, duration: duration)
             }
         } audit: {
             let path: [UInt8] = PercentEncoding.decode(call.request.path[...]) ?? call.request.path

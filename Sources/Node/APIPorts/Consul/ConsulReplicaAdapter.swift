@@ -3,7 +3,6 @@ import Consensus
 import ConsulAPI
 import Gossip
 import HTTPServer
-import NamespaceHosting
 import NamespaceRuntime
 import NodeCore
 import NodeServices
@@ -11,40 +10,42 @@ import NodeSettings
 import Primitives
 import ReplicaRuntime
 import Replication
-import RootRuntime
 import Store
 
 /// Gives the Consul API access to a replica.
 final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
-    private let root: RootReplica
+    private let shared: SharedServices
     let formerNodeNames: FormerNodeNames = FormerNodeNames()
 
-    init(
-        _ handle: ReplicaHandle, namespace: NamespaceReplica?, root: RootReplica
-    ) {
-        self.root = root
+    init(_ handle: ReplicaHandle, namespace: NamespaceReplica?, shared: SharedServices) {
+        self.shared = shared
         super.init(handle, namespace: namespace)
     }
 
-    var now: Instant { root.now }
+    var now: Instant { shared.clock.now }
 
-    var members: [ConsulMember] { describe(memberList, of: core) }
-    var clusterNodes: [ConsulMember] { describe(root.memberList, of: root.core) }
-
-    private func describe(_ memberList: MemberList, of core: ReplicaCore) -> [ConsulMember] {
+    var members: [ConsulMember] {
         let (raft, list) = (core.raft, core.keyspace.memberList)
+        let gossip: Membership = shared.node.gossip.membership
         return memberList.members.filter { !list.hasRemoved($0.id) }.map { known in
-            let (host, port) = known.peerAddress ?? ("", 0)
-            var member = ConsulMember(name: known.name, host: host, port: port)
-            (member.isLeader, member.isVoter) = (
-                known.id == raft.leader, raft.configuration.isVoter(known.id)
-            )
-            member.isLocal = known.id == memberList.localID
-            member.isAlive =
-                member.isLocal
-                || root.process.shared.mainLoop.datagrams.membership.state(of: known.id) != .dead
+            var member: ConsulMember = describe(known, in: memberList)
+            member.isLeader = known.id == raft.leader
+            member.isVoter = raft.configuration.isVoter(known.id)
+            member.isAlive = member.isLocal || gossip.state(of: known.id) != .dead
             return member
         }
+    }
+
+    var clusterNodes: [ConsulMember] {
+        guard let nodes = namespace?.nodes else { return members }
+        return nodes.members.map { describe($0, in: nodes) }
+    }
+
+    private func describe(_ known: MemberList.Member, in list: MemberList) -> ConsulMember {
+        let (host, port) = known.peerAddress ?? ("", 0)
+        var member: ConsulMember = ConsulMember(name: known.name, host: host, port: port)
+        member.isLocal = known.id == list.localID
+        return member
     }
 
     var leaderContact: (isKnown: Bool, age: Int64) {

@@ -11,6 +11,8 @@ package final class DNSListener: EnvironmentAccess, EventSource {
     /// The poller tokens of the UDP socket, the TCP listener and its connections.
     private static let tokens: Range<UInt64> = (0x35 << 56)..<(0x36 << 56)
     private static let maxQueued = 256
+    /// The most queries that wait for the event loops of namespaces.
+    private static let maxFetching: Int = 1_024
     private static let turnBudget = Instant.TimeAmount.milliseconds(1)
     /// How long a query waits for a replica to wake or catch up, and how often it is retried.
     private static let maxWait = Instant.TimeAmount.milliseconds(500)
@@ -23,6 +25,7 @@ package final class DNSListener: EnvironmentAccess, EventSource {
 
     private struct Pending {
         let query: DNSQuery, client: Client, receivedAt: Instant
+        var lookups: DNSDirectory.Lookups = DNSDirectory.Lookups()
     }
 
     let environment: NodeEnvironment
@@ -34,6 +37,7 @@ package final class DNSListener: EnvironmentAccess, EventSource {
     private var buffer = [UInt8](repeating: 0, count: DNSQuery.maxDatagramBytes)
     private var queue: [Pending] = []
     private var waiting: [Pending] = []
+    private var fetchingCount: Int = 0
     private var nextRetry = Instant.never
 
     package init(
@@ -90,10 +94,18 @@ package final class DNSListener: EnvironmentAccess, EventSource {
     }
 
     private func answer(_ pending: Pending, on poller: borrowing Poller) {
-        var freshness: DNSDirectory.Freshness = DNSDirectory.Freshness()
-        var response = zone.respond(to: pending.query) { subject, namespace in
-            directory.lookUp(subject, in: namespace, freshness: &freshness)
+        var pending: Pending = pending
+        var lookups: DNSDirectory.Lookups = exchange(&pending.lookups, with: DNSDirectory.Lookups())
+        var response = zone.respond(to: pending.query) { directory.lookUp($0, in: $1, &lookups) }
+        if lookups.isIncomplete, fetchingCount < Self.maxFetching {
+            fetchingCount += 1
+            return directory.fetch(lookups) { [self] in
+                fetchingCount -= 1
+                pending.lookups = $0
+                queue.append(pending)
+            }
         }
+        let freshness: DNSReader.Freshness = lookups.freshness
         // A forwarder that asks all nodes passes on the first response, which should not be a failure.
         let shouldWait: Bool = freshness.isWaking || response.code == .serverFailure
         if shouldWait, now < pending.receivedAt + Self.maxWait, waiting.count < Self.maxQueued {

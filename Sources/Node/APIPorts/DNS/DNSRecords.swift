@@ -6,11 +6,13 @@ import ReplicaRuntime
 import Store
 
 /// Reads the addresses of services and hosts from a replica, and caches them.
-final class DNSRecords: EnvironmentAccess {
+final class DNSRecords {
     struct Source {
         /// Nil for the default namespace.
         let group: GroupID?
         let core: ReplicaCore
+        /// The members of the whole cluster.
+        let nodes: MemberList
         /// Whether a service may be shown. Only `*` covers the empty name, which stands for hosts themselves.
         let isPublic: (String) -> Bool
     }
@@ -35,21 +37,23 @@ final class DNSRecords: EnvironmentAccess {
     /// Names are kept this many times longer than they took to read, which bounds their cost.
     private static let refreshFactor: Int = 100
 
-    let environment: NodeEnvironment
+    private let cacheLimit: Int
     /// Saves decoding all instances of a service for each query.
     private var cache: [CacheKey: (index: UInt64, instances: [ServiceZone.Instance])] = [:]
     /// An estimate of the memory added since the cache was last emptied.
     private var cacheBytes = 0
     private var namesByGroup: [GroupID?: Names] = [:]
 
-    init(environment: NodeEnvironment) { self.environment = environment }
+    init(_ configuration: NodeConfiguration) {
+        cacheLimit = configuration.memory.share(of: Self.maxCacheBytes) / configuration.threads
+    }
 
     func lookUp(_ subject: ServiceZone.Subject, in source: Source) -> ServiceZone.Lookup {
         switch subject {
         case .service(let name):
             let found: [ServiceZone.Instance] = source.isPublic(name) ? instances(of: name, in: source) : []
             if !found.isEmpty { return .instances(found) }
-            if name == "consul", source.isPublic(name) { return .instances(members) }
+            if name == "consul", source.isPublic(name) { return .instances(members(in: source)) }
             if !names(in: source).services.names(below: name).isEmpty { return .emptyNonTerminal }
             return source.isPublic(name) ? .instances([]) : Self.unpublished
         case .node(let name):
@@ -65,22 +69,23 @@ final class DNSRecords: EnvironmentAccess {
     }
 
     /// The cluster's own nodes, as in the catalog of the Consul API.
-    private var members: [ServiceZone.Instance] {
-        memberList.members.compactMap(\.peerAddress).compactMap { host, port in
+    private func members(in source: Source) -> [ServiceZone.Instance] {
+        source.nodes.members.compactMap(\.peerAddress).compactMap { host, port in
             ServiceZone.Host(host).map { ServiceZone.Instance(host: $0, port: port, weight: 1, tags: []) }
         }
     }
 
     private func names(in source: Source) -> Names {
         let index: UInt64 = source.core.keyspace.registry.index
-        if let names = namesByGroup[source.group], names.index == index || now < names.nextRefresh {
+        if let names = namesByGroup[source.group], names.index == index || source.core.now < names.nextRefresh
+        {
             return names
         }
         let start: Instant = Clock.now()
         let names: Names = Names(
             services: NameIndex(source.core.keyspace.serviceNames.filter(source.isPublic)),
-            hosts: NameIndex(source.core.keyspace.hostNames + memberList.members.map(\.name)), index: index,
-            nextRefresh: now + (Clock.now() - start) * Self.refreshFactor)
+            hosts: NameIndex(source.core.keyspace.hostNames + source.nodes.members.map(\.name)), index: index,
+            nextRefresh: source.core.now + (Clock.now() - start) * Self.refreshFactor)
         if namesByGroup.count > Self.maxIndexedGroups { namesByGroup = [:] }
         namesByGroup[source.group] = names
         return names
@@ -96,7 +101,7 @@ final class DNSRecords: EnvironmentAccess {
             }
         }
         guard source.isPublic("") else { return nil }
-        return memberList.member(named: host)?.hosts.first.flatMap { ServiceZone.Host($0) }
+        return source.nodes.member(named: host)?.hosts.first.flatMap { ServiceZone.Host($0) }
     }
 
     private func instances(of service: String, in source: Source) -> [ServiceZone.Instance] {
@@ -109,7 +114,7 @@ final class DNSRecords: EnvironmentAccess {
         let bytes = registered.reduce(0) { sum, each in
             each.tags.reduce(sum + 256) { $0 + 64 + $1.utf8.count }
         }
-        if bytes > 0, cacheBytes + bytes > configuration.memory.share(of: Self.maxCacheBytes) {
+        if bytes > 0, cacheBytes + bytes > cacheLimit {
             (cache, cacheBytes) = ([:], 0)
         }
         cache[key] = registered.isEmpty ? nil : (index, instances)

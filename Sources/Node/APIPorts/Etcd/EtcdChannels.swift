@@ -44,7 +44,9 @@ final class GatewayChannel: CallChannel {
     private var hasBegun = false
     /// The lines that did not fit in the connection's buffer yet.
     private var backlog: [ArraySlice<UInt8>] = []
-    private(set) var backlogBytes = 0
+    private var backlogBytes: Int = 0 {
+        didSet { exchange.countBacklog(backlogBytes - oldValue) }
+    }
     /// The stream's last bytes, once the call has finished.
     private var ending: [UInt8]?
 
@@ -96,6 +98,11 @@ final class GatewayChannel: CallChannel {
         }
         ending = error.map(GatewayFormat.lastLine) ?? []
         writeBacklog()
+    }
+
+    func discardBacklog() {
+        backlog = []
+        backlogBytes = 0
     }
 
     func writeBacklog() {

@@ -15,19 +15,18 @@ import Store
 
 /// Connects one etcd port to the replica that it serves: passes calls through admission, and keeps streams
 /// current.
-final class EtcdListener: EnvironmentAccess {
+final class EtcdListener: EventSource {
     private static let tickInterval = Instant.TimeAmount.seconds(1)
 
     private struct Binding {
         let replica: EtcdReplicaAdapter, server: EtcdServer
     }
 
-    let environment: NodeEnvironment
     let transport: EtcdTransport
-    private let root: RootReplica
-    private let host: NamespaceHost
+    private let context: PortContext
     private let port: PortBinding
-    private let settings: APIPort
+    private let isDefault: Bool
+    private let url: String
     private let logins: EtcdLogins
     /// Nil while this node has no replica of the port's namespace.
     private var binding: Binding?
@@ -35,44 +34,38 @@ final class EtcdListener: EnvironmentAccess {
     private var nextTick = Instant.zero
     private var hasBegunShutdown = false
 
-    init(_ socket: APISocket, namespaces: NamespaceComponents) {
-        root = namespaces.root
-        host = namespaces.host
-        port = PortBinding(socket, apiName: "etcd", minLevel: .etcdAPI, namespaces: namespaces)
-        environment = root.environment
-        settings = socket.settings
-        logins = EtcdLogins(root: namespaces.root)
+    init(_ socket: APISocket, at url: String, api: HTTPAPI, tokens: EtcdTokens, in context: PortContext) {
+        self.context = context
+        self.url = url
+        isDefault = socket.settings.namespace == nil
+        port = PortBinding(socket, apiName: "etcd", minLevel: .etcdAPI, in: context)
+        logins = EtcdLogins(tokens: tokens, in: context)
         transport = EtcdTransport(
-            environment: environment, socket: socket, api: root.responder.api)
-        root.process.shared.scheduler.responses.addMeter { [weak transport] in transport?.unsentBytes ?? 0 }
-        root.process.shared.scheduler.responses.onShortage { [weak transport] in
-            transport?.dropStalledReaders()
-        }
-        if settings.namespace == nil { bind(root.handle, namespace: nil) }
+            context.configuration, socket: socket, api: api, clock: context.shared.clock)
+        context.onShortage = { [weak transport] in transport?.dropStalledReaders() }
+        if isDefault, let root = context.root { bind(root.handle, namespace: nil) }
     }
 
-    var url: String {
-        transport.socket.url(
-            on: environment.memberList.localMember, usesTLS: environment.configuration.tls != nil)
-    }
+    private var now: Instant { context.now }
 
     private func bind(_ handle: ReplicaHandle, namespace: NamespaceReplica?) {
         let replica = EtcdReplicaAdapter(handle, namespace: namespace)
         port.bind(to: replica)
-        let options: EtcdOptions = environment.configuration.etcdOptions
+        let options: EtcdOptions = context.configuration.etcdOptions
         let limits: EtcdLimits = EtcdLimits(
             transactionOperations: options.maxTransactionOperations, requestBytes: options.maxRequestBytes,
             progressInterval: options.progressInterval)
         binding = Binding(
             replica: replica,
-            server: EtcdServer(replica: replica, authority: logins, admission: port.admission, limits: limits)
+            server: EtcdServer(
+                replica: replica, authority: logins, admission: handle.admission, limits: limits)
         )
     }
 
     /// Serves this node's replica of the namespace. When it moves away, clients are disconnected and fail
     /// over.
-    private func followNamespace(_ name: String) {
-        let replica = host.servingReplica(ofNamespace: name)
+    private func followNamespace() {
+        let replica = context.replica
         guard replica !== binding?.replica.namespace else { return }
         binding?.server.stop()
         guard binding?.replica.namespace?.isFinishingRequests != true else { return }
@@ -97,11 +90,15 @@ final class EtcdListener: EnvironmentAccess {
             core.keyspace.isHistoryComplete
             && binding.server.hasWork(at: core.keyspace.revision)
         return binding.replica.needsTurn || hasWork
-            ? .zero : min(transport.deadline, nextTick, port.admission.deadline, binding.server.deadline)
+            ? .zero : min(transport.deadline, nextTick, port.deadline, binding.server.deadline)
+    }
+
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
+        transport.handle(event, on: poller)
     }
 
     func dispatch(on poller: borrowing Poller) {
-        if let name = settings.namespace { followNamespace(name) }
+        if !isDefault { followNamespace() }
         if binding?.replica.needsTurn == true { binding?.replica.wake() }
         transport.dispatch(to: self, on: poller)
         binding?.replica.needsTurn = false
@@ -109,7 +106,7 @@ final class EtcdListener: EnvironmentAccess {
 
     /// Runs after the turns of all replicas.
     func finishTurn(on poller: borrowing Poller) {
-        if environment.isStopping, !hasBegunShutdown {
+        if context.status.isStopping, !hasBegunShutdown {
             hasBegunShutdown = true
             transport.beginShutdown()
         }
@@ -117,7 +114,7 @@ final class EtcdListener: EnvironmentAccess {
         if let binding {
             let (replica, server) = (binding.replica, binding.server)
             port.retryDelayed()
-            if environment.isDraining { server.stop() }
+            if context.status.isDraining { server.stop() }
             if server.hasLongCalls, port.takeReview() { server.reauthorize() }
             if server.hasLongCalls || server.hasWork(at: replica.core.keyspace.revision),
                 replica.core.keyspace.isHistoryComplete
@@ -144,7 +141,7 @@ final class EtcdListener: EnvironmentAccess {
                 server.endLongCalls { $0.requiresLeader ? .noLeader : .unhealthy }
             }
             server.reauthorizeExpired()
-            for caller in server.longCallers { logins.recordUse(by: caller) }
+            for caller in server.longCallers { logins.recordUse(by: caller, on: replica) }
         }
         logins.renewUsedTokens()
         publishSettings(through: replica)
@@ -166,6 +163,7 @@ final class EtcdListener: EnvironmentAccess {
     // MARK: Outcomes
 
     private func record(_ call: EtcdCall, _ error: EtcdError?) {
+        logins.recordEnd(of: call)
         call.conclude(
             isDenied: error?.denial != nil,
             count: { metrics.record(call.method, error?.code, duration: now - call.startedAt) },
@@ -213,7 +211,7 @@ extension EtcdListener: Frontend {
     }
 
     func serve(_ call: EtcdCall) {
-        if let caller = call.caller { logins.recordUse(by: caller) }
+        if let caller = call.caller, let binding { logins.recordUse(by: caller, on: binding.replica) }
         binding?.server.begin(call)
     }
 
@@ -223,7 +221,7 @@ extension EtcdListener: Frontend {
 }
 
 extension EtcdListener: EtcdTransportDelegate {
-    var acceptsConnections: Bool { binding != nil && !environment.isStopping }
+    var acceptsConnections: Bool { binding != nil && !context.status.isStopping }
 
     func begin(_ call: EtcdCall) {
         call.onFinish = { [weak self] in self?.record($0, $1) }
@@ -235,7 +233,7 @@ extension EtcdListener: EtcdTransportDelegate {
         let path = String(decoding: request.path, as: UTF8.self)
         guard path == "/metrics" || EtcdProbes.paths.contains(path) else { return false }
         if path != "/livez", path != "/readyz",
-            let code = port.admission.violation(by: client).map({ ProblemCode($0) })
+            let code = port.violation(by: client).map({ ProblemCode($0) })
         {
             respond(EtcdGateway.text(code.status, code.entry.cause))
         } else if request.method != .get, request.method != .head {
@@ -243,26 +241,33 @@ extension EtcdListener: EtcdTransportDelegate {
             response.addField("Allow", "GET" as StaticString)
             respond(response)
         } else if path == "/metrics" {
-            respond(
-                Response(
-                    status: 200, contentType: "text/plain; version=0.0.4; charset=utf-8", body: exposition()))
-        } else if path == "/readyz", let check = root.status.startupChecks().first(where: { !$0.isPassing }) {
-            respond(EtcdGateway.text(503, check.reason))
+            context.askRoot {
+                $1($0.handle.status)
+            } then: { [self] (node: NodeStatus) in
+                let contentType: StaticString = "text/plain; version=0.0.4; charset=utf-8"
+                respond(Response(status: 200, contentType: contentType, body: exposition(of: node)))
+            }
+        } else if path == "/readyz" {
+            context.askRoot { root, reply in
+                reply(root.status.startupChecks().first { !$0.isPassing }?.reason)
+            } then: { [self] (reason: String?) in
+                if let reason { return respond(EtcdGateway.text(503, reason)) }
+                EtcdProbes.serve(path, request, binding?.replica, respond: respond)
+            }
         } else {
             EtcdProbes.serve(path, request, binding?.replica, respond: respond)
         }
         return true
     }
 
-    private func exposition() -> [UInt8] {
+    private func exposition(of node: NodeStatus) -> [UInt8] {
         guard let binding else { return metrics.exposition(after: []) }
         let keyspace: Keyspace = binding.replica.keyspace
-        let node: NodeStatus = root.handle.status
         metrics.set(peers: node.links, failedProposals: binding.replica.failedProposals)
         metrics.set(
             watchers: binding.server.watcherCount, compactRevision: keyspace.compactRevision.rawValue,
             bytes: keyspace.memoryUsage.total,
-            freeBytes: max(0, environment.memoryBudget.full - node.memoryBytes))
+            freeBytes: max(0, context.configuration.memory.full - node.memoryBytes))
         return metrics.exposition(
             after: binding.replica.handle.exposition())
     }

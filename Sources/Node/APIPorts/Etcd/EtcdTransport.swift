@@ -20,9 +20,10 @@ protocol EtcdTransportDelegate: AnyObject {
 }
 
 /// Turns the connections of an etcd port into calls, over gRPC and over the JSON gateway.
-final class EtcdTransport: EnvironmentAccess {
-    let environment: NodeEnvironment
+final class EtcdTransport {
     let socket: APISocket
+    private let clock: LoopClock
+    private let options: EtcdOptions
     private let gateway: EtcdGateway
     private let budget: GRPCBudget
     /// The HTTP/2 connections on the event loop's thread.
@@ -35,33 +36,29 @@ final class EtcdTransport: EnvironmentAccess {
     /// The gateway streams that wait for their connection's buffer to drain.
     private var blocked: Set<ConnectionID> = []
 
-    init(environment: NodeEnvironment, socket: APISocket, api: HTTPAPI) {
-        self.environment = environment
+    init(_ configuration: NodeConfiguration, socket: APISocket, api: HTTPAPI, clock: LoopClock) {
         self.socket = socket
+        self.clock = clock
         gateway = EtcdGateway(api: api)
-        let options: EtcdOptions = environment.configuration.etcdOptions
+        options = configuration.etcdOptions
         budget = GRPCBudget(
             maxMessageBytes: options.maxMessageBytes, maxBodyBytes: options.maxBodyBytes,
-            maxPartialBytes: environment.memoryBudget.share(of: 64 << 20))
+            maxPartialBytes: configuration.memory.share(of: 64 << 20)
+        ) { [total = socket.server.responseBytes] in total.add($0) }
         sessions = HTTP2Sessions(budget: budget)
     }
 
+    private var now: Instant { clock.now }
+
     func distributeConnections(over pool: IOThreadPool, on poller: borrowing Poller) throws(SystemError) {
-        remoteStreams = (0..<pool.count).map { _ in RemoteStreams() }
-        let decoder: KVRequestDecoder = KVRequestDecoder(
-            maxOperations: environment.configuration.etcdOptions.maxTransactionOperations)
+        let decoder: KVRequestDecoder = KVRequestDecoder(maxOperations: options.maxTransactionOperations)
         try socket.server.distributeConnections(
             over: pool, on: poller, parse: { decoder.decode(gateway: $0) },
-            makeTunnelHandler: { [budget] in
-                StreamWorker(budget: budget, decoder: decoder)
+            makeTunnelHandler: { [budget, total = socket.server.responseBytes] in
+                StreamWorker(budget: budget, decoder: decoder, responseBytes: total)
             })
-    }
-
-    var unsentBytes: Int {
-        let queued: Int = remoteStreams.reduce(0) { $0 + $1.queuedBytes }
-        return blocked.reduce(queued + budget.unsentBytes + socket.unsentBytes) {
-            $0 + (gatewayCalls[$1]?.channel.backlogBytes ?? 0)
-        }
+        guard let wakeup = socket.server.wakeup else { return }
+        remoteStreams = (0..<pool.count).map { _ in RemoteStreams(wakeup: wakeup) }
     }
 
     // MARK: Event loop
@@ -157,7 +154,9 @@ final class EtcdTransport: EnvironmentAccess {
 
     private func forget(_ id: ConnectionID) {
         blocked.remove(id)
-        gatewayCalls.removeValue(forKey: id)?.call.cancel()
+        guard let (call, channel) = gatewayCalls.removeValue(forKey: id) else { return }
+        call.cancel()
+        channel.discardBacklog()
     }
 
     // MARK: HTTP/1.1

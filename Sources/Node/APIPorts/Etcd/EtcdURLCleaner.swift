@@ -1,12 +1,14 @@
-import NamespaceHosting
+package import NamespaceHosting
 import NamespaceRuntime
 import NodeSettings
+import Platform
 import Primitives
 import ReplicaRuntime
+import RootRuntime
 import Store
 
 /// Removes the URLs of this node's former etcd ports from the member lists, where clients would find them.
-final class EtcdURLCleaner: EnvironmentAccess {
+package final class EtcdURLCleaner: EnvironmentAccess, EventSource {
     private static let interval = Instant.TimeAmount.seconds(5)
 
     let environment: NodeEnvironment
@@ -16,12 +18,19 @@ final class EtcdURLCleaner: EnvironmentAccess {
     private let served: Set<String?>
     private var nextRun = Instant.zero
 
-    init(root: ReplicaHandle, host: NamespaceHost, ports: [APIPort]) {
-        (environment, self.root, self.host) = (root.environment, root, host)
-        served = Set(ports.map(\.namespace))
+    package init(namespaces: NamespaceComponents) {
+        root = namespaces.root.handle
+        host = namespaces.host
+        environment = root.environment
+        served = Set(environment.configuration.etcdPorts.map(\.namespace))
     }
 
-    func runIfDue() {
+    /// A node with a leader wakes for its heartbeats.
+    var deadline: Instant { .never }
+
+    func handle(_: Poller.Ready, on _: borrowing Poller) -> Bool { false }
+
+    func dispatch(on _: borrowing Poller) {
         guard nextRun <= now else { return }
         nextRun = now + Self.interval
         if !served.contains(nil) { Self.removeURL(from: root) {} }

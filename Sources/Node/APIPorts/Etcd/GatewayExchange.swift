@@ -20,6 +20,8 @@ protocol GatewayExchange {
     func write(_ bytes: [UInt8]) -> Bool
     /// Has the connection's thread render a chunk of about `bytes`. Returns false if the caller must.
     func write(bytes: Int, render: @escaping @Sendable () -> [UInt8]) -> Bool
+    /// Adds bytes that did not fit to the node's count of unsent ones, or removes them.
+    func countBacklog(_ bytes: Int)
     func endStream(_ last: [UInt8])
 }
 
@@ -47,6 +49,7 @@ struct HTTP1Exchange: GatewayExchange {
     func write(bytes: Int, render: @escaping @Sendable () -> [UInt8]) -> Bool {
         transport?.socket.server.write(connection, bytes: bytes, render: render) == true
     }
+    func countBacklog(_ bytes: Int) { transport?.socket.server.responseBytes.add(bytes) }
     func endStream(_ last: [UInt8]) { transport?.endStream(last, on: connection) }
 }
 
@@ -84,6 +87,9 @@ struct HTTP2Exchange: GatewayExchange {
         stream.send(bytes: bytes, encode: render)
         return true
     }
+
+    /// Every write fits.
+    func countBacklog(_: Int) {}
 
     func endStream(_ last: [UInt8]) {
         stream.send(last)

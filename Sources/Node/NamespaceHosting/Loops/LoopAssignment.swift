@@ -8,8 +8,6 @@ enum LoopAssignment {
 
     /// Returns an index of `loops`, which has the replicas of each loop. The first is the main one.
     static func loop(for new: Candidate, among loops: [[Candidate]]) -> Int {
-        // The main loop also routes every request, which beside two others is a full share of the work.
-        let first: Int = loops.count > 2 ? 1 : 0
         func load(_ index: Int) -> (Int, Int, Int, Int) {
             let replicas: [Candidate] = loops[index]
             return (
@@ -18,6 +16,14 @@ enum LoopAssignment {
                 index == 0 ? 1 : 0
             )
         }
-        return (first..<loops.count).min { load($0) < load($1) } ?? 0
+        return usable(among: loops.count).min { load($0) < load($1) } ?? 0
     }
+
+    /// Returns the loop for the namespace at this position among those that have a port.
+    static func loop(forPort position: Int, among count: Int) -> Int {
+        count - 1 - position % usable(among: count).count
+    }
+
+    /// The main loop also routes every request, which beside two others is a full share of the work.
+    private static func usable(among count: Int) -> Range<Int> { (count > 2 ? 1 : 0)..<count }
 }

@@ -2,7 +2,6 @@ import Admission
 import HTTP
 import HTTPServer
 import NodeServices
-import Platform
 import Primitives
 
 /// The main event loop's access to a ``ReplicaLoop``, whichever thread runs that.
@@ -13,25 +12,19 @@ final class LoopHandle {
     private static let peerAllowance: Int = 4
 
     private let loop: ReplicaLoop
-    /// Both are nil for the replicas of the main event loop.
+    /// Nil for the replicas of the main event loop.
     private let thread: LoopThread?
-    private let requests: ForwardedRequests?
+    private let http: HTTPTransport
     @exclusivity(unchecked) private var commands: [LoopCommand] = []
     /// The most bytes of request bodies that may wait for the thread.
     private let maxBacklogBytes: Int
     private var bodyBytes: Int = 0
 
-    init(local: ReplicaLoop) {
-        loop = local
-        thread = nil
-        requests = nil
-        maxBacklogBytes = .max
-    }
-
-    init(thread: LoopThread, requests: ForwardedRequests, maxBacklogBytes: Int) {
-        loop = thread.loop
+    init(_ loop: ReplicaLoop, on thread: LoopThread? = nil, http: HTTPTransport, maxBacklogBytes: Int = .max)
+    {
+        self.loop = loop
         self.thread = thread
-        self.requests = requests
+        self.http = http
         self.maxBacklogBytes = maxBacklogBytes
     }
 
@@ -42,8 +35,10 @@ final class LoopHandle {
     }
 
     func pass(_ request: RoutedRequest) {
-        send(.request(request, requests?.forward(request.handle)))
-        if thread != nil { bodyBytes += request.request.body.count }
+        guard thread != nil else { return send(.request(request, nil)) }
+        guard let shared = http.share(request.handle) else { return }
+        send(.request(request, shared))
+        bodyBytes += request.request.body.count
     }
 
     /// Whether a request with a body of this size may be passed on now.
@@ -52,34 +47,27 @@ final class LoopHandle {
         return thread.queuedBodyBytes + bodyBytes <= maxBacklogBytes * (isPeer ? Self.peerAllowance : 1)
     }
 
-    func requestClosed(_ handle: RequestHandle, of group: GroupID) {
-        send(.closed(handle, group, requests?.forward(handle)))
-    }
-
-    func requestDrained(_ handle: RequestHandle, of group: GroupID) {
-        if let progress = requests?.takeProgress(of: handle) { send(.progress(progress)) }
-        send(.drained(handle, group))
-    }
-
-    func reportProgress() { requests?.collectProgress { send(.progress($0)) } }
-
-    /// Makes the loop check its deadlines again.
-    func wake() { thread?.wakeup.signal() }
-
     func flush() {
         if !commands.isEmpty { thread?.send(commands.takeBatch(), bodyBytes: exchange(&bodyBytes, with: 0)) }
     }
 
     // MARK: Reports
 
-    /// Performs the loop's calls of the transport, and passes its reports to `body`.
-    func receive(_ body: (LoopReport) -> Void) {
+    /// Performs the calls that the loop's transport has left to this one, and passes its reports to `body`.
+    func receive(audit: any AuditSink, _ body: (LoopReport) -> Void) {
         guard let thread else {
             if loop.hasReports { loop.takeReports().forEach(body) }
             return
         }
         for output in thread.takeOutput() {
-            requests?.perform(output.transport)
+            for call in output.calls {
+                switch call {
+                case .command(let connection, let command): http.perform(command, on: connection)
+                case .prioritize(let connection): http.prioritize(connection)
+                case .dropReaders(let duration): http.dropReaders(stalledFor: duration)
+                case .audit(let record): audit.record(record)
+                }
+            }
             output.reports.forEach(body)
         }
     }

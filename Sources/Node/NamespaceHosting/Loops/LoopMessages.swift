@@ -65,11 +65,12 @@ enum LoopCommand: Sendable {
     case peerClosed(ConnectionID)
     /// An injected fault.
     case pause(Instant.TimeAmount)
-    /// The client is nil on the main event loop, whose transport has the connection.
-    case request(RoutedRequest, ForwardedClient?)
-    case closed(RequestHandle, GroupID, ForwardedClient?)
+    /// The second value is nil on the main event loop, whose transport has the connection.
+    case request(RoutedRequest, SharedRequest?)
+    case closed(RequestHandle, GroupID)
     case drained(RequestHandle, GroupID)
-    case progress(OutputProgress)
+    indirect case openPort(Int, PortStatus, PortFactory)
+    indirect case port(Int, PortCommand)
     /// Keeps a group from quiescing, or wakes it.
     case recordActivity(GroupID)
     case snapshot(RootSnapshot)
@@ -87,6 +88,8 @@ enum LoopReport: Sendable {
     /// The replica is gone, or its status was out of date.
     indirect case returned(RoutedRequest)
     case root(RootRequest, ReplicaID)
+    /// A port's call. Its reply has the same number.
+    case port(Int, number: UInt64, RootCall)
     /// The replica moves to another node, and this node must relay the hold of a directly connected client.
     indirect case holdDetached(HoldDescriptor, Request, Namespace, RequestHandle)
     indirect case closed(ClosedReplica)

@@ -14,7 +14,7 @@ import Synchronization
 /// members while it runs.
 final class LoopThread: NestedLoop, @unchecked Sendable {
     struct Output: Sendable {
-        let transport: ForwardedOutput
+        let calls: [MainLoopCall]
         let reports: [LoopReport]
     }
 
@@ -32,9 +32,9 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
     private static let intervalPerFlow: Instant.TimeAmount = .microseconds(50)
 
     let load: Published<LoopLoad?> = Published(nil)
-    let wakeup: Wakeup
+    private let wakeup: Wakeup
     let loop: ReplicaLoop
-    private let transport: ForwardingTransport
+    private let transport: LoopTransport
     private let reads: ThreadExecutor
     private let mainWakeup: Wakeup
     private let input: Mutex<Input> = Mutex(Input())
@@ -54,10 +54,10 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
         self.reads = reads
         self.poller = poller
         self.mainWakeup = mainWakeup
-        transport = ForwardingTransport(for: root.transport, node: node, ledger: main.ledger)
+        transport = LoopTransport(for: root.transport, node: node, wakeup: wakeup)
         loop = ReplicaLoop(
-            shared: main.forOtherLoop(root.configuration, transport: transport, reads: reads),
-            forwarding: transport, log: root.environment.report)
+            beside: root,
+            other: (main.forOtherLoop(root.configuration, transport: transport, reads: reads), transport))
         scheduler.monitor.log = main.scheduler.monitor.log
         scheduler.monitor.onRejections = { [unowned loop] in loop.report(.rejections($0)) }
         scheduler.responses.onShortage { [unowned loop] in loop.report(.responseShortage) }
@@ -92,15 +92,18 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
         poller.wait(until: .zero, into: &ready)
         if ready.contains(where: { $0.token == Self.wakeupToken }) { wakeup.reset() }
         beginTurn()
-        for event in ready where !loop.handle(event) && event.token == Self.jobsToken {
-            reads.deliverResults()
+        for event in ready where !loop.handle(event) && !loop.ports.handle(event, on: poller) {
+            if event.token == Self.jobsToken { reads.deliverResults() }
         }
+        // In this order, no call that arrives after a revocation is served with the old permissions.
         performCommands()
+        loop.ports.dispatch(on: poller)
         scheduler.runQueued()
         loop.runReplicas(on: poller)
+        loop.ports.finishTurn(on: poller)
         sendOutput()
         transport.clock.endTurn()
-        return min(loop.deadline, scheduler.deadline, publishLoad())
+        return min(loop.deadline, loop.ports.deadline, scheduler.deadline, publishLoad())
     }
 
     /// Closes the replicas and drops their jobs, after the thread has ended.
@@ -135,8 +138,10 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
     }
 
     private func sendOutput() {
-        guard transport.hasOutput || loop.hasReports else { return }
-        let batch: Output = Output(transport: transport.takeOutput(), reports: loop.takeReports())
+        // A client that has its response must find the audit record.
+        defer { transport.flush() }
+        guard !transport.mainLoopCalls.isEmpty || loop.hasReports else { return }
+        let batch: Output = Output(calls: transport.mainLoopCalls.takeBatch(), reports: loop.takeReports())
         output.withLock { $0.append(batch) }
         mainWakeup.signal()
     }

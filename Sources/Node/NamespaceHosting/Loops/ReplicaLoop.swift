@@ -44,8 +44,11 @@ final class ReplicaLoop {
     private static let closeInterval: Instant.TimeAmount = .milliseconds(20)
 
     let shared: SharedServices
-    /// Nil on the main event loop.
-    private let forwarding: ForwardingTransport?
+    let ports: LoopPorts = LoopPorts()
+    /// The main event loop has the first, and any other the second.
+    let root: RootReplica?
+    private let transport: LoopTransport?
+    private let configuration: NodeConfiguration
     private let log: @Sendable (NodeLogEvent) -> Void
     private let requests: InFlightRequests.Storage = InFlightRequests.Storage()
     // No access to these tables calls out of this class, so they need no exclusivity checks.
@@ -64,13 +67,14 @@ final class ReplicaLoop {
     /// Set once a replica has lost its state, and the node is about to exit.
     private var isHalted: Bool = false
 
-    init(
-        shared: SharedServices, forwarding: ForwardingTransport? = nil,
-        log: @escaping @Sendable (NodeLogEvent) -> Void
-    ) {
-        self.log = log
-        self.shared = shared
-        self.forwarding = forwarding
+    /// Creates the main event loop's instance, or with `other` that of another loop.
+    init(beside root: RootReplica, other: (shared: SharedServices, transport: LoopTransport)? = nil) {
+        self.root = other == nil ? root : nil
+        shared = other?.shared ?? root.process.shared
+        transport = other?.transport
+        configuration = root.configuration
+        log = root.environment.report
+        ports.onFailure = { [unowned self] in report(.fatal($0)) }
     }
 
     // MARK: Replicas
@@ -114,6 +118,7 @@ final class ReplicaLoop {
 
     /// Waits for the workers of all replicas, after the last turn.
     func closeAll() {
+        ports.close()
         for entry in entries { entry.replica.close() }
         closing += exchange(&entries, with: [])
         starting = []
@@ -183,12 +188,16 @@ final class ReplicaLoop {
         case .peerClosed(let connection): for entry in entries { entry.replica.peerClosed(connection) }
         case .pause(let duration): CurrentThread.sleep(for: duration)
         case .request(let request, let client): serve(request, client)
-        case .closed(let handle, let group, let client):
-            if let client { forwarding?.recordClose(of: client) }
+        case .closed(let handle, let group):
+            transport?.release(handle)
             replica(of: group)?.requestClosed(handle)
-            forwarding?.forget(handle)
+            transport?.forget(handle)
         case .drained(let handle, let group): replica(of: group)?.requestDrained(handle)
-        case .progress(let progress): forwarding?.record(progress)
+        case .openPort(let index, let status, let start):
+            let context: PortContext = PortContext(
+                index: index, status: status, on: self, configuration: configuration)
+            ports.add(context, at: index, start: start)
+        case .port(let index, let command): ports.perform(command, at: index)
         case .recordActivity(let group): replica(of: group)?.recordActivity()
         case .snapshot(let snapshot): receive(snapshot)
         case .reply(let reply, let id): replica(id)?.receive(reply)
@@ -200,7 +209,7 @@ final class ReplicaLoop {
         }
     }
 
-    private func serve(_ routed: RoutedRequest, _ client: ForwardedClient?) {
+    private func serve(_ routed: RoutedRequest, _ client: SharedRequest?) {
         guard let index = indexes[routed.group] else { return report(.returned(routed)) }
         let replica: NamespaceReplica = entries[index].replica
         if let route = routed.route, !routed.request.isMetricsScrape {
@@ -213,7 +222,7 @@ final class ReplicaLoop {
                 return report(.returned(routed))
             }
         }
-        if let client { forwarding?.begin(client) }
+        if let client { transport?.begin(client) }
         replica.route(routed.request, on: routed.handle)
     }
 
@@ -301,7 +310,9 @@ final class ReplicaLoop {
     private func detachHolds(of replica: NamespaceReplica) {
         guard !isNodeStopping else { return }
         for (hold, request, handle) in replica.detachHolds() {
-            forwarding?.release(handle)
+            // The output so far must reach the connection's owner before that of the main loop.
+            transport?.release(handle)
+            transport?.flush()
             report(.holdDetached(hold, request, replica.namespace, handle))
         }
     }

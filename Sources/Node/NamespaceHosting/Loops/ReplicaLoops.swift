@@ -62,12 +62,13 @@ final class ReplicaLoops: EnvironmentAccess {
     /// The loop of each I/O thread, which starts with its first replica.
     private var threads: [LoopHandle?]
     private var started: [LoopHandle] = []
+    /// The namespaces that have an etcd or Consul port.
+    private let portNamespaces: [String]
     private var wakeup: Wakeup?
     private var view: PublishedProcessView?
     private var nextPublication: Instant = .zero
     private var busyUntil: Instant = .zero
     private var hadFaults: Bool = false
-    private var wasMemoryScarce: Bool = false
     private var lastSerial: UInt64 = 0
     private(set) var all: [OpenReplica] = []
     /// The replicas whose workers have not ended yet.
@@ -81,9 +82,11 @@ final class ReplicaLoops: EnvironmentAccess {
         environment = root.environment
         self.root = root
         shared = root.process.shared
-        local = ReplicaLoop(shared: shared, log: environment.report)
-        localHandle = LoopHandle(local: local)
+        local = ReplicaLoop(beside: root)
+        localHandle = LoopHandle(local, http: root.transport)
         threads = Array(repeating: nil, count: root.process.ioThreads.count)
+        let ports: [APIPort] = environment.configuration.etcdPorts + environment.configuration.consulPorts
+        portNamespaces = Set(ports.compactMap(\.namespace)).sorted()
         shared.scheduler.others = { [weak self] in self?.started.compactMap(\.load) ?? [] }
     }
 
@@ -150,7 +153,7 @@ final class ReplicaLoops: EnvironmentAccess {
         completions = [:]
         for loop in [localHandle] + started {
             loop.close()
-            loop.receive { if case .closed = $0 { onReport($0) } }
+            loop.receive(audit: shared.audit) { if case .closed = $0 { onReport($0) } }
         }
     }
 
@@ -159,16 +162,21 @@ final class ReplicaLoops: EnvironmentAccess {
     )
         throws(SystemError) -> LoopHandle
     {
-        // The etcd, Consul and DNS ports call their replicas directly.
-        let isInDNS: Bool =
-            configuration.dnsPort?.namesPublicServices == false && namespace.sharding.count == 1
-        if isInDNS || configuration.namespacePorts.contains(where: { $0.namespace == namespace.name }) {
-            return localHandle
-        }
+        if portNamespaces.contains(namespace.name) { return try loop(forPortOf: namespace.name, on: poller) }
         let index: Int = LoopAssignment.loop(
             for: LoopAssignment.Candidate(namespace, in: directory),
             among: ([localHandle] + threads).map { loop in all.filter { $0.loop === loop }.map(\.assignment) }
         )
+        return try loop(at: index, on: poller)
+    }
+
+    /// Returns the loop of a namespace's etcd and Consul ports, which call its replica directly.
+    func loop(forPortOf namespace: String?, on poller: borrowing Poller) throws(SystemError) -> LoopHandle {
+        guard let position = portNamespaces.firstIndex(where: { $0 == namespace }) else { return localHandle }
+        return try loop(at: LoopAssignment.loop(forPort: position, among: 1 + threads.count), on: poller)
+    }
+
+    private func loop(at index: Int, on poller: borrowing Poller) throws(SystemError) -> LoopHandle {
         guard index > 0 else { return localHandle }
         if let loop = threads[index - 1] { return loop }
         return try startLoop(onThread: index - 1, on: poller)
@@ -185,7 +193,7 @@ final class ReplicaLoops: EnvironmentAccess {
         self.view = view
         let thread: LoopThread = try LoopThread(root: root, node: view, mainWakeup: wakeup)
         let loop: LoopHandle = LoopHandle(
-            thread: thread, requests: ForwardedRequests(http: root.transport, shared: shared),
+            thread.loop, on: thread, http: root.transport,
             maxBacklogBytes: environment.memoryBudget.share(of: Self.maxBacklogBytes) / threads.count)
         loop.send(.snapshot(root.snapshot()))
         root.process.ioThreads.run(thread, onThread: index)
@@ -212,7 +220,7 @@ final class ReplicaLoops: EnvironmentAccess {
 
     func runLocalReplicas(on poller: borrowing Poller) {
         local.runReplicas(on: poller)
-        localHandle.receive(dispatch)
+        localHandle.receive(audit: shared.audit, dispatch)
     }
 
     func flush() { for loop in started { loop.flush() } }
@@ -232,21 +240,12 @@ final class ReplicaLoops: EnvironmentAccess {
         if exchange(&busyUntil, with: shared.clock.busyUntil) < busyUntil {
             broadcast(.busy(until: busyUntil))
         }
-        let responses: ResponseMemory = shared.scheduler.responses
-        let bytes: Int = responses.portBytes
-        let hasFreedMemory: Bool = wasMemoryScarce && bytes < shared.ledger.portBytes
-        shared.ledger.portBytes = bytes
-        wasMemoryScarce = responses.isScarce
-        for loop in started {
-            loop.reportProgress()
-            loop.flush()
-            if hasFreedMemory { loop.wake() }
-        }
+        flush()
     }
 
     private func receiveFromThreads() {
         wakeup?.reset()
-        for loop in started { loop.receive(dispatch) }
+        for loop in started { loop.receive(audit: shared.audit, dispatch) }
     }
 
     private func dispatch(_ report: LoopReport) {

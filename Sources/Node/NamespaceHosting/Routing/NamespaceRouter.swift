@@ -43,13 +43,11 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     func requestClosed(_ handle: RequestHandle) {
-        if let replica = replica(serving: handle) { replica.loop.requestClosed(handle, of: replica.id.group) }
+        if let replica = replica(serving: handle) { replica.loop.send(.closed(handle, replica.id.group)) }
     }
 
     func requestDrained(_ handle: RequestHandle) {
-        if let replica = replica(serving: handle) {
-            replica.loop.requestDrained(handle, of: replica.id.group)
-        }
+        if let replica = replica(serving: handle) { replica.loop.send(.drained(handle, replica.id.group)) }
     }
 
     /// Routes a request that its replica's event loop has returned.

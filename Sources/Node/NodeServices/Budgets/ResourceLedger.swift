@@ -1,4 +1,5 @@
 package import Diagnostics
+import HTTPServer
 import Primitives
 import Synchronization
 
@@ -21,25 +22,21 @@ package final class ResourceLedger: Sendable {
     // These are used for each request.
     private let accepted: Atomic<Int> = Atomic(0)
     private let pending: Atomic<Int> = Atomic(0)
-    private let responses: Atomic<Int> = Atomic(0)
-    private let ports: Atomic<Int> = Atomic(0)
+    private let responses: SharedCounter
 
-    init(directory: String) { reserve = DiskReserve(in: directory) }
+    init(directory: String, responses: SharedCounter = SharedCounter()) {
+        self.responses = responses
+        reserve = DiskReserve(in: directory)
+    }
 
     /// The bytes of all writes that the namespaces' replicas have accepted since the start.
     package var acceptedBytes: Int { accepted.load(ordering: .relaxed) }
     package var pendingBytes: Int { pending.load(ordering: .relaxed) }
-    /// The bytes of the responses that have not reached their ports yet.
-    package var responseBytes: Int { responses.load(ordering: .relaxed) }
-
-    /// The unsent output of all ports, as of the main event loop's last turn.
-    package var portBytes: Int {
-        get { ports.load(ordering: .relaxed) }
-        set { if newValue != portBytes { ports.store(newValue, ordering: .relaxed) } }
-    }
+    /// The memory of all responses that clients have not read yet, on any port and event loop.
+    package var responseBytes: Int { responses.value }
 
     package func addAcceptedBytes(_ count: Int) { if count != 0 { accepted.add(count, ordering: .relaxed) } }
-    package func addResponseBytes(_ count: Int) { if count != 0 { responses.add(count, ordering: .relaxed) } }
+    package func addResponseBytes(_ count: Int) { responses.add(count) }
     fileprivate func addPendingBytes(_ count: Int) {
         if count != 0 { pending.add(count, ordering: .relaxed) }
     }

@@ -7,7 +7,9 @@ package import Primitives
 package import TLS
 
 /// The listening socket of an ``APIPort``, and its connections.
-package final class APISocket {
+///
+/// The unchecked conformance is safe: once an event loop has taken the socket, no other thread uses it.
+package final class APISocket: @unchecked Sendable {
     /// The raw value is the tag of the first port's poller tokens.
     package enum Kind: UInt8 { case consul = 0x01, etcd = 0x80 }
 
@@ -17,12 +19,11 @@ package final class APISocket {
     package let settings: APIPort
     package var server: HTTPServer
     private var largeBodies: [ConnectionID: (bytes: [UInt8], sent: Int)] = [:]
-    private var largeBodyBytes: Int = 0
 
     /// Opens a node's ports for one API. They accept connections only once the event loop runs.
     package static func open(
-        _ kind: Kind, _ configuration: NodeConfiguration, maxConnections: Int, _ secrets: TLSCredentials?,
-        _ report: @escaping @Sendable (NodeLogEvent) -> Void
+        _ kind: Kind, _ configuration: NodeConfiguration, beside native: borrowing HTTPServer,
+        _ secrets: TLSCredentials?, _ report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws -> [APISocket] {
         var limits = HTTP.Limits()
         if kind == .consul { limits.requestLine = SizeLimits.requestLineBytes }
@@ -31,6 +32,8 @@ package final class APISocket {
         limits.tunnelsHTTP2 = kind == .etcd
         limits.partialBodies = configuration.memory.share(of: 64 << 20)
         let ports = kind == .etcd ? configuration.etcdPorts : configuration.consulPorts
+        let maxConnections: Int = native.maxConnections
+        let responseBytes: SharedCounter = native.responseBytes
         return try ports.enumerated().map { index, port in
             let handshakes = try secrets.map {
                 try HandshakeWorker($0, offersHTTP2: kind == .etcd) { report(.warning($0)) }
@@ -38,7 +41,9 @@ package final class APISocket {
             let server = try HTTPServer(
                 listeningOn: port.listen, limits: limits, maxConnections: maxConnections,
                 reserve: .init(slots: 4),
-                name: "parley/\(parleyVersion)", tag: kind.rawValue + UInt8(index), handshakes: handshakes)
+                name: "parley/\(parleyVersion)", tag: kind.rawValue + UInt8(index),
+                responseBytes: responseBytes,
+                handshakes: handshakes)
             return APISocket(port, server)
         }
     }
@@ -48,8 +53,6 @@ package final class APISocket {
     }
 
     package var meter: any ConnectionMeter { PortMeter(accounts: server.accounts, countsBytes: false) }
-
-    package var unsentBytes: Int { server.bufferedOutput + largeBodyBytes }
 
     package func unsentBytes(on id: ConnectionID) -> Int {
         server.outputCount(of: id) + (largeBodies[id]?.bytes.count ?? 0)
@@ -66,7 +69,7 @@ package final class APISocket {
         guard server.beginStream(id, head, length: response.body.count, at: now) else { return }
         server.limitUnsent(id, to: HTTPServer.largeOutputInKernel)
         largeBodies[id] = (response.body, 0)
-        largeBodyBytes += response.body.count
+        server.responseBytes.add(response.body.count)
         server.reportDrain(of: id)
     }
 
@@ -75,7 +78,7 @@ package final class APISocket {
         guard let (bytes, sent) = largeBodies[id] else { return }
         guard sent < bytes.count, server.isWaiting(id) else {
             largeBodies[id] = nil
-            largeBodyBytes -= bytes.count
+            server.responseBytes.add(-bytes.count)
             return server.endStream(id, at: now, into: &inbox)
         }
         let end: Int = min(bytes.count, sent + Self.partBytes)

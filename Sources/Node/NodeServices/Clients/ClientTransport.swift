@@ -8,22 +8,14 @@ package import Primitives
 ///
 /// For details, see the `HTTPServer` methods of the same names.
 package protocol ClientTransport: AnyObject {
-    func respond(to handle: RequestHandle, _ response: Response)
+    /// Passes a command to the owner of the request's connection. Returns false if the client is gone.
+    @discardableResult func send(_ command: consuming ConnectionCommand, to handle: RequestHandle) -> Bool
+    /// Whether this many more bytes may be buffered for the client.
+    func fits(_ bytes: Int, on handle: RequestHandle) -> Bool
     /// The plan of a request, if the thread of its connection has already made it.
     func takeParsedRequest(of handle: RequestHandle) -> PlannedRequest?
     /// Whether another thread would render a `PendingResponse`.
     func rendersElsewhere(_ handle: RequestHandle) -> Bool
-    func respond(to handle: RequestHandle, _ response: PendingResponse)
-    /// Returns false if the client is gone.
-    func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool
-    /// Returns false if the client is gone or too much output is buffered for it.
-    func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool
-    /// Like ``write(_:_:)``, but during a large fan-out the bytes may wait briefly for more.
-    func writeBatched(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool
-    func endStream(_ handle: RequestHandle, _ last: [UInt8])
-    /// Aborts the response. The components' cleanup hooks do not run unless the caller also calls
-    /// ``Responder/notifyClosed(_:)``.
-    func close(_ handle: RequestHandle)
 
     /// Whether the client still waits for the response, or for the rest of it.
     func isWaiting(_ handle: RequestHandle) -> Bool
@@ -33,39 +25,84 @@ package protocol ClientTransport: AnyObject {
     func connection(of handle: RequestHandle) -> ConnectionID?
     /// Nil unless another node has relayed the request.
     func origin(of handle: RequestHandle) -> RelayOrigin?
+    func outputCount(of handle: RequestHandle) -> Int
+    func silence(of handle: RequestHandle) -> Instant.TimeAmount
 
     var counters: HTTPServer.Counters { get }
     var openConnections: Int { get }
     var maxConnections: Int { get }
 
-    /// Unsent bytes of all responses.
-    var bufferedOutput: Int { get }
-    func outputCount(of handle: RequestHandle) -> Int
-    func reportDrain(of handle: RequestHandle)
-    func limitUnsent(_ handle: RequestHandle, to bytes: Int32)
     func dropReaders(stalledFor duration: Instant.TimeAmount)
-
-    func watch(_ handle: RequestHandle, _ isWatched: Bool)
     /// Marks a peer's connection: it is read however many clients are ready, and replicas learn of its end.
     func prioritize(_ connection: ConnectionID)
-    func beginLongPoll(on handle: RequestHandle)
-    func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount)
-    func silence(of handle: RequestHandle) -> Instant.TimeAmount
 }
 
 extension ClientTransport {
     package func takeParsedRequest(of _: RequestHandle) -> PlannedRequest? { nil }
     package func rendersElsewhere(_: RequestHandle) -> Bool { false }
+
+    package func respond(to handle: RequestHandle, _ response: consuming Response) {
+        send(.respond(marked(response, for: handle)), to: handle)
+    }
+
     package func respond(to handle: RequestHandle, _ response: PendingResponse) {
-        respond(to: handle, response.render())
+        invariant(rendersElsewhere(handle), "a channel or a relay needs the rendered response")
+        send(.render(response), to: handle)
     }
 
-    package func beginStream(_ handle: RequestHandle, _ head: Response, length: Int? = nil) -> Bool {
-        beginStream(handle, head, length: length, isFinite: false)
+    /// Returns false if the client is gone.
+    package func beginStream(
+        _ handle: RequestHandle, _ head: Response, length: Int? = nil, isFinite: Bool = false
+    ) -> Bool {
+        send(.beginStream(marked(head, for: handle), length: length, isFinite: isFinite), to: handle)
     }
 
-    package func endStream(_ handle: RequestHandle) { endStream(handle, []) }
-    package func watch(_ handle: RequestHandle) { watch(handle, true) }
+    /// Returns false if the client is gone or too much output is buffered for it.
+    package func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
+        fits(bytes.count, on: handle) && send(.write(bytes, mayBatch: false), to: handle)
+    }
+
+    /// Like ``write(_:_:)``, but during a large fan-out the bytes may wait briefly for more.
+    package func writeBatched(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
+        fits(bytes.count, on: handle) && send(.write(bytes, mayBatch: true), to: handle)
+    }
+
+    package func endStream(_ handle: RequestHandle, _ last: [UInt8] = []) {
+        send(.endStream(last), to: handle)
+    }
+
+    /// Aborts the response. The components' cleanup hooks do not run unless the caller also calls
+    /// ``Responder/notifyClosed(_:)``.
+    package func close(_ handle: RequestHandle) { send(.close, to: handle) }
+    package func reportDrain(of handle: RequestHandle) { send(.reportDrain, to: handle) }
+    package func beginLongPoll(on handle: RequestHandle) { send(.beginLongPoll, to: handle) }
+
+    package func limitUnsent(_ handle: RequestHandle, to bytes: Int32) {
+        send(.limitUnsent(bytes), to: handle)
+    }
+
+    package func watch(_ handle: RequestHandle, _ isWatched: Bool = true) {
+        send(.watch(isWatched), to: handle)
+    }
+
+    package func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount) {
+        send(.enableKeepalive(timeout), to: handle)
+    }
+
+    private func marked(_ response: consuming Response, for handle: RequestHandle) -> Response {
+        if origin(of: handle) != nil { response.addField(RelayMessage.servedHeader, "1" as StaticString) }
+        return response
+    }
+}
+
+extension ConnectionCommand {
+    /// Whether the command still applies between a response and the connection's next request.
+    var outlastsResponse: Bool {
+        switch self {
+        case .watch, .reportDrain: true
+        default: false
+        }
+    }
 }
 
 /// Counts connections and bytes per account (one client's usage counters), for rate limiting.

@@ -30,15 +30,13 @@ package final class HTTPTransport {
     // No access to these tables calls back into the transport, so they need no exclusivity checks.
     @exclusivity(unchecked) private var handles = RequestHandleTable()
     @exclusivity(unchecked) private var origins = RelayOrigins()
-    /// The connections whose relayed request has ended in this turn.
-    @exclusivity(unchecked) private var finishedRelays: [ConnectionID] = []
     @exclusivity(unchecked) private var holders: TicketHolders = TicketHolders()
     let heartbeats: RelayHeartbeats = RelayHeartbeats()
 
     /// `inbound` holds the requests that arrived before the event loop started.
     package init(clock: LoopClock, server: consuming HTTPServer, inbound: [Inbound]) {
         self.clock = clock
-        channels = ChannelServer(limits: server.limits, clock: clock)
+        channels = ChannelServer(limits: server.limits, clock: clock, responseBytes: server.responseBytes)
         self.server = server
         self.inbound = inbound
     }
@@ -118,12 +116,6 @@ package final class HTTPTransport {
     package func flush(on poller: borrowing Poller) {
         channels.flush(to: &server)
         server.flush(at: now, on: poller, into: &inbound)
-        guard !finishedRelays.isEmpty else { return }
-        // An idle connection of a relaying node must not count against its last client's limit.
-        for connection in finishedRelays where !server.isWaiting(connection) {
-            server.assign(connection, to: 0)
-        }
-        finishedRelays.removeAll(keepingCapacity: true)
     }
 
     package func setReservedSlots(_ count: Int) { server.setReservedSlots(count) }
@@ -139,7 +131,7 @@ package final class HTTPTransport {
         guard !channels.isGoingAway, let connection = handles.openConnection(of: handle),
             server.upgrade(connection, to: ChannelUpgrade.protocolName, at: now)
         else { return false }
-        _ = handles.finish(handle)
+        handles.finish(handle)
         server.limitUnsent(connection, to: Int32(Multiplexer.batchBytes))
         peerConnections.insert(connection)
         channels.open(connection, from: upgrade.process, server.connectionInfo(of: connection))
@@ -224,43 +216,35 @@ package final class HTTPTransport {
         inbound.append(.closed(connection))
     }
 
-    private func markedAsRelayed(_ response: consuming Response) -> Response {
-        response.addField(RelayMessage.servedHeader, "1" as StaticString)
-        return response
-    }
-
     // MARK: Requests that other event loops serve
 
     var limits: Limits { server.limits }
-    var accounts: AccountTable { server.accounts }
 
-    func client(of handle: RequestHandle) -> ForwardedClient? {
-        guard let connection = handles.connection(of: handle) else { return nil }
-        let state: ForwardedClient.State = ForwardedClient.State(
-            handle: handle, connection: channels.streams[connection]?.channel.peer ?? connection,
-            socket: server.socketNumber(of: connection),
-            account: server.account(of: connection), outputCount: server.outputCount(of: connection),
-            isWaiting: isWaiting(handle))
-        return ForwardedClient(state: state, info: connectionInfo(of: handle), origin: origins[handle])
-    }
+    func makeWriter(waking wakeup: Wakeup) -> ConnectionWriter { server.makeWriter(waking: wakeup) }
 
-    /// Writes bytes that the other loop has found room for.
-    func writeForwarded(_ handle: RequestHandle, _ bytes: [UInt8], mayBatch: Bool) {
-        guard let connection = handles.openConnection(of: handle) else { return }
-        if let stream = channels.streams[connection], stream.state == .streaming {
-            return channels.write(bytes, isLast: false, on: stream)
+    /// Returns what another loop needs to respond to a request; nil if its connection is closed.
+    package func share(_ handle: RequestHandle) -> SharedRequest? {
+        guard let id = handles.connection(of: handle) else { return nil }
+        let stream: ChannelStream? = channels.streams[id]
+        guard let connection = stream.map({ channels.share($0, as: id) }) ?? server.share(id) else {
+            return nil
         }
-        _ = server.write(connection, bytes, mayBatch: mayBatch, ignoresLimit: true, at: now)
+        return SharedRequest(
+            handle: handle, connection: connection, peer: stream?.channel.peer ?? id, origin: origins[handle])
     }
 
-    func assignConnection(of handle: RequestHandle, to account: Int, countedFrom assumed: Int) {
-        server.assign(handles.connection(of: handle), to: account, countedFrom: assumed)
+    /// Performs another loop's command on a connection or stream that this one owns.
+    package func perform(_ command: ConnectionCommand, on connection: ConnectionHandle) {
+        guard let handle = handles.latestHandle(on: connection.id) else { return }
+        send(command, to: handle)
+        connection.output.update(buffered: outputCount(of: handle), dequeued: command.outputBytes)
     }
 
     // MARK: Statistics and shutdown
 
     package var meter: any ConnectionMeter { PortMeter(accounts: server.accounts, countsBytes: true) }
 
+    package var responseBytes: SharedCounter { server.responseBytes }
     package var boundAddress: SocketAddress { server.boundAddress }
     package var counters: HTTPServer.Counters { server.counters }
     package var openConnections: Int { server.openConnections }
@@ -291,18 +275,22 @@ package final class HTTPTransport {
 }
 
 extension HTTPTransport: ClientTransport {
-    package func respond(to handle: RequestHandle, _ response: Response) {
-        guard let connection = handles.finish(handle) else { return }
-        holders.release(connection.slot)
-        if let stream = channels.streams[connection], stream.isWaiting {
-            return channels.send(
-                origins[handle] == nil ? response : markedAsRelayed(response), isLast: true, on: stream)
+    @discardableResult
+    package func send(_ command: consuming ConnectionCommand, to handle: RequestHandle) -> Bool {
+        guard
+            let connection = command.outlastsResponse
+                ? handles.connection(of: handle) : handles.openConnection(of: handle)
+        else { return false }
+        if command.endsResponse {
+            handles.finish(handle)
+            holders.release(connection.slot)
         }
-        guard origins[handle] != nil else {
-            return server.respond(to: connection, response, at: now, into: &inbound)
-        }
-        server.respond(to: connection, markedAsRelayed(response), at: now, into: &inbound)
-        finishedRelays.append(connection)
+        if let stream = channels.streams[connection] { return channels.perform(command, on: stream) }
+        return server.perform(command, on: connection, at: now, into: &inbound)
+    }
+
+    package func fits(_ bytes: Int, on handle: RequestHandle) -> Bool {
+        limits.allowsOutput(bytes, after: outputCount(of: handle))
     }
 
     package func takeParsedRequest(of handle: RequestHandle) -> PlannedRequest? {
@@ -312,65 +300,6 @@ extension HTTPTransport: ClientTransport {
     package func rendersElsewhere(_ handle: RequestHandle) -> Bool {
         guard let connection = handles.openConnection(of: handle) else { return false }
         return server.isOnIOThread(connection) && origins[handle] == nil
-    }
-
-    package func respond(to handle: RequestHandle, _ response: PendingResponse) {
-        invariant(origins[handle] == nil, "a relayed response must be marked")
-        guard let connection = handles.finish(handle) else { return }
-        holders.release(connection.slot)
-        server.respond(to: connection, response, at: now, into: &inbound)
-    }
-
-    package func endStream(_ handle: RequestHandle, _ last: [UInt8]) {
-        guard let connection = handles.finish(handle) else { return }
-        holders.release(connection.slot)
-        if let stream = channels.streams[connection], stream.state == .streaming {
-            return channels.write(last, isLast: true, on: stream)
-        }
-        server.endStream(connection, last, at: now, into: &inbound)
-        if origins[handle] != nil { finishedRelays.append(connection) }
-    }
-
-    package func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool
-    {
-        guard let connection = handles.openConnection(of: handle) else { return false }
-        let head = origins[handle] == nil ? head : markedAsRelayed(head)
-        if let stream = channels.streams[connection], stream.isWaiting {
-            channels.send(head, length: length, isLast: false, on: stream)
-            return true
-        }
-        if server.beginStream(connection, head, length: length, isFinite: isFinite, at: now) { return true }
-        holders.release(connection.slot)
-        return false
-    }
-
-    package func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
-        write(handle, bytes, mayBatch: false)
-    }
-
-    package func writeBatched(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
-        write(handle, bytes, mayBatch: true)
-    }
-
-    private func write(_ handle: RequestHandle, _ bytes: [UInt8], mayBatch: Bool) -> Bool {
-        guard let connection = handles.openConnection(of: handle) else { return false }
-        guard let stream = channels.streams[connection] else {
-            return server.write(connection, bytes, mayBatch: mayBatch, at: now)
-        }
-        guard stream.state == .streaming, limits.allowsOutput(bytes.count, after: stream.response.unsentBytes)
-        else { return false }
-        channels.write(bytes, isLast: false, on: stream)
-        return true
-    }
-
-    package func close(_ handle: RequestHandle) {
-        guard let connection = handles.openConnection(of: handle) else { return }
-        holders.release(connection.slot)
-        if let stream = channels.streams[connection] {
-            channels.reset(stream)
-        } else {
-            server.close(connection)
-        }
     }
 
     package func isWaiting(_ handle: RequestHandle) -> Bool {
@@ -391,32 +320,14 @@ extension HTTPTransport: ClientTransport {
         return channels.streams[connection]?.channel.info ?? server.connectionInfo(of: connection)
     }
 
-    package var bufferedOutput: Int { server.bufferedOutput + channels.bufferedOutput }
-
     package func outputCount(of handle: RequestHandle) -> Int {
         guard let connection = handles.connection(of: handle) else { return 0 }
         return channels.streams[connection]?.response.unsentBytes ?? server.outputCount(of: connection)
     }
 
-    package func reportDrain(of handle: RequestHandle) {
-        guard let connection = handles.connection(of: handle) else { return }
-        if let stream = channels.streams[connection] { return channels.reportDrain(of: stream) }
-        server.reportDrain(of: connection)
-    }
-
-    package func limitUnsent(_ handle: RequestHandle, to bytes: Int32) {
-        guard let connection = handles.openConnection(of: handle) else { return }
-        server.limitUnsent(connection, to: bytes)
-    }
-
     package func dropReaders(stalledFor duration: Instant.TimeAmount) {
         channels.dropReaders(stalledFor: duration)
         server.dropReaders(stalledFor: duration, at: now, into: &inbound)
-    }
-
-    package func watch(_ handle: RequestHandle, _ isWatched: Bool) {
-        guard let connection = handles.connection(of: handle) else { return }
-        server.watch(connection, isWatched)
     }
 
     package func prioritize(_ connection: ConnectionID) {
@@ -425,16 +336,6 @@ extension HTTPTransport: ClientTransport {
         } else if !channels.isConnected(connection) {
             closedPeers.append(connection)
         }
-    }
-
-    package func beginLongPoll(on handle: RequestHandle) {
-        guard let connection = handles.openConnection(of: handle) else { return }
-        server.beginLongPoll(on: connection)
-    }
-
-    package func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount) {
-        guard let connection = handles.openConnection(of: handle) else { return }
-        server.enableKeepalive(on: connection, timeout: timeout)
     }
 
     package func silence(of handle: RequestHandle) -> Instant.TimeAmount {
@@ -450,9 +351,7 @@ extension HTTPTransport: ConnectionAccounting {
 
     package func assignConnection(of handle: RequestHandle, to account: Int) -> Bool {
         guard let connection = handles.connection(of: handle) else { return false }
-        guard channels.streams[connection] == nil else { return true }
-        defer { server.assign(connection, to: account) }
-        return server.account(of: connection) == account
+        return channels.streams[connection] != nil || server.assign(connection, to: account)
     }
 
     package func closeAccount(of ticket: Ticket, after handle: RequestHandle) {

@@ -49,11 +49,9 @@ struct RequestHandleTable {
         return RequestHandle(slot: connection.slot, generation: generation)
     }
 
-    /// Marks the response as complete and returns its connection; nil if it was complete already.
-    mutating func finish(_ handle: RequestHandle) -> ConnectionID? {
-        guard let connection = openConnection(of: handle) else { return nil }
-        entries[Int(handle.slot)]?.isOpen = false
-        return connection
+    /// Marks the response as complete.
+    mutating func finish(_ handle: RequestHandle) {
+        if entry(of: handle) != nil { entries[Int(handle.slot)]?.isOpen = false }
     }
 
     /// The connection of a request whose response is not complete.

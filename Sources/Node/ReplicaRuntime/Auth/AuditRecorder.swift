@@ -4,6 +4,7 @@ import HTTP
 import NodeServices
 import NodeSettings
 import Primitives
+package import Store
 
 /// Writes an audit record for every request that changes something or is rejected.
 package final class AuditRecorder: LoopComponent {
@@ -55,11 +56,11 @@ package final class AuditRecorder: LoopComponent {
 
     /// Records a request of another API.
     package func record(
-        _ request: AuditedRequest, of ticket: Ticket, status: Int?,
+        _ request: AuditedRequest, from client: ClientInfo, by principal: Principal?, status: Int?,
         problem: ProblemCode?
     ) {
-        var record = makeRecord(of: request, from: ticket.client)
-        record.principal = ticket.principal
+        var record = makeRecord(of: request, from: client)
+        record.principal = principal
         record.status = status
         record.problem = problem
         auditTrail.record(record)

@@ -8,6 +8,7 @@ struct ConsulMetrics {
     private let requests: Metrics.Family
     private let durations: Metrics.Family
     private let blockingQueries: Metrics.Gauge
+    private var blockedCount: Int = 0
     /// The series by status and route.
     private var series: [Int: [ConsulRoute?: (count: Metrics.Counter, duration: Metrics.Histogram)]] = [:]
 
@@ -36,7 +37,8 @@ struct ConsulMetrics {
         metrics.observe(duration.seconds, in: known.duration)
     }
 
-    func set(blockingQueries count: Int, in metrics: inout Metrics) {
-        metrics.set(blockingQueries, to: count)
+    mutating func add(blockingQueries count: Int, in metrics: inout Metrics) {
+        blockedCount += count
+        metrics.set(blockingQueries, to: blockedCount)
     }
 }

@@ -282,7 +282,7 @@ package final class NodeMetrics {
         consul?.recordRequest(to: route, status: status, duration: duration, in: &metrics)
     }
 
-    package func recordConsulQueries(blocked count: Int) { consul?.set(blockingQueries: count, in: &metrics) }
+    package func addConsulQueries(blocked count: Int) { consul?.add(blockingQueries: count, in: &metrics) }
 
     /// The numbers of requests, and the latencies of key reads, writes and syncs, since the start.
     struct Activity {

@@ -124,7 +124,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
     private var isIdle: Bool {
         (now < usage.nextIdleCheck || core.raft.isQuiescent)
             && usage.checkedIndex == core.keyspace.appliedIndex
-            && !usage.hasPressure && hasSettledWrites && buffers.byteCount == 0
+            && !usage.hasPressure && hasSettledWrites && buffers.memory.unsentBytes == 0
             && usage.checkedDivisor == account.divisor && !ledger.hasConditions
             && core.sharedAllowance?.isDepleted != true
     }

@@ -57,9 +57,6 @@ package final class ResponseBuffers: LoopComponent {
 
     private func updateAccount() { account.responseBytes = bodies.values.reduce(0) { $0 + $1.byteCount } }
 
-    /// The memory of responses that clients have not read yet, in all replicas of the node.
-    var byteCount: Int { transport.bufferedOutput + account.ledger.responseBytes }
-
     /// Whether there is memory for output that could be postponed. The last quarter of the limit is reserved
     /// for responses that cannot be postponed and would otherwise be rejected.
     var hasSpareMemory: Bool { fits(limit / 4 * 3) }

@@ -10,6 +10,7 @@ package final class NodeScheduler {
     private static let queueMemoryDivisor: Int = 16
     private static let maxPasswordWait: Instant.TimeAmount = .seconds(600)
     private static let minRejectionsPerTurn: Int = 128
+    private static let memoryCheckInterval: Instant.TimeAmount = .milliseconds(10)
 
     package let monitor: LoadMonitor
     package let responses: ResponseMemory
@@ -62,7 +63,9 @@ package final class NodeScheduler {
     package var deadline: Instant {
         // The jobs of other event loops may wait for this memory too.
         responses.refresh()
-        guard jobCount > 0 else { return .never }
+        // No event reports that the clients of another loop have freed it.
+        let nextCheck: Instant = responses.isScarce ? now + Self.memoryCheckInterval : .never
+        guard jobCount > 0 else { return nextCheck }
         func hasWork(_ queue: FairQueue, hasThread: Bool = true) -> Bool {
             if hasThread { queue.unblock() }
             return !queue.removed.isEmpty || hasThread && queue.hasRunnableJob
@@ -70,7 +73,7 @@ package final class NodeScheduler {
         let isDue: Bool =
             hasWork(queue) || hasWork(reads.queue, hasThread: reads.hasIdleThread)
             || hasWork(passwords.queue, hasThread: passwords.hasIdleThread)
-        return isDue ? .zero : nextReview
+        return isDue ? .zero : min(nextCheck, nextReview)
     }
 
     package func beginTurn(at time: Instant) {

@@ -30,11 +30,10 @@ package final class ResponseMemory {
         var bytes: Int = 0
     }
 
-    /// Returns the bytes of the responses that have not reached their ports yet.
-    package var heldBytes: () -> Int = { 0 }
+    /// Returns the bytes of all unsent responses of the node.
+    package var measure: () -> Int = { 0 }
     private let totals: Totals
     private var hasDenied: Bool = false
-    private var meters: [() -> Int] = []
     private var shortageHandlers: [() -> Void] = []
     private var tracked: [TrackedResponse] = []
 
@@ -46,13 +45,9 @@ package final class ResponseMemory {
         set { totals.limit.store(newValue, ordering: .relaxed) }
     }
 
-    /// Adds a function that returns the unsent bytes of a port.
-    package func addMeter(_ meter: @escaping () -> Int) { meters.append(meter) }
-
     package func onShortage(_ handler: @escaping () -> Void) { shortageHandlers.append(handler) }
 
-    package var portBytes: Int { meters.reduce(0) { $0 + $1() } }
-    package var unsentBytes: Int { portBytes + heldBytes() }
+    package var unsentBytes: Int { measure() }
 
     /// Whether a response may have to wait.
     package var isScarce: Bool { unsentBytes > limit / Self.plentyDivisor }

@@ -2,28 +2,16 @@ import HTTP
 import Platform
 import Primitives
 
-/// Serves the connections that a server has moved to one I/O thread: reads, decrypts and parses their
-/// requests, and writes the responses.
+/// Owns the connections that a server has moved to one I/O thread: reads, decrypts and parses their
+/// requests, and writes the responses of any event loop.
 final class ConnectionWorker {
     /// The maximum delay of a non-urgent report, which saves it a wake-up of its own.
     private static let reportDelay: Instant.TimeAmount = .milliseconds(10)
-    /// The application may wait for the progress of a stream, or of a larger response than this.
-    private static let smallOutput: Int = 4 << 10
-
-    private struct Entry {
-        let originalID: ConnectionID
-        var reported: ConnectionProgress
-        var acceptedBytes: Int = 0
-        /// Whether the last response was an error. A rejected client must not cost the parsing of bodies.
-        var hasFailed: Bool = false
-    }
 
     private let channel: WorkerChannel
     private let tunnels: (any TunnelHandler)?
     private let parse: HTTPServer.RequestParser?
     private var server: HTTPServer
-    /// By the slot in ``server``. ``Entry/reported`` has the total of transferred bytes.
-    private var entries: [Entry?] = []
     /// The IDs in ``server``, by the slot of the original ID.
     private var localIDs: [ConnectionID?] = []
     private var inbox: [Inbound] = []
@@ -51,8 +39,8 @@ final class ConnectionWorker {
         for batch in channel.takeCommands() {
             for command in batch {
                 switch command {
-                case .connection(let id, let command): perform(command, on: id, at: now)
-                case .adopt(let id, let connection): adopt(connection, as: id, on: poller)
+                case .connection(let handle, let command): perform(command, on: handle, at: now)
+                case .adopt(let connection): adopt(connection, on: poller)
                 case .dropReaders(let span): server.dropReaders(stalledFor: span, at: now, into: &inbox)
                 case .dropWithdrawnCertificates: server.dropWithdrawnCertificates(into: &inbox)
                 case .finishConnections: server.finishConnections(at: now)
@@ -62,46 +50,17 @@ final class ConnectionWorker {
         }
     }
 
-    private func adopt(_ connection: MovedConnection, as id: ConnectionID, on poller: borrowing Poller) {
-        // The connection may get the slot of one whose close has not been reported yet.
-        collectEvents(on: poller)
-        guard let slot = connection.take() else { return }
-        let local: ConnectionID = server.adopt(slot, originalID: id, on: poller)
-        while entries.count <= local.slot { entries.append(nil) }
-        while localIDs.count <= id.slot { localIDs.append(nil) }
-        localIDs[Int(id.slot)] = local
-        var reported: ConnectionProgress = state(of: local)
-        // The server's copy of the other values is from before the move.
-        reported.unsentBytes = server.outputCount(of: local) > 0 ? .max : 0
-        entries[Int(local.slot)] = Entry(originalID: id, reported: reported)
+    private func adopt(_ connection: MovedConnection, on poller: borrowing Poller) {
+        guard let slot = connection.take(), let original = slot.handle?.id else { return }
+        while localIDs.count <= original.slot { localIDs.append(nil) }
+        localIDs[Int(original.slot)] = server.adopt(slot, on: poller)
     }
 
-    private func perform(_ command: ConnectionCommand, on original: ConnectionID, at now: Instant) {
-        // The server reuses a slot only after the close was reported, so the slot identifies the connection.
-        guard let id = localIDs[Int(original.slot)], server.isOpen(id) else { return }
-        entries[Int(id.slot)]?.acceptedBytes += command.outputBytes
-        switch command {
-        case .respond(let response):
-            entries[Int(id.slot)]?.hasFailed = response.status >= 400
-            server.respond(to: id, response, at: now, into: &inbox)
-        case .render(let response):
-            entries[Int(id.slot)]?.hasFailed = false
-            server.respond(to: id, response.render(), at: now, into: &inbox)
-        case .beginStream(let head, let length, let isFinite):
-            _ = server.beginStream(id, head, length: length, isFinite: isFinite, at: now)
-        case .write(let bytes, let mayBatch):
-            // The application was told that the bytes fit.
-            _ = server.write(id, bytes, mayBatch: mayBatch, ignoresLimit: true, at: now)
-        case .renderChunk(_, let render): _ = server.write(id, render(), ignoresLimit: true, at: now)
-        case .endStream(let last): server.endStream(id, last, at: now, into: &inbox)
-        case .reportDrain: server.reportDrain(of: id)
-        case .limitUnsent(let bytes): server.limitUnsent(id, to: bytes)
-        case .watch(let isWatched): server.watch(id, isWatched)
-        case .beginLongPoll: server.beginLongPoll(on: id)
-        case .enableKeepalive(let timeout): server.enableKeepalive(on: id, timeout: timeout)
-        case .rejectArriving(let response): server.rejectArriving(on: id, response, at: now)
-        case .close: server.closeAfterWriting(id, at: now)
-        }
+    private func perform(_ command: ConnectionCommand, on handle: ConnectionHandle, at now: Instant) {
+        // The command may be for an earlier connection in the same slot.
+        guard let id = localIDs[Int(handle.id.slot)], server.originalID(of: id) == handle.id else { return }
+        server.perform(command, on: id, at: now, into: &inbox)
+        handle.output.update(buffered: server.outputCount(of: id), dequeued: command.outputBytes)
     }
 
     // MARK: A turn
@@ -115,18 +74,14 @@ final class ConnectionWorker {
         server.decrypt(into: &inbox)
         if server.deadline <= now { server.expire(at: now, on: poller, into: &inbox) }
         tunnels?.receive(from: &server, at: now)
-        collectEvents(on: poller)
         // The server's thread can begin while this one writes.
-        sendReports(at: now)
+        sendReports(at: now, on: poller)
     }
 
     func write(at now: Instant, on poller: borrowing Poller) {
         tunnels?.flush(to: &server, at: now)
         server.flush(at: now, on: poller, into: &inbox)
-        for id in server.flushed where server.isOpen(id) { reportProgress(of: id) }
-        server.flushed.removeAll(keepingCapacity: true)
-        collectEvents(on: poller)
-        sendReports(at: now)
+        sendReports(at: now, on: poller)
     }
 
     /// Gives each connection a last write.
@@ -140,76 +95,47 @@ final class ConnectionWorker {
         for event in inbox {
             switch event {
             case .request(let id, let request):
-                guard let entry = entries[Int(id.slot)] else { continue }
+                guard let original = server.originalID(of: id) else { continue }
                 requestCount += 1
                 requestBytes += request.body.count
-                let parsed: (any ParsedRequest)? =
-                    entry.hasFailed && !request.body.isEmpty ? nil : parse?(request)
-                reportNow(.request(entry.originalID, request, parsed, takeProgress(of: id)))
+                // A rejected client must not cost the parsing of bodies.
+                let isParsed: Bool = request.body.isEmpty || !server.hasFailed(id)
+                reports.append(.request(original, request, isParsed ? parse?(request) : nil))
             case .drained(let id) where server.isTunnel(id): tunnels?.connectionDrained(id)
             case .drained(let id):
-                if let original = entries[Int(id.slot)]?.originalID { reportNow(.drained(original)) }
+                if let original = server.originalID(of: id) { reports.append(.drained(original)) }
             case .closed: break
             }
         }
         inbox.removeAll(keepingCapacity: true)
         for id in server.hasLargeBodies ? server.takeLargeBodies() : [] {
-            guard let original = entries[Int(id.slot)]?.originalID, let head = server.arriving(on: id)
-            else { continue }
-            reportNow(.largeBody(original, head))
+            guard let original = server.originalID(of: id), let head = server.arriving(on: id) else {
+                continue
+            }
+            reports.append(.largeBody(original, head))
         }
-        while let (id, socket) = server.removed.popLast() {
+        while let (id, original, socket) = server.removed.popLast() {
             poller.remove(socket.descriptor)
             tunnels?.connectionClosed(id)
-            let progress: ConnectionProgress = takeProgress(of: id)
-            guard let original = entries[Int(id.slot)].take()?.originalID else { continue }
-            localIDs[Int(original.slot)] = nil
-            reportNow(.closed(original, progress, socket))
+            reports.append(.closed(original, socket))
         }
     }
 
-    private func state(of id: ConnectionID) -> ConnectionProgress {
-        ConnectionProgress(
-            transferredBytes: server.slotBytes[Int(id.slot)], unsentBytes: server.outputCount(of: id),
-            bufferedBytes: server.bufferedOutput(of: id))
-    }
-
-    private func takeProgress(of id: ConnectionID) -> ConnectionProgress {
-        guard var entry = entries[Int(id.slot)] else { return ConnectionProgress() }
-        var progress: ConnectionProgress = state(of: id)
-        progress.transferredBytes -= exchange(&entry.reported, with: progress).transferredBytes
-        progress.acceptedBytes = exchange(&entry.acceptedBytes, with: 0)
-        entries[Int(id.slot)] = entry
-        return progress
-    }
-
-    private func reportProgress(of id: ConnectionID) {
-        guard let entry = entries[Int(id.slot)] else { return }
-        let progress: ConnectionProgress = takeProgress(of: id)
-        let hasUnsentChanged: Bool = progress.unsentBytes != entry.reported.unsentBytes
-        guard hasUnsentChanged || progress.acceptedBytes > 0 || progress.transferredBytes > 0 else { return }
-        reports.append(.progress(entry.originalID, progress))
-        let isAwaited: Bool = progress.acceptedBytes > (server.isStreaming(id) ? 0 : Self.smallOutput)
-        if hasUnsentChanged || isAwaited { reportsDue = .zero }
-    }
-
-    private func reportNow(_ report: WorkerReport) {
-        reports.append(report)
-        reportsDue = .zero
-    }
-
-    private func sendReports(at now: Instant) {
+    private func sendReports(at now: Instant, on poller: borrowing Poller) {
+        collectEvents(on: poller)
         let isTunnelUrgent: Bool? = tunnels?.isReportUrgent
-        guard !reports.isEmpty || isTunnelUrgent != nil else { return }
+        let traffic: HTTPServer.Counters = server.counters
+        guard !reports.isEmpty || isTunnelUrgent != nil || traffic.bytesReceived + traffic.bytesSent > 0
+        else { return }
         reportsDue = min(reportsDue, now + Self.reportDelay)
-        guard reportsDue <= now || isTunnelUrgent == true else { return }
+        guard !reports.isEmpty || isTunnelUrgent == true || reportsDue <= now else { return }
         if isTunnelUrgent != nil, let report = tunnels?.takeReport() {
             reports.append(.tunnel(report.value))
             requestCount += report.requests
             requestBytes += report.bytes
         }
-        let counters: HTTPServer.Counters = exchange(&server.counters, with: HTTPServer.Counters())
-        reports.append(.traffic(received: counters.bytesReceived, sent: counters.bytesSent))
+        server.counters = HTTPServer.Counters()
+        reports.append(.traffic(received: traffic.bytesReceived, sent: traffic.bytesSent))
         let weight: Int = WorkerChannel.weight(requests: requestCount, bytes: requestBytes)
         channel.send(reports.takeBatch(), weight: weight)
         requestCount = 0

@@ -33,7 +33,7 @@ public final class IOThreadPool: Sendable {
 
     /// Returns the number of descriptors that a pool needs.
     public static func descriptors(threads: Int, servers: Int) -> Int {
-        threads == 0 ? 0 : 2 * threads + servers
+        threads == 0 ? 0 : IOThread.descriptors * threads + servers
     }
 
     /// Runs a loop on a thread until that stops. A thread has at most one.
@@ -45,6 +45,9 @@ public final class IOThreadPool: Sendable {
 
 /// The handle of one thread.
 final class IOThread: Sendable {
+    /// A wake-up and two pollers.
+    static let descriptors: Int = 3
+
     let wakeup: Wakeup
     private let isStopping: Atomic<Bool> = Atomic(false)
     private let newWorkers: Mutex<[@Sendable () -> ConnectionWorker]> = Mutex([])
@@ -53,10 +56,11 @@ final class IOThread: Sendable {
 
     init(name: String) throws(SystemError) {
         wakeup = try Wakeup()
-        let poller: Poller = try Poller(batch: IOLoop.eventsPerTurn)
-        try poller.add(wakeup.event.descriptor, token: IOLoop.wakeupToken, for: .read)
-        var started: OwnedThread? = try startThread(named: name, owning: poller) { [self] in
-            var loop: IOLoop = IOLoop(thread: self, poller: $0)
+        let pollers: Pollers = Pollers(all: try Poller(batch: IOLoop.eventsPerTurn), paused: try Poller())
+        try pollers.all.add(wakeup.event.descriptor, token: IOLoop.wakeupToken, for: .read)
+        try pollers.paused.add(wakeup.event.descriptor, token: IOLoop.wakeupToken, for: .read)
+        var started: OwnedThread? = try startThread(named: name, owning: pollers) { [self] in
+            var loop: IOLoop = IOLoop(thread: self, pollers: $0)
             loop.run()
         }
         thread.withLock { $0 = started.take() }
@@ -88,6 +92,12 @@ final class IOThread: Sendable {
     }
 }
 
+private struct Pollers: ~Copyable {
+    let all: Poller
+    /// It lacks the connections, and keeps the nested loop running while they are not read.
+    let paused: Poller
+}
+
 /// The event loop of an I/O thread.
 private struct IOLoop: ~Copyable {
     /// Few enough that the server's thread gets work early.
@@ -98,14 +108,16 @@ private struct IOLoop: ~Copyable {
 
     private let thread: IOThread
     private var poller: Poller
+    private var pausedPoller: Poller
     private var workers: [ConnectionWorker] = []
     private var nested: (any NestedLoop)?
     private var nestedDeadline: Instant = .never
     private var ready: [Poller.Ready] = []
 
-    init(thread: IOThread, poller: consuming Poller) {
+    init(thread: IOThread, pollers: consuming Pollers) {
         self.thread = thread
-        self.poller = poller
+        poller = pollers.all
+        pausedPoller = pollers.paused
     }
 
     mutating func run() {
@@ -117,8 +129,7 @@ private struct IOLoop: ~Copyable {
     private mutating func turn() -> Bool {
         let isPaused: Bool = workers.contains { $0.isPaused }
         if isPaused {
-            thread.wakeup.event.wait(until: nestedDeadline)
-            ready = [Poller.Ready(token: Self.wakeupToken)]
+            pausedPoller.wait(until: nestedDeadline, into: &ready)
         } else {
             poller.wait(until: workers.reduce(nestedDeadline) { min($0, $1.deadline) }, into: &ready)
         }
@@ -130,6 +141,7 @@ private struct IOLoop: ~Copyable {
             workers += thread.takeWorkers()
             if let loop = thread.takeLoop() {
                 loop.register(with: poller, token: Self.nestedToken)
+                loop.register(with: pausedPoller, token: Self.nestedToken)
                 nested = loop
                 nestedDeadline = .zero
             }
@@ -140,7 +152,7 @@ private struct IOLoop: ~Copyable {
         }
         for worker in workers { worker.write(at: now, on: poller) }
         // Its event may be behind thousands of connections in the poller's queue.
-        let isSaturated: Bool = isPaused || ready.count == Self.eventsPerTurn
+        let isSaturated: Bool = ready.count == Self.eventsPerTurn
         if let nested,
             isSaturated || nestedDeadline <= now || ready.contains(where: { $0.token == Self.nestedToken })
         {

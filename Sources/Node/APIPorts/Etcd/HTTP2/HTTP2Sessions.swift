@@ -163,7 +163,7 @@ final class HTTP2Sessions {
     private func openSession(_ id: ConnectionID, on server: inout HTTPServer, at now: Instant) -> Session {
         let grpc: GRPCConnection = GRPCConnection(budget: budget, keptHeaders: Self.keptHeaders)
         let origin: StreamOrigin = StreamOrigin(
-            connection: server.originalID(of: id), client: ClientInfo(server.connectionInfo(of: id)))
+            connection: server.originalID(of: id) ?? id, client: ClientInfo(server.connectionInfo(of: id)))
         let session: Session = Session(id, origin, grpc)
         grpc.onActivity = { [unowned self, unowned session] in activate(session) }
         sessions[id] = session

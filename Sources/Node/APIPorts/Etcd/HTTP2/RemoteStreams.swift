@@ -1,6 +1,7 @@
 import GRPC
 import HTTP
 import HTTPServer
+import Platform
 
 /// An HTTP/2 stream, as the event loop uses it. For details, see `GRPCStream`.
 protocol ServerStream: AnyObject {
@@ -39,20 +40,19 @@ final class RemoteStreams {
     final class Stream: ServerStream {
         // The event loop only reads or assigns these whole, so they need no exclusivity checks.
         @exclusivity(unchecked) var context: AnyObject?
-        /// The output that the worker has not confirmed yet, and that which it has not sent.
-        @exclusivity(unchecked) fileprivate var queuedBytes: Int = 0
-        @exclusivity(unchecked) fileprivate var reportedBytes: Int = 0
         /// Nil once the stream is finished or closed.
         @exclusivity(unchecked) fileprivate var owner: RemoteStreams?
         private var isReceiving: Bool = true
         private let id: StreamID
+        private let output: UnsentBytes
 
-        fileprivate init(_ id: StreamID, _ owner: RemoteStreams) {
+        fileprivate init(_ id: StreamID, _ output: UnsentBytes, _ owner: RemoteStreams) {
+            self.output = output
             self.id = id
             self.owner = owner
         }
 
-        var unsentBytes: Int { queuedBytes + reportedBytes }
+        var unsentBytes: Int { output.count }
 
         func sendHead(status: Int, fields: [(name: [UInt8], value: [UInt8])]) {
             owner?.send(.sendHead(id, status: status, fields: fields))
@@ -68,8 +68,7 @@ final class RemoteStreams {
 
         private func queue(_ command: StreamCommand, bytes: Int) {
             guard let owner else { return }
-            queuedBytes += bytes
-            owner.queuedBytes += bytes
+            output.enqueue(bytes, by: owner.wakeup)
             owner.send(command)
         }
 
@@ -84,12 +83,13 @@ final class RemoteStreams {
         }
     }
 
+    private let wakeup: Wakeup
     // No access to these calls out of the class.
-    /// The output that is on its way to the worker. The port's `GRPCBudget` counts it from there on.
-    @exclusivity(unchecked) private(set) var queuedBytes: Int = 0
     @exclusivity(unchecked) private var commands: [StreamCommand] = []
     /// By slot. The worker reports a stream's close before it reuses the slot.
     @exclusivity(unchecked) private var streams: [Stream?] = []
+
+    init(wakeup: Wakeup) { self.wakeup = wakeup }
 
     var hasCommands: Bool { !commands.isEmpty }
 
@@ -98,18 +98,11 @@ final class RemoteStreams {
     func send(_ command: StreamCommand) { commands.append(command) }
     func takeCommands() -> StreamBatch<StreamCommand> { StreamBatch(messages: commands.takeBatch()) }
 
-    func open(_ id: StreamID) -> Stream {
+    func open(_ id: StreamID, _ output: UnsentBytes) -> Stream {
         while streams.count <= id.slot { streams.append(nil) }
-        let stream: Stream = Stream(id, self)
+        let stream: Stream = Stream(id, output, self)
         streams[Int(id.slot)] = stream
         return stream
-    }
-
-    func recordProgress(of id: StreamID, accepted: Int, unsent: Int) {
-        guard let stream = self[id] else { return }
-        queuedBytes -= accepted
-        stream.queuedBytes -= accepted
-        stream.reportedBytes = unsent
     }
 
     /// Forgets a stream, and returns its context unless it was finished.
@@ -119,9 +112,6 @@ final class RemoteStreams {
     func closeAll() -> [AnyObject] { streams.indices.compactMap { streams[$0].take().flatMap(close) } }
 
     private func close(_ stream: Stream) -> AnyObject? {
-        queuedBytes -= stream.queuedBytes
-        stream.queuedBytes = 0
-        stream.reportedBytes = 0
         stream.owner = nil
         return stream.context.take()
     }

@@ -12,14 +12,13 @@ struct StreamDispatcher<Delegate: EtcdTransportDelegate>: HTTP2Consumer {
 
     func handle(_ report: StreamReport, of streams: RemoteStreams) {
         switch report {
-        case .opened(let id, let head, let origin): open(streams.open(id), head, from: origin)
-        case .request(let id, let request, let decoded, let origin):
-            serve(request, decoded, streams.open(id), from: origin)
+        case .opened(let id, let head, let origin, let output):
+            open(streams.open(id, output), head, from: origin)
+        case .request(let id, let request, let decoded, let origin, let output):
+            serve(request, decoded, streams.open(id, output), from: origin)
         case .message(let id, let message, let decoded):
             if let context = streams[id]?.context { receive(message, decoded, context: context) }
         case .halfClosed(let id): if let context = streams[id]?.context { halfClose(context: context) }
-        case .progress(let id, let accepted, let unsent):
-            streams.recordProgress(of: id, accepted: accepted, unsent: unsent)
         case .closed(let id): if let context = streams.close(id) { cancel(context: context) }
         }
     }

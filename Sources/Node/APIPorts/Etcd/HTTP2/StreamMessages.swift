@@ -23,13 +23,11 @@ enum StreamCommand: Sendable {
 }
 
 enum StreamReport: Sendable {
-    case opened(StreamID, CallHead, StreamOrigin)
+    case opened(StreamID, CallHead, StreamOrigin, UnsentBytes)
     /// A plain request; nil if its method is unknown.
-    indirect case request(StreamID, Request?, DecodedRequest?, StreamOrigin)
+    indirect case request(StreamID, Request?, DecodedRequest?, StreamOrigin, UnsentBytes)
     case message(StreamID, [UInt8], DecodedRequest?)
     case halfClosed(StreamID)
-    /// The bytes of messages that have arrived since the last such report, and all that are unsent.
-    case progress(StreamID, accepted: Int, unsent: Int)
     /// The stream was cancelled, or is finished and has nothing left to send.
     case closed(StreamID)
 }

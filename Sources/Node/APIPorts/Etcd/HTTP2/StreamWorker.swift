@@ -1,4 +1,3 @@
-import Admission
 import EtcdAPI
 import GRPC
 import HTTP
@@ -12,16 +11,16 @@ final class StreamWorker {
         let id: StreamID
         let stream: GRPCStream
         let connection: ConnectionID
+        let output: UnsentBytes
         /// The method of a gRPC call, until its first message has arrived.
         var method: EtcdMethod?
         var hasErrorStatus: Bool = false
-        var acceptedBytes: Int = 0
-        var reportedUnsent: Int = 0
         /// Whether the entry is in `changed`, or in `blocked`.
         var isChanged: Bool = false
         var isBlocked: Bool = false
 
-        init(_ id: StreamID, _ stream: GRPCStream, _ connection: ConnectionID) {
+        init(_ id: StreamID, _ stream: GRPCStream, _ connection: ConnectionID, _ output: UnsentBytes) {
+            self.output = output
             self.id = id
             self.stream = stream
             self.connection = connection
@@ -30,10 +29,11 @@ final class StreamWorker {
 
     private let sessions: HTTP2Sessions
     private let decoder: KVRequestDecoder
+    private let responseBytes: SharedCounter
     // No access to these calls back into the worker, so they need no exclusivity checks.
     @exclusivity(unchecked) private var entries: [Entry?] = []
     @exclusivity(unchecked) private var freeSlots: [UInt32] = []
-    /// The streams whose output may differ from their last report.
+    /// The streams whose output may differ from their count.
     @exclusivity(unchecked) private var changed: [Entry] = []
     @exclusivity(unchecked) private var reports: [StreamReport] = []
     /// The streams whose output waits for their client.
@@ -45,7 +45,8 @@ final class StreamWorker {
     private var requestCount: Int = 0
     private var requestBytes: Int = 0
 
-    init(budget: GRPCBudget, decoder: KVRequestDecoder) {
+    init(budget: GRPCBudget, decoder: KVRequestDecoder, responseBytes: SharedCounter) {
+        self.responseBytes = responseBytes
         self.decoder = decoder
         sessions = HTTP2Sessions(budget: budget)
         sessions.onProgress = { [unowned self] id in
@@ -58,7 +59,7 @@ final class StreamWorker {
     }
 
     private func add(_ stream: GRPCStream, of method: EtcdMethod?, on session: HTTP2Sessions.Session)
-        -> StreamID
+        -> Entry
     {
         if freeSlots.isEmpty {
             freeSlots.append(UInt32(entries.count))
@@ -66,17 +67,18 @@ final class StreamWorker {
         }
         generation &+= 1
         let id: StreamID = StreamID(slot: freeSlots.removeLast(), generation: generation)
-        let entry: Entry = Entry(id, stream, session.id)
+        let entry: Entry = Entry(id, stream, session.id, UnsentBytes(total: responseBytes))
         entries[Int(id.slot)] = entry
         entry.method = method
         stream.context = entry
-        return id
+        return entry
     }
 
     private func entry(_ id: StreamID) -> Entry? { entries[Int(id.slot)].flatMap { $0.id == id ? $0 : nil } }
 
     private func remove(_ id: StreamID) {
         entries[Int(id.slot)]?.stream.context = nil
+        entries[Int(id.slot)]?.output.close()
         entries[Int(id.slot)] = nil
         freeSlots.append(id.slot)
         reports.append(.closed(id))
@@ -84,8 +86,8 @@ final class StreamWorker {
 
     private func send(_ message: [UInt8], countedAs bytes: Int, on id: StreamID) {
         guard let entry = entry(id) else { return }
-        entry.acceptedBytes += bytes
         entry.stream.send(message)
+        entry.output.update(buffered: entry.stream.unsentBytes, dequeued: bytes)
         markChanged(entry)
     }
 
@@ -99,20 +101,12 @@ final class StreamWorker {
         isUrgent = true
     }
 
-    private func reportProgress(of entry: Entry) {
+    private func recordProgress(of entry: Entry) {
         entry.isChanged = false
         guard self.entry(entry.id) != nil else { return }
         let unsent: Int = entry.stream.unsentBytes
-        guard entry.stream.isOpen || unsent > 0 else {
-            // Only the memory of a large response is waited for.
-            if entry.acceptedBytes + entry.reportedUnsent > ResponseMemory.smallBytes { isUrgent = true }
-            return remove(entry.id)
-        }
-        if entry.acceptedBytes > 0 || unsent != entry.reportedUnsent {
-            reportNow(.progress(entry.id, accepted: entry.acceptedBytes, unsent: unsent))
-        }
-        entry.acceptedBytes = 0
-        entry.reportedUnsent = unsent
+        entry.output.update(buffered: unsent)
+        guard entry.stream.isOpen || unsent > 0 else { return remove(entry.id) }
         guard unsent > 0, !entry.isBlocked else { return }
         entry.isBlocked = true
         blocked[entry.connection, default: []].append(entry)
@@ -160,7 +154,7 @@ extension StreamWorker: TunnelHandler {
     func flush(to server: inout HTTPServer, at now: Instant) {
         sessions.flush(to: &server, at: now)
         sessions.deliverEvents(to: self, at: now)
-        while let entry = changed.popLast() { reportProgress(of: entry) }
+        while let entry = changed.popLast() { recordProgress(of: entry) }
     }
 
     func connectionClosed(_ id: ConnectionID) {
@@ -183,14 +177,16 @@ extension StreamWorker: HTTP2Consumer {
     func open(_ stream: GRPCStream, _ head: CallHead, on session: HTTP2Sessions.Session) {
         // A unary call is counted with its message.
         if head.method.streamsRequests { requestCount += 1 }
-        reportNow(.opened(add(stream, of: head.method, on: session), head, session.origin))
+        let entry: Entry = add(stream, of: head.method, on: session)
+        reportNow(.opened(entry.id, head, session.origin, entry.output))
     }
 
     func serve(_ request: Request?, _ stream: GRPCStream, on session: HTTP2Sessions.Session) {
         requestCount += 1
         requestBytes += request?.body.count ?? 0
         let decoded: DecodedRequest? = failed.contains(session.id) ? nil : request.flatMap(decoder.decode)
-        reportNow(.request(add(stream, of: nil, on: session), request, decoded, session.origin))
+        let entry: Entry = add(stream, of: nil, on: session)
+        reportNow(.request(entry.id, request, decoded, session.origin, entry.output))
     }
 
     func receive(_ message: [UInt8], context: AnyObject) {

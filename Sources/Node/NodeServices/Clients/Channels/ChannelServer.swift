@@ -20,13 +20,15 @@ final class ChannelServer {
         connection: nil, peer: ConnectionID(slot: .max, generation: 0), info: ConnectionInfo())
     private let limits: Limits
     private let clock: LoopClock
+    private let responseBytes: SharedCounter
     private var peers: [UInt64: ConnectionID] = [:]
     private var lastPeer: UInt32 = 0
     @exclusivity(unchecked) private var unflushed: [ServerChannel] = []
     private var partialBytes: Int = 0
     private(set) var isGoingAway: Bool = false
 
-    init(limits: Limits, clock: LoopClock) {
+    init(limits: Limits, clock: LoopClock, responseBytes: SharedCounter) {
+        self.responseBytes = responseBytes
         self.limits = limits
         self.clock = clock
     }
@@ -92,7 +94,9 @@ final class ChannelServer {
 
     private func count(_ channel: ServerChannel) {
         let bytes: Int = channel.frames.bufferedBytes
-        bufferedOutput += bytes - exchange(&channel.countedBytes, with: bytes)
+        let growth: Int = bytes - exchange(&channel.countedBytes, with: bytes)
+        bufferedOutput += growth
+        responseBytes.add(growth)
     }
 
     // MARK: Requests
@@ -179,8 +183,32 @@ final class ChannelServer {
 
     // MARK: Responses
 
+    func share(_ stream: ChannelStream, as id: ConnectionID) -> ConnectionHandle {
+        let handle: ConnectionHandle =
+            stream.handle ?? ConnectionHandle(stream: id, info: stream.channel.info, total: responseBytes)
+        stream.handle = handle
+        return handle
+    }
+
+    /// Returns false if the stream can't take the command now, or it concerns only sockets.
+    func perform(_ command: ConnectionCommand, on stream: ChannelStream) -> Bool {
+        switch command {
+        case .respond(let response) where stream.isWaiting: send(response, isLast: true, on: stream)
+        case .beginStream(let head, let length, _) where stream.isWaiting:
+            send(head, length: length, isLast: false, on: stream)
+        case .write(let bytes, _) where stream.state == .streaming: write(bytes, isLast: false, on: stream)
+        case .endStream(let last) where stream.state == .streaming: write(last, isLast: true, on: stream)
+        case .reportDrain:
+            stream.reportsDrain = true
+            settle(stream)
+        case .close: reset(stream)
+        default: return false
+        }
+        return true
+    }
+
     /// Begins a response. `length` is that of the whole body, if it is known.
-    func send(_ response: Response, length: Int? = nil, isLast: Bool, on stream: ChannelStream) {
+    private func send(_ response: Response, length: Int? = nil, isLast: Bool, on stream: ChannelStream) {
         let frames: Multiplexer = stream.channel.frames
         var head: ByteWriter = ByteWriter(capacity: MemoryLayout<UInt64>.size + response.fieldLines.count)
         head.varint(UInt64(response.status))
@@ -193,20 +221,15 @@ final class ChannelServer {
         write(head: head.take(), response.body, isLast: isLast, on: stream)
     }
 
-    func write(head: [UInt8]? = nil, _ bytes: [UInt8], isLast: Bool, on stream: ChannelStream) {
+    private func write(head: [UInt8]? = nil, _ bytes: [UInt8], isLast: Bool, on stream: ChannelStream) {
         stream.state = isLast ? .responded : .streaming
         stream.channel.frames.write(head: head, bytes, isLast: isLast, to: stream.response, at: clock.now)
         touch(stream.channel)
         settle(stream)
     }
 
-    func reportDrain(of stream: ChannelStream) {
-        stream.reportsDrain = true
-        settle(stream)
-    }
-
     /// Aborts a response. A `.closed` event follows only if `reports` is set.
-    func reset(_ stream: ChannelStream, reports: Bool = false) {
+    private func reset(_ stream: ChannelStream, reports: Bool = false) {
         guard stream.state != .closed else { return }
         stream.channel.frames.send(.reset, on: stream.response.number)
         touch(stream.channel)
@@ -226,6 +249,7 @@ final class ChannelServer {
 
     private func settle(_ stream: ChannelStream) {
         guard stream.response.unsentBytes == 0 else { return }
+        stream.handle?.output.update(buffered: 0)
         if exchange(&stream.reportsDrain, with: false), let id = stream.id { events.append(.drained(id)) }
         if stream.state == .responded { cancel(stream) }
     }

@@ -39,6 +39,8 @@ final class ChannelStream {
     /// Nil until the request is complete.
     var id: ConnectionID?
     var partialRequest: Request?
+    /// Set if another event loop serves the request.
+    var handle: ConnectionHandle?
     @exclusivity(unchecked) var state: State = .receiving
     var hasResponseBegun: Bool = false
     var reportsDrain: Bool = false
@@ -80,6 +82,7 @@ struct StreamTable {
 
     mutating func remove(_ stream: ChannelStream) {
         guard let id = stream.id.take() else { return }
+        stream.handle.take()?.close()
         bySlot[Int(id.slot)] = nil
         count -= 1
         if stream.isRelayed, !stream.hasResponseBegun { cancelled.append(id) } else { free.append(id) }

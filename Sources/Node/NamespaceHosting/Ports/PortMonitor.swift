@@ -33,7 +33,7 @@ package final class PortMonitor: EnvironmentAccess {
     }
 
     /// Returns why this node has no replica of a namespace, as the rest of a sentence about the namespace.
-    package func reason(forMissing namespace: String) -> String {
+    func reason(forMissing namespace: String) -> String {
         catalogueProblem(of: namespace)?.rawValue ?? "has no replica on this node"
     }
 
