@@ -27,6 +27,8 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
     private static let jobsToken: UInt64 = 1
     /// Each replica has one descriptor, and none may be left for a later turn.
     private static let eventsPerTurn: Int = 1_024
+    /// The ports are not read while the main loop has this many batches of their audit records to take.
+    private static let maxBatches: Int = 4_096
     /// How often the load is published. Copying it takes time for each flow.
     private static let publishInterval: Instant.TimeAmount = .milliseconds(100)
     private static let intervalPerFlow: Instant.TimeAmount = .microseconds(50)
@@ -92,8 +94,10 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
         poller.wait(until: .zero, into: &ready)
         if ready.contains(where: { $0.token == Self.wakeupToken }) { wakeup.reset() }
         beginTurn()
-        for event in ready where !loop.handle(event) && !loop.ports.handle(event, on: poller) {
+        let readsPorts: Bool = output.withLock { $0.count < Self.maxBatches }
+        for event in ready where !loop.handle(event) {
             if event.token == Self.jobsToken { reads.deliverResults() }
+            if readsPorts { _ = loop.ports.handle(event, on: poller) }
         }
         // In this order, no call that arrives after a revocation is served with the old permissions.
         performCommands()
