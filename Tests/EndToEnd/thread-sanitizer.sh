@@ -18,6 +18,8 @@ for i in $NODES; do
     PARLEY_BIN=$SANITIZED_BIN LD_PRELOAD=$WORK/mutex.so TSAN_OPTIONS="log_path=$WORK/reports/race" \
         start "$i" --threads 4 --election-timeout 3s --tls-cert "$WORK/n$i.crt" --tls-key "$WORK/n$i.key" --tls-ca "$PARLEY_CA" \
         --listen-etcd "127.0.0.1:$((PORT + 9 + i))" --listen-consul "127.0.0.1:$((PORT + 19 + i))" --enable-faults \
+        --listen-etcd "team=127.0.0.1:$((PORT + 29 + i))" --listen-consul "team=127.0.0.1:$((PORT + 39 + i))" \
+        --listen-dns "127.0.0.1:$((PORT + 49 + i))" --dns-publish 'team/*' \
         --backup-to "$WORK/backups" --backup-every 20s --audit-log "$WORK/audit$i"
 done
 wait_ready
@@ -52,12 +54,19 @@ export PARLEY_AUTH_TOKEN
 parley limit set '*' --requests 100000 --connections 1000 --watches 1000 >/dev/null
 call ns/orders -X PUT --json '{"shards": 3}'
 call ns/carts -X PUT --json '{}'
-for name in orders carts; do check "$name becomes ready" within 120 is_ready "$name"; done
+call ns/team -X PUT --json '{}'
+for name in orders carts team; do check "$name becomes ready" within 120 is_ready "$name"; done
 "$PARLEY_BIN" bench put --endpoints "$(url 1)/ns/orders,$(url 2)/ns/orders" --connections 8 --keys 100 --duration 25s >/dev/null &
 load=$!
 parley lock --ns carts --ttl 60s held -- sleep 45 &
 holder=$!
 check "a namespace serves writes and watches" report watch --watchers 30 --endpoints "$(url 2)/ns/carts"
+secured() { successes -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$@"; }
+same "a namespace's Consul port serves" 50 \
+    "$(secured -X PUT -d '{"Name":"web","Address":"10.0.0.1"}' "$(url 41)/v1/agent/service/register?n=[1-50]")"
+same "and its etcd port" 52 \
+    "$(secured --http2 -d '{"key":"aw=="}' "$(url 31)/v3/kv/put?n=[1-50]" --next -s -w '\nstatus %{http_code}\n' "$(url 31)/"{metrics,readyz})"
+same "and DNS" 10.0.0.1 "$(dig +short +time=10 @127.0.0.1 -p $((PORT + 50)) web.service.team.ns.parley)"
 check "the node reports on its busy replicas" observe
 check "a namespace moves" call ns/carts -X PATCH --json '{"nodes": ["n2"]}'
 check "its lock is kept" wait "$holder"

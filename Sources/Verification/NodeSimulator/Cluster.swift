@@ -10,6 +10,7 @@ final class Cluster {
     static let backupDirectory: String = "backups"
     /// The URL prefixes of the namespaces that exist for the whole run.
     static let namespaces: [String] = ["", "/ns/orders", "/ns/carts"]
+    static let portNamespace: String = "orders"
     /// How long a change of `default` may take to reach a connected node, including an election.
     static let propagationDelay: Instant.TimeAmount = .seconds(3)
     /// In milliseconds. A longer one gives each turn more input, and makes the run cheaper.
@@ -32,6 +33,8 @@ final class Cluster {
     /// The nodes that clients use.
     var members: [Machine] = []
     var name: String = "simulated"
+    /// Whether ``portNamespace`` has etcd and Consul ports, which also affect its placement.
+    var hasNamespacePorts: Bool = false
     var adminToken: String?
     var appToken: String?
     /// When the last fault ended; never during one.
@@ -107,6 +110,9 @@ final class Cluster {
             "--max-connections", "500", "--check-networks", "127.77.0.0/24", "--audit-log",
             "audit-\(machine.name)", "--threads", "\(scheduler.pick(Self.threadCounts))",
         ]
+        for api in hasNamespacePorts ? [API.etcd, .consul] : [] {
+            options += ["--listen-\(api)", "\(Self.portNamespace)=\(machine.host):\(api.namespacePort)"]
+        }
         if let zone = zone(of: machine) { options += ["--zone", zone] }
         if takesBackups { options += ["--backup-to", Self.backupDirectory, "--backup-every", "5m"] }
         let server: SimulatedProcess = try launch(["serve"] + identity(of: machine) + options, on: machine)

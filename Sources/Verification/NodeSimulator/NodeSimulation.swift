@@ -65,6 +65,7 @@ package enum NodeSimulation {
         // Scenarios take turns, so that a few consecutive seeds cover all of them.
         func select<Scenario>(_ all: [Scenario]) -> Scenario { all[Int(seed % UInt64(all.count))] }
         let procedures: Procedures = Procedures(cluster)
+        cluster.hasNamespacePorts = profile == .node
         try await procedures.install()
         switch profile {
         case .node: return try await runWorkloads(on: cluster, procedures: procedures)

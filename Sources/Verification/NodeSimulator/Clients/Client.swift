@@ -11,7 +11,8 @@ final class Client {
     /// When the last attempt began.
     private(set) var sentAt: Instant = .zero
     private let cluster: Cluster
-    private var idle: [API: Connection] = [:]
+    /// By port.
+    private var idle: [Int: Connection] = [:]
 
     init(_ cluster: Cluster, token: String?) {
         self.cluster = cluster
@@ -25,21 +26,21 @@ final class Client {
         node = cluster.members.first { $0.number > node.number } ?? cluster.members[0]
     }
 
-    func disconnect() { for api in API.allCases { idle.removeValue(forKey: api)?.close() } }
+    func disconnect() { for port in idle.keys.sorted() { idle.removeValue(forKey: port)?.close() } }
 
     /// Makes one attempt.
     @discardableResult func send(_ request: Request, to target: Machine? = nil) async throws -> Response {
-        let connection: Connection = connect(request.api, to: target)
+        let connection: Connection = connect(request.port, to: target)
         let response: Response = try await connection.exchange(
             request.encoded(token: token), until: sentAt + timeout)
-        idle[request.api] = connection
+        idle[request.port] = connection
         try record(request, response)
         return response
     }
 
     /// Starts a stream, which the caller closes.
     func open(_ request: Request) async throws -> (head: Response, stream: Connection) {
-        let connection: Connection = connect(request.api, to: nil)
+        let connection: Connection = connect(request.port, to: nil)
         let head: Response = try await connection.begin(
             request.encoded(token: token), until: sentAt + timeout)
         try record(request, head)
@@ -83,15 +84,15 @@ final class Client {
         return response
     }
 
-    private func connect(_ api: API, to target: Machine?) -> Connection {
+    private func connect(_ port: Int, to target: Machine?) -> Connection {
         if !cluster.members.contains(where: { $0 === node }) { failOver() }
         node = target ?? node
         sentAt = scheduler.now
-        if let connection = idle.removeValue(forKey: api) {
+        if let connection = idle.removeValue(forKey: port) {
             if connection.node === node, !connection.isClosed { return connection }
             connection.close()
         }
-        return Connection(from: cluster.workstation, to: node, api: api, in: cluster.network)
+        return Connection(from: cluster.workstation, to: node, port: port, in: cluster.network)
     }
 
     private func record(_ request: Request, _ response: Response) throws {

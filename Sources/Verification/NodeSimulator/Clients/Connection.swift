@@ -13,11 +13,11 @@ final class Connection: StreamEnd {
     private var body: [UInt8] = []
     private var isBodyComplete: Bool = false
 
-    init(from machine: Machine, to node: Machine, api: API, in network: Network) {
+    init(from machine: Machine, to node: Machine, port: Int, in network: Network) {
         self.node = node
         self.network = network
         super.init(on: machine)
-        if !network.connect(self, to: node, port: api.rawValue) { close() }
+        if !network.connect(self, to: node, port: port) { close() }
     }
 
     override func receive(_ segment: [UInt8]) {

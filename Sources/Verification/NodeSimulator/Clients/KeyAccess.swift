@@ -2,10 +2,15 @@ import JSON
 
 /// The keys of one namespace through one API.
 struct KeyAccess {
-    /// The etcd and Consul ports serve only `default`.
+    /// The native API of each namespace, and the etcd and Consul ports of `default`.
     static var all: [KeyAccess] {
         Cluster.namespaces.map { KeyAccess(api: .native, namespace: $0) }
             + [KeyAccess(api: .etcd, namespace: ""), KeyAccess(api: .consul, namespace: "")]
+    }
+
+    /// In addition, the ports that only a node with their namespace's replica serves.
+    static var allPorts: [KeyAccess] {
+        all + [API.etcd, .consul].map { KeyAccess(api: $0, namespace: "/ns/\(Cluster.portNamespace)") }
     }
 
     /// A change that a watch has delivered.
@@ -21,8 +26,10 @@ struct KeyAccess {
     func put(_ key: String, _ value: String) -> Request {
         switch api {
         case .native: Request("PUT \(namespace)/kv/\(key)", value)
-        case .etcd: Request("POST /v3/kv/put", #"{"key":"\#(base64(key))","value":"\#(base64(value))"}"#)
-        case .consul: Request("PUT /v1/kv/\(key)", value)
+        case .etcd:
+            Request(
+                "POST /v3/kv/put", #"{"key":"\#(base64(key))","value":"\#(base64(value))"}"#, in: namespace)
+        case .consul: Request("PUT /v1/kv/\(key)", value, in: namespace)
         }
     }
 
@@ -31,7 +38,8 @@ struct KeyAccess {
         let comparison: String = #"{"key":"\#(base64(key))","target":"CREATE","create_revision":0}"#
         return Request(
             "POST /v3/kv/txn",
-            #"{"compare":[\#(comparison)],"success":[{"request_put":\#(put(key, value).body)}]}"#)
+            #"{"compare":[\#(comparison)],"success":[{"request_put":\#(put(key, value).body)}]}"#,
+            in: namespace)
     }
 
     func isCreated(_ response: Response) -> Bool {
@@ -45,8 +53,8 @@ struct KeyAccess {
     func get(_ key: String) -> Request {
         switch api {
         case .native: Request("GET \(namespace)/kv/\(key)")
-        case .etcd: Request("POST /v3/kv/range", #"{"key":"\#(base64(key))"}"#)
-        case .consul: Request("GET /v1/kv/\(key)?raw")
+        case .etcd: Request("POST /v3/kv/range", #"{"key":"\#(base64(key))"}"#, in: namespace)
+        case .consul: Request("GET /v1/kv/\(key)?raw", in: namespace)
         }
     }
 
@@ -62,7 +70,9 @@ struct KeyAccess {
                 "GET \(namespace)/watch?prefix=\(directory)/" + (start.map { "&from=\($0)" } ?? ""))
         }
         let range: String = #""key":"\#(base64(directory + "/"))","range_end":"\#(base64(directory + "0"))""#
-        return Request("POST /v3/watch", #"{"create_request":{\#(range),"start_revision":\#(start ?? "0")}}"#)
+        return Request(
+            "POST /v3/watch", #"{"create_request":{\#(range),"start_revision":\#(start ?? "0")}}"#,
+            in: namespace)
     }
 
     func events(in line: JSONValue) -> [Event] {

@@ -2,23 +2,30 @@ import JSON
 import Primitives
 
 /// An API and its port. etcd's is used through its JSON gateway.
-enum API: Int, CaseIterable {
+enum API: Int {
     case native = 7071
     case etcd = 2379
     case consul = 8500
+
+    /// The etcd or Consul port of ``Cluster/portNamespace``.
+    var namespacePort: Int { rawValue + 1 }
 }
 
 struct Request: CustomStringConvertible {
     /// The method and the target.
     let line: String
     let body: String
+    private let namespace: String
 
-    init(_ line: String, _ body: String = "") {
+    /// `namespace` selects the port of the etcd or Consul API.
+    init(_ line: String, _ body: String = "", in namespace: String = "") {
+        self.namespace = namespace
         self.line = line
         self.body = body
     }
 
     var api: API { line.contains(" /v3/") ? .etcd : line.contains(" /v1/") ? .consul : .native }
+    var port: Int { namespace.isEmpty ? api.rawValue : api.namespacePort }
     var description: String { "\(line) \(abbreviated(body))" }
 
     func encoded(token: String?) -> [UInt8] {

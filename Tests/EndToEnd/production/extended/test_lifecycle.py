@@ -45,8 +45,7 @@ def test_deleted_namespace_returns_memory(cluster):
     cluster.delete_namespace("large")
 
 
-# Without slow syncs, whose effect on the creation is a known violation.
-@pytest.mark.cluster(hosts=0, shards=4, sync_delay_ms=0)
+@pytest.mark.cluster(hosts=0, shards=4)
 def test_deleted_namespace_returns_resources_on_all_replicas(cluster):
     cluster.create_namespace("replicated", shards=2)
     cluster.client(user=ADMIN).put("/ns/replicated/kv/key", b"1")

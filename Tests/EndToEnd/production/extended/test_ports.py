@@ -1,0 +1,72 @@
+"""The etcd and Consul ports of a namespace run beside its replica, on an I/O thread."""
+
+import contextlib
+import ctypes
+import os
+from concurrent.futures import ThreadPoolExecutor
+from http import HTTPStatus
+
+import pytest
+from fixture.client import StatusError
+from fixture.cluster import ADMIN, SHARDED, USER
+
+PTRACE_DETACH = 17
+PTRACE_SEIZE = 0x4206
+PTRACE_INTERRUPT = 0x4207
+ROUNDS = 20
+
+
+@contextlib.contextmanager
+def stalled_main_thread(node):
+    """Stops one thread, which a signal cannot do."""
+    libc = ctypes.CDLL(None, use_errno=True)
+
+    def trace(request):
+        if libc.ptrace(request, node.process.pid, None, None) != 0:
+            raise OSError(ctypes.get_errno(), "ptrace")
+
+    trace(PTRACE_SEIZE)
+    try:
+        trace(PTRACE_INTERRUPT)
+        os.waitpid(node.process.pid, 0)
+        yield
+    finally:
+        trace(PTRACE_DETACH)
+
+
+@pytest.mark.cluster(voters=1, hosts=0, shards=1, port_namespace=SHARDED)
+def test_ports_serve_while_the_main_thread_is_stalled(cluster):
+    node = cluster.nodes[0]
+    cluster.declare_fault()
+    with stalled_main_thread(node), ThreadPoolExecutor() as executor:
+        consul = cluster.client(api="consul")
+        assert consul.put("/v1/kv/stalled", b"1").json() is True
+        index = consul.get("/v1/kv/stalled").headers["X-Consul-Index"]
+        blocked = executor.submit(consul.get, f"/v1/kv/stalled?raw&index={index}")
+        # The key "stalled" and the value "2".
+        cluster.client(api="etcd").post("/v3/kv/put", {"key": "c3RhbGxlZA==", "value": "Mg=="})
+        assert blocked.result().body == b"2"
+    admin = cluster.client(user=ADMIN)
+    assert admin.get(f"/ns/{SHARDED}/kv/stalled").body == b"2"
+    assert b'parley_consul_requests_total{route="/v1/kv/",code="200"} 3' in admin.get("/metrics").body
+
+
+@pytest.mark.cluster(hosts=0, shards=1, port_namespace=SHARDED)
+def test_password_logins_reach_the_root_group(cluster):
+    for node in cluster.nodes:
+        cluster.etcdctl(node, "put", "login", node.name)
+        assert cluster.client(node).get(f"/ns/{SHARDED}/kv/login").body == node.name.encode()
+
+
+@pytest.mark.cluster(hosts=0, shards=1, port_namespace=SHARDED)
+def test_revocation_applies_to_the_next_call(cluster):
+    admin = cluster.client(user=ADMIN)
+    for _ in range(ROUNDS):
+        token = admin.post("/auth/tokens", {"user": USER}).json()
+        consul = cluster.client(user=None, api="consul")
+        path = f"/v1/kv/revoked?token={token['token']}"
+        consul.put(path, b"1")
+        admin.delete(f"/auth/tokens/{token['id']}")
+        with pytest.raises(StatusError) as denial:
+            consul.get(f"{path}&stale")
+        assert denial.value.status == HTTPStatus.FORBIDDEN
