@@ -20,6 +20,7 @@ package final class LoadedReplica: @unchecked Sendable {
     let cluster: ClusterID
     let seed: UInt64 = Entropy.seed()
     private(set) var backupWriter: UInt64?
+    private(set) var records: ReplicaRecords?
     var restored: Restored<PosixDisk>?
 
     /// Opens the directory, or creates it. The replica gets one part in `divisor` of the node's budgets.
@@ -44,6 +45,7 @@ package final class LoadedReplica: @unchecked Sendable {
             settings, disk: PosixDisk(), seed: seed, now: Clock.now())
         if let note = recordNamespace(state.replica.keyspace) { state.notes.append(note) }
         backupWriter = ReplicaResources.backupWriter(of: state.directory)
+        records = ReplicaRecords(reading: configuration)
         restored = consume state
     }
 

@@ -82,7 +82,7 @@ package final class NamespaceReplica: EnvironmentAccess {
 
         let resources: ReplicaResources = ReplicaResources(
             queues: queues, peerChannel: locator, directory: restored.directory,
-            backupWriter: loaded.backupWriter)
+            backupWriter: loaded.backupWriter, records: loaded.records)
         let services: RequestServices = RequestServices(
             core: core, shared: shared, resources: resources, requests: requests)
         let network: NetworkComponents = NetworkComponents(services: services, resources: resources)

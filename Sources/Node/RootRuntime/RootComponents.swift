@@ -93,7 +93,6 @@ package final class RootComponents: EnvironmentAccess {
         }
         replica.cluster.peerReceiver.onCaller = discovery.recordCaller
         operations.resources.onLowMemory = environment.report
-        operations.diskSpace.onSpareSpace = { [ledger = account.ledger] in ledger.reserve.allocate() }
         operations.statusReporter.departedMembers = { [gossip, core = services.core] in
             gossip.departedMembers(leader: core.raft.leader)
         }

@@ -96,7 +96,7 @@ final class NodeReporter: EnvironmentAccess {
     private func measureCapacity() -> NodeCapacity {
         var capacity: NodeCapacity = NodeCapacity()
         capacity.maxMemory = environment.memoryBudget.warning
-        capacity.diskFree = FileSystemSpace(of: configuration.dataDirectory)?.free ?? 0
+        capacity.diskFree = account.ledger.disk?.space.free ?? 0
         capacity.diskReserve = ReplicaAdmission.minFreeDisk + root.core.keyspace.checkpointBytes
         capacity.maxReplicas = DescriptorBudget.maxReplicas(
             descriptors: ProcessLimits.raiseDescriptorLimit(0) - configuration.threadDescriptors)

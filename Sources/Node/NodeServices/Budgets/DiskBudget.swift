@@ -1,5 +1,5 @@
 /// The thresholds of free disk space for one replica. Sizes are in bytes.
-package struct DiskBudget {
+package struct DiskBudget: Sendable {
     /// How hard the node's replicas work to free space.
     package enum Level: Comparable, Sendable {
         case ample

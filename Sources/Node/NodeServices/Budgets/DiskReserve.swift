@@ -13,11 +13,12 @@ package final class DiskReserve: Sendable {
 
     init(in directory: String) { path = directory + "/reserve" }
 
+    /// Unlike the methods, this does not wait for the disk.
+    package var isAllocated: Bool { isComplete.load(ordering: .acquiring) }
+
     /// Creates or completes the reserve, as far as there is space.
     package func allocate() {
-        guard !isComplete.load(ordering: .acquiring),
-            let file = (try? disk.open(path)) ?? (try? disk.create(path))
-        else { return }
+        guard !isAllocated, let file = (try? disk.open(path)) ?? (try? disk.create(path)) else { return }
         defer { disk.close(file) }
         // Set beforehand, so that a concurrent release has the last word.
         isComplete.store(true, ordering: .releasing)

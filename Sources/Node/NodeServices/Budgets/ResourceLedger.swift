@@ -1,6 +1,7 @@
 package import Diagnostics
 import HTTPServer
-import Primitives
+package import Platform
+package import Primitives
 import Synchronization
 
 /// Adds up what a node's replicas use, so that each can apply the node's budgets. All event loops share it.
@@ -13,6 +14,7 @@ package final class ResourceLedger: Sendable {
         var namespaces: [String: ResourceUsage] = [:]
         var peakState: Int = 0
         var conditions: [ObjectIdentifier: ResourceCondition] = [:]
+        var disk: (space: FileSystemSpace, measuredAt: Instant)?
     }
 
     package let checkpoints: SlotQueue = SlotQueue(capacity: ResourceLedger.concurrentCheckpoints)
@@ -27,6 +29,13 @@ package final class ResourceLedger: Sendable {
     init(directory: String, responses: SharedCounter = SharedCounter()) {
         self.responses = responses
         reserve = DiskReserve(in: directory)
+        disk = FileSystemSpace(of: directory).map { ($0, .zero) }
+    }
+
+    /// The last measurement of the data directory's file system, by any replica.
+    package var disk: (space: FileSystemSpace, measuredAt: Instant)? {
+        get { totals.withLock { $0.disk } }
+        set { totals.withLock { $0.disk = newValue } }
     }
 
     /// The bytes of all writes that the namespaces' replicas have accepted since the start.

@@ -32,7 +32,7 @@ package final class BackupLagMonitor: LoopComponent {
         self.uploads = uploads
         self.plan = plan
         isFounder = services.core.raft.lastIndex == .zero || services.core.keyspace.history.isPendingRestore
-        if !isFounder { watermark = BackupWatermark.read(from: configuration.dataDirectory, for: plan) }
+        if !isFounder { watermark = services.records.watermark }
         // The age of the default namespace is unknown.
         start(origin: WallTime(milliseconds: 0))
     }

@@ -1,5 +1,4 @@
 import NodeSettings
-import NodeStorage
 import Primitives
 import Store
 
@@ -14,7 +13,7 @@ final class LockDelayProposer: LoopComponent {
     init?(services: RequestServices) {
         guard services.core.keyspace.memberList.version == 0,
             services.core.keyspace.agreedLevel >= .safeRestore,
-            let saved = LockDelayFile.read(from: services.environment.configuration.dataDirectory)
+            let saved = services.records.lockDelay
         else { return nil }
         environment = services.environment
         core = services.core

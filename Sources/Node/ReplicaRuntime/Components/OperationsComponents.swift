@@ -3,7 +3,7 @@ import Platform
 
 /// Wires the operational components: resource limits, consistency checks, status, backups and metrics.
 package struct OperationsComponents {
-    package let diskSpace: DiskSpaceMonitor
+    let diskSpace: DiskSpaceMonitor
     package let resources: ResourceLimitEnforcer
     package let serviceState: OutOfServiceHandler
     package let consistency: ConsistencyChecker

@@ -54,7 +54,7 @@ package struct ReplicaComponents {
     package func prepare() throws(StartError) {
         precondition(services.admissionHost.authority != nil, "the replica can't check passwords")
         services.permissions.assessAuthState()
-        try operations.serviceState.restore()
+        try operations.serviceState.restore(from: services.records)
     }
 
     /// Returns the components in the order in which their hooks run, both within each event loop phase and

@@ -12,16 +12,19 @@ package struct ReplicaResources {
     let persistedLevel: FormatLevel
     /// Identifies the data directory in the names of its backups.
     let backupWriter: UInt64
+    /// Nil if they may be read on the event loop, because that has yet to take its first turn.
+    let records: ReplicaRecords?
     /// The faults to inject into the replica's messages.
     package var faultControl: FaultControl?
 
     /// Without `backupWriter`, this may wait for the disk, which a running event loop must not do.
     package init(
         queues: ReplicaQueues, peerChannel: any PeerChannel, directory: borrowing DataDirectory<PosixDisk>,
-        backupWriter: UInt64? = nil
+        backupWriter: UInt64? = nil, records: ReplicaRecords? = nil
     ) {
         self.queues = queues
         self.peerChannel = peerChannel
+        self.records = records
         persistedLevel = directory.level
         self.backupWriter = backupWriter ?? Self.backupWriter(of: directory)
     }

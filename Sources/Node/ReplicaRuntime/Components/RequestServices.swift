@@ -11,6 +11,7 @@ package struct RequestServices {
     package let shared: SharedServices
     package let peerChannel: any PeerChannel
     package let queues: ReplicaQueues
+    let records: ReplicaRecords
     package let delegates: ReplicaDelegates = ReplicaDelegates()
 
     /// The client requests in flight.
@@ -68,6 +69,7 @@ package struct RequestServices {
         self.shared = shared
         peerChannel = resources.peerChannel
         queues = resources.queues
+        records = resources.records ?? ReplicaRecords(reading: core.environment.configuration)
         trail = TransitionLog(process: shared.processID)
         lagTracker = ReplicaLagTracker(environment: environment, core: core)
         quorum = QuorumMonitor(

@@ -95,10 +95,10 @@ package final class OutOfServiceHandler: LoopComponent {
 
     /// Takes the node out of service again if it was out of service before its restart. Called before the
     /// event loop starts.
-    func restore() throws(StartError) {
+    func restore(from records: ReplicaRecords) throws(StartError) {
         let reason: OutOfService?
         do throws(DiskError) {
-            reason = try OutOfServiceMarker.read(from: configuration.dataDirectory, on: PosixDisk())
+            reason = try records.outOfService.get()
         } catch {
             throw .failure("the data directory can't be read: \(error)")
         }

@@ -1,5 +1,6 @@
 import API
 import Consensus
+import DiskIO
 import HTTP
 import NodeCore
 import NodeServices
@@ -23,6 +24,8 @@ final class SnapshotTransfer: EnvironmentAccess {
     private let injector: FaultInjector?
     /// The number of received snapshot chunks that the checkpoint thread has not written yet.
     private var queuedParts = 0
+    /// The size of the last snapshot, as far as it has been received.
+    var receivedBytes: Int = 0
 
     init(services: RequestServices, injector: FaultInjector?) {
         environment = services.environment
@@ -109,29 +112,35 @@ final class SnapshotTransfer: EnvironmentAccess {
         _ = peerChannel.post(.continueFetch(id: id))
     }
 
-    /// Loads a leader's snapshot that did not fit in memory beside the current state. This blocks the node,
-    /// which has no state to serve meanwhile.
+    /// Loads a leader's snapshot that did not fit in memory beside the current state.
     func replaceState(by reference: SnapshotReference) {
         guard reference.position.index > core.keyspace.appliedIndex else {
             return core.step(.checkpoint(.snapshotFailed(reference, "the node's state is already newer")))
         }
-        if policy.isMovable, !core.raft.configuration.isVoter(memberList.localID) {
-            let bytes: Int = (try? configuration.checkpointStore.list())?.first?.bytes ?? 0
-            if Memory.used() - account.usage.state + bytes > environment.memoryBudget.critical {
-                environment.failure = "its snapshot of \(mebibytes(bytes)) does not fit in the node's memory"
-                return
-            }
-        }
+        if policy.isMovable { return closeForReload() }
+        // This blocks the main event loop, which can serve nothing without the root replica's state.
         core.node.dropState()
         Memory.trim()
         do {
-            let (keyspace, _) = try configuration.checkpointStore.load(reference.position)
+            let (keyspace, _) = try CheckpointStore(in: configuration.dataDirectory).load(reference.position)
             core.step(.checkpoint(.snapshotLoaded(keyspace, reference)))
         } catch {
-            environment.hasLostState = true
             // The next start recovers from the previous checkpoint.
             environment.failure = "the leader's snapshot \(reference.position) can't be loaded: \(error)"
         }
+    }
+
+    /// Has a namespace's replica closed, which frees its state. It then opens as after a crash, from the
+    /// stored snapshot and on another thread.
+    private func closeForReload() {
+        guard environment.failure == nil, !environment.isStopping else { return }
+        let fits: Bool =
+            core.raft.configuration.isVoter(memberList.localID)
+            || Memory.used() - account.usage.state + receivedBytes <= environment.memoryBudget.critical
+        environment.failure =
+            fits
+            ? NodeEnvironment.reloadReason
+            : "its snapshot of \(mebibytes(receivedBytes)) does not fit in the node's memory"
     }
 }
 

@@ -1,5 +1,4 @@
 import Consensus
-import DiskIO
 import NodeCore
 import NodeServices
 import NodeSettings
@@ -11,10 +10,12 @@ import WAL
 import Workers
 
 /// Applies a replica's ``DiskBudget``. When any replica of the node is low on space, it frees what this one
-/// has preallocated or no longer needs.
-package final class DiskSpaceMonitor: EnvironmentAccess {
+/// has preallocated or no longer needs. A worker measures the disk.
+final class DiskSpaceMonitor: EnvironmentAccess {
     private static let minReclaimInterval: Instant.TimeAmount = .milliseconds(300)
     private static let maxReclaimInterval: Instant.TimeAmount = .seconds(5)
+    /// While space is ample, the replicas share a measurement for this long.
+    private static let measurementLifetime: Instant.TimeAmount = .milliseconds(50)
 
     /// What the result of reclaiming depends on.
     private struct Attempt: Equatable {
@@ -23,21 +24,23 @@ package final class DiskSpaceMonitor: EnvironmentAccess {
         let level: DiskBudget.Level
     }
 
-    package let environment: NodeEnvironment
+    let environment: NodeEnvironment
     private let core: ReplicaCore
     private let metrics: NodeMetrics
     private let queues: ReplicaQueues
+    private let pool: WorkerPool
+    private var isMeasuring: Bool = false
     /// Whether the log failed to allocate its next segment.
     var isLogShort: Bool = false
     /// Returns the last entry in the incremental backups; nil if there are none.
     var backedUpIndex: () -> LogIndex? = { nil }
-    /// Called while the disk has room for the node's `DiskReserve`.
-    package var onSpareSpace: () -> Void = {}
     /// The free and the desired disk space, while the node relies on the space that it had preallocated.
     private(set) var reserveUse: (free: Int, needed: Int)?
     /// Since when the log uses small segments.
     private var shrunkAt: Instant?
     private var lastAttempt: Attempt?
+    /// The attempt whose checkpoint ``beginCheckpoint()`` starts.
+    private var plannedAttempt: Attempt?
     private var hasCheckpointFailed: Bool = false
     private var nextReclaim: Instant = .zero
     private var reclaimInterval: Instant.TimeAmount = DiskSpaceMonitor.minReclaimInterval
@@ -46,6 +49,7 @@ package final class DiskSpaceMonitor: EnvironmentAccess {
         environment = services.environment
         core = services.core
         metrics = services.metrics
+        pool = services.logWorkers
         self.queues = queues
     }
 
@@ -60,28 +64,59 @@ package final class DiskSpaceMonitor: EnvironmentAccess {
             hasFailed ? min(reclaimInterval * 2, Self.maxReclaimInterval) : Self.minReclaimInterval
         guard hasFailed else { return }
         lastAttempt = nil
-        if shortage != nil { ledger.reserve.release() }
+        if shortage != nil { releaseReserve() }
     }
 
+    /// Applies a recent measurement, or starts one that arrives at ``record(_:)``.
     func check() {
-        guard let disk = FileSystemSpace(of: configuration.dataDirectory) else { return }
+        guard !isMeasuring else { return }
         let budget: DiskBudget = DiskBudget(
             checkpoint: core.keyspace.checkpointBytes, largestNamespace: ledger.largest(\.state),
             relativeSize: account.relativeSize(\.state), node: ledger.total)
-        assess(budget, free: disk.free)
+        let isNodeLow: Bool = isLogShort || ledger.diskLevel > .ample
+        if !isNodeLow, let (space, time) = ledger.disk, now < time + Self.measurementLifetime,
+            budget.level(free: space.free) == .ample
+        {
+            return apply(DiskUsage(space: space, budget: budget))
+        }
+        isMeasuring = true
+        pool.run { [directory = configuration.dataDirectory, mailbox = queues.mailbox] in
+            mailbox.deliver(
+                .diskMeasured(DiskUsage(measuring: directory, budget: budget, isNodeLow: isNodeLow)))
+        }
+    }
+
+    func record(_ usage: DiskUsage?) {
+        isMeasuring = false
+        guard let usage else { return }
+        ledger.disk = (usage.space, now)
+        apply(usage)
+    }
+
+    private func apply(_ usage: DiskUsage) {
+        let disk: FileSystemSpace = usage.space
+        let budget: DiskBudget = usage.budget
+        assess(usage)
         let level: DiskBudget.Level = ledger.diskLevel
         ledger.checkpoints.setCapacity(level == .ample ? ResourceLedger.concurrentCheckpoints : 1)
         if level > .ample {
             // Only a replica's own shortage justifies a gap in its backups.
             let mayDropLog: Bool = shortage != nil || isBackedUp(core.keyspace.appliedIndex)
-            if now >= nextReclaim { reclaim(budget, free: disk.free, at: mayDropLog ? level : .low) }
+            if now >= nextReclaim, let contents = usage.contents {
+                reclaim(budget, free: disk.free, contents: contents, at: mayDropLog ? level : .low)
+            }
         } else if shrunkAt != nil, budget.allowsPreallocation(of: ledger.total.preallocation, free: disk.free)
         {
             shrunkAt = nil
             queues.disk.deliver(.resize(segmentBytes: segment))
             queues.checkpoints.deliver(.throttle(true))
         }
-        if !budget.isShort(free: disk.free - DiskReserve.bytes, wasShort: true) { onSpareSpace() }
+        // The root replica keeps the node's reserve.
+        if !policy.sharesBudgets, !ledger.reserve.isAllocated,
+            !budget.isShort(free: disk.free - DiskReserve.bytes, wasShort: true)
+        {
+            pool.run { [reserve = ledger.reserve] in reserve.allocate() }
+        }
         if policy.sharesBudgets, disk.free > budget.checkpoint {
             let limit: Int = budget.logLimit(
                 usual: configuration.checkpointLogBytes, volume: disk.total,
@@ -100,8 +135,10 @@ package final class DiskSpaceMonitor: EnvironmentAccess {
 
     private func isBackedUp(_ index: LogIndex) -> Bool { backedUpIndex().map { $0 >= index } ?? true }
 
-    private func assess(_ budget: DiskBudget, free: Int) {
-        let usable: Int = budget.level(free: free) == .ample ? free : free + heldBytes()
+    private func assess(_ usage: DiskUsage) {
+        let budget: DiskBudget = usage.budget
+        let free: Int = usage.space.free
+        let usable: Int = budget.level(free: free) == .ample ? free : free + heldBytes(in: usage.contents)
         // A log that lacks space for a large segment first gets time to try a small one.
         let isLogFull: Bool = isLogShort && shrunkAt.map { now >= $0 + Self.minReclaimInterval } ?? false
         let wasShort: Bool = shortage != nil
@@ -122,15 +159,15 @@ package final class DiskSpaceMonitor: EnvironmentAccess {
     }
 
     /// Returns the space that the replica already holds for its next segment and its next checkpoint.
-    private func heldBytes() -> Int {
-        let written: Int =
-            core.node.replica.isCheckpointing ? configuration.checkpointStore.unfinishedBytes(from: .own) : 0
-        guard shrunkAt == nil, !hasCheckpointFailed else { return written }
-        let names: [String] = (try? PosixDisk().list(configuration.dataDirectory + "/log")) ?? []
-        return written + (names.contains { $0.hasSuffix(".spare") || $0 == "spare.tmp" } ? segment : 0)
+    private func heldBytes(in contents: DiskUsage.Contents?) -> Int {
+        guard let contents else { return 0 }
+        let written: Int = core.node.replica.isCheckpointing ? contents.unfinishedCheckpointBytes : 0
+        return written + (shrunkAt == nil && !hasCheckpointFailed && contents.hasSpareSegment ? segment : 0)
     }
 
-    private func reclaim(_ budget: DiskBudget, free: Int, at level: DiskBudget.Level) {
+    private func reclaim(
+        _ budget: DiskBudget, free: Int, contents: DiskUsage.Contents, at level: DiskBudget.Level
+    ) {
         nextReclaim = now + reclaimInterval
         let small: Int = DiskBudget.smallSegment(usual: segment)
         guard shrunkAt != nil else {
@@ -140,15 +177,14 @@ package final class DiskSpaceMonitor: EnvironmentAccess {
             return queues.disk.deliver(.resize(segmentBytes: small))
         }
         // Deletions may be queued behind a write that waits for space.
-        if isLogShort, core.node.replica.isStalled { ledger.reserve.release() }
+        if isLogShort, core.node.replica.isStalled { releaseReserve() }
         let attempt: Attempt = Attempt(
             index: core.keyspace.appliedIndex, logBytes: metrics.logBytes, level: level)
         guard attempt != lastAttempt, attempt.index > .zero, !core.node.replica.isCheckpointing else {
             return
         }
         guard level == .critical || canAdvanceLog else { return }
-        let kept: [Checkpoint] = (try? configuration.checkpointStore.list()) ?? []
-        let stored: Int = kept.reduce(metrics.logBytes - small) { $0 + $1.bytes }
+        let stored: Int = metrics.logBytes - small + contents.checkpointBytes
         guard budget.isWorthReclaiming(stored: stored, at: level) else {
             lastAttempt = attempt
             return
@@ -158,21 +194,26 @@ package final class DiskSpaceMonitor: EnvironmentAccess {
         }
         // A checkpoint that can't be completed would take the last space from all logs.
         let missing: Int = budget.checkpoint + 2 * small - free
-        guard
-            missing <= 0
-                || missing <= DiskReserve.partBytes
-                    && ledger.reserve.release(forCheckpointOf: budget.checkpoint)
-                || budget.checkpoint < free
-        else { return }
+        let fits: Bool = budget.checkpoint < free
+        plannedAttempt = attempt
+        if missing > 0, missing <= DiskReserve.partBytes {
+            pool.run { [reserve = ledger.reserve, mailbox = queues.mailbox] in
+                guard reserve.release(forCheckpointOf: budget.checkpoint) || fits else { return }
+                mailbox.deliver(.checkpointFits)
+            }
+        } else if fits {
+            beginCheckpoint()
+        }
+    }
+
+    /// Starts the checkpoint that frees space.
+    func beginCheckpoint() {
+        guard let attempt = plannedAttempt.take(), shrunkAt != nil else { return }
         lastAttempt = isLogShort ? nil : attempt
         // The first attempt may have had no space to end a large segment.
-        queues.disk.deliver(.resize(segmentBytes: small))
+        queues.disk.deliver(.resize(segmentBytes: DiskBudget.smallSegment(usual: segment)))
         core.node.forceCheckpoint()
     }
-}
 
-extension NodeConfiguration {
-    var checkpointStore: CheckpointStore<PosixDisk> {
-        CheckpointStore(disk: PosixDisk(), directory: dataDirectory + "/checkpoints")
-    }
+    private func releaseReserve() { pool.run { [reserve = ledger.reserve] in reserve.release() } }
 }

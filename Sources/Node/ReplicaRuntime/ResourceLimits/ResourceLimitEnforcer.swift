@@ -88,6 +88,12 @@ package final class ResourceLimitEnforcer: LoopComponent {
         (usage.nextCheck, usage.nextIdleCheck) = (.zero, .zero)
     }
 
+    /// Applies a measurement of the disk. A shortage takes effect at once, not at the next check.
+    func recordDiskUsage(_ measurement: DiskUsage?) {
+        diskSpace.record(measurement)
+        if (diskSpace.shortage == nil) != (usage.diskPressure == nil) { check() }
+    }
+
     /// Passes a checkpoint to its thread. Those of namespaces take turns, so that together they need no more
     /// disk bandwidth and temporary space than a few.
     func beginCheckpoint(_ command: CheckpointCommand) {

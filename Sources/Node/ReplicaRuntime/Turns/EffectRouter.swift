@@ -59,7 +59,10 @@ final class EffectRouter: LoopComponent {
             diskQueue.deliver(command)
         case .checkpoint(let command):
             if case .write = command { return resources.beginCheckpoint(command) }
-            if case .receive = command { snapshots.adjustQueuedParts(1) }
+            if case .receive(_, let offset, let bytes, _) = command {
+                snapshots.receivedBytes = Int(offset) + bytes.count
+                snapshots.adjustQueuedParts(1)
+            }
             checkpointQueue.deliver(command)
         case .post(let envelope): peerSender.post(envelope)
         case .respond(let request, let envelope, let wantsJSON):

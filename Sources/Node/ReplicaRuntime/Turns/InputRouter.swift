@@ -16,6 +16,7 @@ package final class InputRouter: EnvironmentAccess {
     private let waiters: Waiters
     private let explainer: WriteExplainer
     private let resources: ResourceLimitEnforcer
+    private let diskSpace: DiskSpaceMonitor
     private let backups: BackupCoordinator
     private let downloads: BackupDownloads
     private let snapshots: SnapshotTransfer
@@ -37,6 +38,7 @@ package final class InputRouter: EnvironmentAccess {
         waiters = services.waiters
         explainer = services.explainer
         resources = operations.resources
+        diskSpace = operations.diskSpace
         backups = operations.backups
         downloads = operations.downloads
         self.snapshots = snapshots
@@ -56,6 +58,8 @@ package final class InputRouter: EnvironmentAccess {
         case .log(let report, let took): handleLog(report, took)
         case .checkpoint(let report): handleCheckpoint(report)
         case .chunksProcessed(let count): snapshots.adjustQueuedParts(-count)
+        case .diskMeasured(let usage): resources.recordDiskUsage(usage)
+        case .checkpointFits: diskSpace.beginCheckpoint()
         case .fatal(let reason): environment.failure = reason
         case .peer(let report): peerRouter.route(report)
         case .fetchAllowed(let command): snapshots.beginFetch(command)

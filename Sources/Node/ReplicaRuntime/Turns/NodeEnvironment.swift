@@ -15,6 +15,9 @@ import Store
         case draining
     }
 
+    /// The ``failure`` of a namespace's replica that is intact, and must be opened again at once.
+    package static let reloadReason: String = "it must free its state to load the leader's snapshot"
+
     @usableFromInline package let configuration: NodeConfiguration
     package let report: @Sendable (NodeLogEvent) -> Void
     /// The memory budget. It is stored here because `configuration.memory` reads the container's limits on

@@ -14,6 +14,10 @@ package enum ReplicaInput: Sendable {
     case checkpoint(CheckpointReport)
     /// The checkpoint worker has processed this many snapshot chunks.
     case chunksProcessed(Int)
+    /// The disk has been measured; nil after a failure.
+    case diskMeasured(DiskUsage?)
+    /// The disk has room for the checkpoint that is meant to free space.
+    case checkpointFits
     /// A fatal error.
     case fatal(String)
     /// A report from the peer transport.
