@@ -57,11 +57,11 @@ package final class FinalBackupQueue: EnvironmentAccess {
     }
 
     /// Queues the backup of a directory that is not in use, unless that has been done.
-    func request(_ directory: ReplicaDirectory, catalogue: some Sequence<Namespace>) {
+    func request(_ directory: ReplicaDirectory, _ status: DirectoryStatus, of namespace: Namespace?) {
         guard isHolding(directory), jobs[directory.path] == nil else { return }
         // No namespace's name begins with an underscore.
-        let name: String = catalogue.first { $0.group == directory.group }?.name ?? "_\(directory.group)"
-        replicaClosed(in: directory, BackupSource.read(from: directory.path) ?? BackupSource(namespace: name))
+        let name: String = namespace?.name ?? "_\(directory.group)"
+        replicaClosed(in: directory, status.backupSource ?? BackupSource(namespace: name))
     }
 
     /// Returns whether the directory must be kept, because it may have writes that the backups lack.
@@ -70,17 +70,15 @@ package final class FinalBackupQueue: EnvironmentAccess {
     }
 
     /// Returns an upper bound of the age of the oldest write that the backups lack of a closed replica.
-    func lag(of directory: ReplicaDirectory, catalogue: some Sequence<Namespace>) -> Instant.TimeAmount {
+    func lag(of directory: ReplicaDirectory, _ status: DirectoryStatus, of namespace: Namespace?)
+        -> Instant.TimeAmount
+    {
         guard isHolding(directory) else { return .zero }
-        let job: Job? = jobs[directory.path]
-        if let job, let lag = job.initialLag { return lag == .zero ? .zero : lag + (now - job.queuedAt) }
-        let namespace: Namespace? = catalogue.first { $0.group == directory.group }
-        guard directory.exists,
-            let plan: ScheduledBackups = job?.backup.plan
-                ?? configuration.forReplica(of: namespace?.name ?? "", in: directory).scheduledBackups
-        else { return .zero }
-        let since: WallTime? =
-            BackupWatermark.read(from: directory.path, for: plan)?.time ?? namespace?.createdAt
+        if let job = jobs[directory.path], let lag = job.initialLag {
+            return lag == .zero ? .zero : lag + (now - job.queuedAt)
+        }
+        guard status.isInitialized else { return .zero }
+        let since: WallTime? = status.backedUpUntil ?? namespace?.createdAt
         return .milliseconds(Int(max(0, wall.milliseconds - (since?.milliseconds ?? 0))))
     }
 

@@ -17,7 +17,7 @@ import Workers
 package final class NamespaceHost: EnvironmentAccess {
     /// The interval at which replicas adopt changed URLs, and failed ones are opened again.
     private static let reconcileInterval = Instant.TimeAmount.seconds(1)
-    /// The interval at which the loader is polled.
+    /// The interval at which the loader and the changes of directories are polled.
     private static let loadInterval: Instant.TimeAmount = .milliseconds(5)
     /// The interval at which a replica that waits for the root replica checks again.
     private static let waitInterval = Instant.TimeAmount.milliseconds(100)
@@ -32,15 +32,19 @@ package final class NamespaceHost: EnvironmentAccess {
     let loops: ReplicaLoops
     let gateway: RootGateway
     private let admission: ReplicaAdmission
+    private let directories: DirectoryInventory
     private let ownership: ReplicaOwnership
     /// The history of the root group when the catalogue was last read.
     private var lineage: ClusterLineage?
     private var shares: BudgetShares = BudgetShares()
     /// The replicas that are being rebuilt, and whose damaged files are still kept.
     private var rebuilding: Set<ReplicaDirectory> = []
+    /// The replicas that have closed, or are closing, only to load the leader's snapshot.
+    private var reloading: Set<ReplicaDirectory> = []
     private var nextPressureTurn: Instant = .zero
     /// The namespaces by name, as of the root replica's last turn.
     package private(set) var catalogue: [String: Namespace] = [:]
+    private var byGroup: [GroupID: Namespace] = [:]
     private(set) var restoreJobs: [RestoreJob] = []
     private let loader: ReplicaLoader
     /// Whether the event loop has yet to take its first turn.
@@ -70,11 +74,10 @@ package final class NamespaceHost: EnvironmentAccess {
         gateway = RootGateway(root: root, loops: loops)
         finalBackups = FinalBackupQueue(environment: root.environment)
         loader = ReplicaLoader(environment: root.environment, workers: root.process.shared.workers)
-        ownership = ReplicaOwnership(core: root.core)
+        directories = DirectoryInventory(root.configuration, pool: root.process.shared.workers.maintenance)
+        ownership = ReplicaOwnership(core: root.core, directories: directories)
         admission = ReplicaAdmission(environment: root.environment, process: root.process)
     }
-
-    private var maintenance: WorkerPool { root.process.shared.workers.maintenance }
 
     /// Runs `body` on the event loop of each serving replica whose statistics match.
     package func forEachReplica(
@@ -99,6 +102,7 @@ package final class NamespaceHost: EnvironmentAccess {
 
     func isRunning(_ group: GroupID) -> Bool {
         loops[group] != nil || loader.isLoading(group) || loops.closing.contains { $0.id.group == group }
+            || directories.changing.contains { $0.group == group }
     }
 
     func catalogueChanged() { isCatalogueStale = true }
@@ -107,22 +111,26 @@ package final class NamespaceHost: EnvironmentAccess {
 
     /// Opens the replicas that have data, before the first turn. They do not wait for the root group.
     package func prepare(on poller: borrowing Poller) {
-        ReplicaDirectory.removeLeftovers(in: configuration.dataDirectory, on: maintenance)
+        ReplicaDirectory.removeLeftovers(in: configuration.dataDirectory, on: directories.pool)
         reconcile(on: poller)
         isPreparing = false
         loops.flush()
     }
 
     var deadline: Instant {
-        root.needsTurn
-            ? .zero : min(nextReconcile, loops.deadline, loader.count > 0 ? now + Self.loadInterval : .never)
+        let isPolling: Bool = loader.count > 0 || !directories.changing.isEmpty
+        return root.needsTurn
+            ? .zero : min(nextReconcile, loops.deadline, isPolling ? now + Self.loadInterval : .never)
     }
 
     /// Follows the catalogue. Called after the root replica's turn.
     func followRoot(on poller: borrowing Poller) {
         root.needsTurn = false
         if lineage == nil, root.core.keyspace.historyID != nil { isCatalogueStale = true }
-        if isCatalogueStale || nextReconcile <= now || loader.hasFinishedJob { reconcile(on: poller) }
+        if isCatalogueStale || nextReconcile <= now || loader.hasFinishedJob || directories.hasFinishedChange
+        {
+            reconcile(on: poller)
+        }
         guard !loops.all.isEmpty else { return }
         if environment.isStopping, !exchange(&isDraining, with: true) { loops.broadcast(.drainAll) }
         if now >= nextPressureTurn, account.ledger.hasConditions {
@@ -139,7 +147,10 @@ package final class NamespaceHost: EnvironmentAccess {
         if status.isDrained, !environment.isStopping { nextReconcile = .zero }
     }
 
-    func recordFailure(_ reason: String, of directory: ReplicaDirectory) { failures[directory] = reason }
+    func recordFailure(_ reason: String, of directory: ReplicaDirectory) {
+        if reason != NodeEnvironment.reloadReason { return failures[directory] = reason }
+        reloading.insert(directory)
+    }
 
     var isDrained: Bool { loops.all.allSatisfy(\.status.isDrained) }
 
@@ -156,60 +167,65 @@ package final class NamespaceHost: EnvironmentAccess {
         if let source = closed.backupSource { finalBackups.replicaClosed(in: directory, source) }
         // A restore of the namespace needs the catalogue up to the same time.
         root.backups.flush()
-        guard closed.hasFailed, !environment.isStopping else { return }
+        guard closed.hasFailed, !environment.isStopping, !reloading.contains(directory) else { return }
         retryTimes[directory] = now + (closed.isJoining ? Self.rejoinDelay : Self.reopenDelay)
         // An incomplete copy only takes space from the other replicas.
         guard closed.isJoining else { return }
-        try? directory.delete(of: memberList.cluster, on: maintenance)
         finalBackups.forget(directory)
+        delete(directory) { _ in }
     }
 
     /// The age of the oldest write in any replica's directory that the scheduled backups lack.
     var backupLag: Instant.TimeAmount {
         guard configuration.scheduledBackups != nil else { return .zero }
         let open: [OpenReplica] = loops.all + loops.closing
-        let closed: Set<ReplicaDirectory> = Set(ReplicaDirectory.all(in: configuration.dataDirectory))
-            .subtracting(open.map(\.directory))
+        let excluded: Set<ReplicaDirectory> = directories.changing.union(open.map(\.directory))
         let lags: [Instant.TimeAmount] =
             open.map(\.statistics).map { $0.backupLag > .zero ? $0.backupLag + (now - $0.sampledAt) : .zero }
-            + closed.map { finalBackups.lag(of: $0, catalogue: catalogue.values) }
+            + directories.statuses.filter { !excluded.contains($0.key) }.map {
+                finalBackups.lag(of: $0.key, $0.value, of: byGroup[$0.key.group])
+            }
         return lags.max() ?? .zero
     }
 
     private func backUpUnusedDirectories() {
-        for directory in ReplicaDirectory.all(in: configuration.dataDirectory) where !isInUse(directory) {
-            finalBackups.request(directory, catalogue: catalogue.values)
+        for (directory, status) in directories.statuses where !isInUse(directory) {
+            finalBackups.request(directory, status, of: byGroup[directory.group])
         }
     }
 
     // MARK: Reconciliation
 
+    private func readCatalogue() {
+        let namespaces = root.core.keyspace.namespaces()
+        let previous = catalogue
+        catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
+        byGroup = Dictionary(namespaces.map { ($0.group, $0) }) { first, _ in first }
+        let previousJobs: [RestoreJob] = exchange(&restoreJobs, with: root.core.keyspace.restoreJobs)
+        if catalogue != previous || restoreJobs != previousJobs { root.persistCommitIndex() }
+        // A new group can be restored only if the backups of the catalogue have it too.
+        if namespaces.contains(where: { previous[$0.name]?.group != $0.group }) { root.backups.flush() }
+        lineage = ClusterLineage(of: root.core.keyspace)
+        root.backups.description = lineage.map {
+            StoreDescription(nil, among: namespaces.filter(\.isReady), in: $0)
+        }
+        describeBackups(of: namespaces)
+        assigned = [:]
+        shares = BudgetShares()
+        for namespace in namespaces {
+            shares.addGroup(of: namespace.baseName, on: namespace.replicas.map(\.node))
+            guard !restoreJobs.contains(where: { $0.suspends(namespace.group) }) else { continue }
+            if let directory = directory(of: namespace) { assigned[directory] = namespace }
+        }
+        account.divisor = shares.rootDivisor
+        isCatalogueStale = false
+        onCatalogueChanged()
+    }
+
     private func reconcile(on poller: borrowing Poller) {
         let hasChanged = isCatalogueStale
-        if hasChanged {
-            let namespaces = root.core.keyspace.namespaces()
-            let previous = catalogue
-            catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
-            let previousJobs: [RestoreJob] = exchange(&restoreJobs, with: root.core.keyspace.restoreJobs)
-            if catalogue != previous || restoreJobs != previousJobs { root.persistCommitIndex() }
-            // A new group can be restored only if the backups of the catalogue have it too.
-            if namespaces.contains(where: { previous[$0.name]?.group != $0.group }) { root.backups.flush() }
-            lineage = ClusterLineage(of: root.core.keyspace)
-            root.backups.description = lineage.map {
-                StoreDescription(nil, among: namespaces.filter(\.isReady), in: $0)
-            }
-            describeBackups(of: namespaces)
-            assigned = [:]
-            shares = BudgetShares()
-            for namespace in namespaces {
-                shares.addGroup(of: namespace.baseName, on: namespace.replicas.map(\.node))
-                guard !restoreJobs.contains(where: { $0.suspends(namespace.group) }) else { continue }
-                if let directory = directory(of: namespace) { assigned[directory] = namespace }
-            }
-            account.divisor = shares.rootDivisor
-            isCatalogueStale = false
-            onCatalogueChanged()
-        }
+        if hasChanged { readCatalogue() }
+        directories.finishChanges()
         nextReconcile = .never
         guard !environment.isStopping else { return }
         // The catalogue of a node that is out of service may be wrong, or belong to another cluster.
@@ -228,10 +244,12 @@ package final class NamespaceHost: EnvironmentAccess {
             if let namespace = assigned[directory] {
                 start(directory, namespace, outcome, on: poller)
             } else {
+                directories.statuses[directory] = outcome.status
                 hasClosed = true
             }
         }
         failures = failures.filter { assigned[$0.key] != nil }
+        reloading = reloading.filter { self.assigned[$0] != nil }
         retryTimes = retryTimes.filter { now < $0.value }
         if !isTrusted { backUpUnusedDirectories() }
         let hasBackedUp: Bool = finalBackups.advance(isDiskFull: account.ledger.diskLevel == .critical)
@@ -243,8 +261,10 @@ package final class NamespaceHost: EnvironmentAccess {
         if needsTrim { needsTrim = !root.process.shared.memory.trim() }
         if needsTrim { nextReconcile = min(nextReconcile, now + Self.waitInterval) }
         openMissing(assigned, on: poller)
-        environment.replicaCount = 1 + loops.all.count
-        root.invalidateSnapshot()
+        // A new snapshot costs a visit to every replica.
+        if exchange(&environment.replicaCount, with: 1 + loops.all.count) != 1 + loops.all.count {
+            root.invalidateSnapshot()
+        }
         admission.limitClients(beside: replicaCount)
         peerSlots.setNamespaceLinks(
             root.level >= .peerChannels ? 0 : loops.all.reduce(0) { $0 + $1.namespace.replicas.count - 1 })
@@ -261,12 +281,15 @@ package final class NamespaceHost: EnvironmentAccess {
                     !replica.statistics.abstains
                 {
                     rebuilding.remove(replica.directory)
-                    replica.directory.deleteDamagedCopy(on: maintenance)
+                    directories.pool.run { [directory = replica.directory, pool = directories.pool] in
+                        directory.deleteDamagedCopy(on: pool)
+                    }
                     report(.notice("namespace \(replica.name): this node's replica has been rebuilt"))
                 }
             } else {
                 // A new replica of the same group can open only after this one has closed.
-                let isReplaced: Bool = assigned.keys.contains { $0.group == replica.id.group }
+                let isReplaced: Bool =
+                    byGroup[replica.id.group].flatMap(directory(of:)).map { assigned[$0] != nil } == true
                 replica.loop.send(.drain(replica.id, awaitsDownloads: !isReplaced))
             }
             guard replica.status.isDrained else { continue }
@@ -279,10 +302,13 @@ package final class NamespaceHost: EnvironmentAccess {
 
     private func describeBackups(of namespaces: [Namespace]) {
         guard let lineage, configuration.scheduledBackups != nil else { return }
-        descriptions = Dictionary(grouping: namespaces, by: \.baseName).mapValues {
-            StoreDescription(
-                nil, among: $0.sorted { ($0.name.utf8.count, $0.name) < ($1.name.utf8.count, $1.name) },
+        let previous: [String: StoreDescription] = exchange(&descriptions, with: [:])
+        for (name, shards) in Dictionary(grouping: namespaces, by: \.baseName) {
+            let new: StoreDescription = StoreDescription(
+                nil, among: shards.sorted { ($0.name.utf8.count, $0.name) < ($1.name.utf8.count, $1.name) },
                 in: lineage)
+            // Each shard compares the list of all shards, which is quick only if the storage is the same.
+            descriptions[name] = previous[name] == new ? previous[name] : new
         }
     }
 
@@ -309,42 +335,53 @@ package final class NamespaceHost: EnvironmentAccess {
                 || Memory.used() + 2 * namespace.restored.deferredBytes < environment.memoryBudget.warning)
     }
 
-    /// Whether the directory must be left alone: a replica has it open, or it may be another history's.
+    /// Whether the directory must be left alone: it is open or changing, or may be another history's.
     private func isInUse(_ directory: ReplicaDirectory) -> Bool {
         ownership.isDoubtful(directory) || loops[directory.group]?.directory == directory
             || loader.isLoading(directory.group) || loops.closing.contains { $0.directory == directory }
+            || directories.changing.contains(directory)
     }
 
     private func isReplacedByUnfinishedRestore(_ group: GroupID) -> Bool {
-        restoreJobs.contains { $0.keepsFiles(of: group) } && !catalogue.values.contains { $0.group == group }
+        byGroup[group] == nil && restoreJobs.contains { $0.keepsFiles(of: group) }
     }
 
     private func deleteObsoleteDirectories() {
         let lastGroup = root.core.keyspace.lastGroupID
-        for directory in ReplicaDirectory.all(in: configuration.dataDirectory)
-        where assigned[directory] == nil {
-            guard directory.isObsolete(in: catalogue.values, lastGroup: lastGroup),
+        for (directory, status) in directories.statuses where assigned[directory] == nil {
+            let namespace: Namespace? = byGroup[directory.group]
+            guard directory.isObsolete(in: namespace.map { [$0] } ?? [], lastGroup: lastGroup),
                 !isInUse(directory), !isReplacedByUnfinishedRestore(directory.group)
             else { continue }
-            finalBackups.request(directory, catalogue: catalogue.values)
+            finalBackups.request(directory, status, of: namespace)
             guard !finalBackups.isHolding(directory) else { continue }
-            do {
-                try directory.delete(of: memberList.cluster, on: maintenance)
-                finalBackups.forget(directory)
-                report(.notice("deleted \(directory.path): its namespace was deleted or has moved"))
-            } catch {
-                report(.warning("can't delete \(directory.path), which is no longer used: \(error)"))
+            delete(directory) { [unowned self] failure in
+                if let failure {
+                    report(.warning("can't delete \(directory.path), which is no longer used: \(failure)"))
+                } else {
+                    finalBackups.forget(directory)
+                    report(.notice("deleted \(directory.path): its namespace was deleted or has moved"))
+                }
             }
         }
     }
 
+    private func delete(_ directory: ReplicaDirectory, completion: @escaping (_ failure: String?) -> Void) {
+        directories.change(
+            directory, { [cluster = memberList.cluster] in try directory.delete(of: cluster, on: $0) },
+            completion: completion)
+    }
+
     private func openMissing(_ assigned: [ReplicaDirectory: Namespace], on poller: borrowing Poller) {
-        for (directory, namespace) in assigned.filter({ loops[$0.key.group] == nil }).sorted(by: {
-            $0.key.group < $1.key.group
-        }) {
-            guard loader.hasRoom || isPreparing, retryTimes[directory] == nil, !isInUse(directory) else {
-                continue
-            }
+        let missing: [(key: ReplicaDirectory, value: Namespace)] = assigned.filter {
+            loops[$0.key.group] == nil
+        }
+        for (directory, namespace) in missing.sorted(by: { $0.key.group < $1.key.group }) {
+            guard loader.hasRoom || isPreparing else { return }
+            // The memory of a replica's old state must be free before it loads the new one.
+            guard retryTimes[directory] == nil, !isInUse(directory),
+                !needsTrim || !reloading.contains(directory)
+            else { continue }
             // A sole replica has no peer that could reveal that the node's data is an old copy. The root
             // replica abstains until its own peers have ruled that out. It would also run its checks and
             // backups at once, although the namespace may have been deleted.
@@ -361,7 +398,7 @@ package final class NamespaceHost: EnvironmentAccess {
             guard
                 isSeeded
                     ? loader.hasRoom && hasReleasedPredecessors(of: namespace)
-                    : directory.exists || root.core.currentAsOf != nil
+                    : directories.isInitialized(directory) || root.core.currentAsOf != nil
             else {
                 nextReconcile = min(nextReconcile, now + Self.waitInterval)
                 continue
@@ -379,12 +416,14 @@ package final class NamespaceHost: EnvironmentAccess {
 
     private func open(_ directory: ReplicaDirectory, _ namespace: Namespace, on poller: borrowing Poller) {
         invariant(!isInUse(directory), "two replicas would write to one directory")
-        if let obstacle = admission.obstacle(toOpening: directory, of: namespace, beside: replicaCount) {
+        reloading.remove(directory)
+        if let obstacle = admission.obstacle(toOpeningBeside: replicaCount) {
             fail(directory, namespace, obstacle)
         } else if isPreparing, !namespace.isSeeded(on: directory.replica) {
             start(directory, namespace, loader.loadNow(directory, settings(of: namespace)), on: poller)
         } else {
-            loader.start(directory, settings(of: namespace))
+            loader.start(
+                directory, settings(of: namespace), isInitialized: directories.isInitialized(directory))
         }
     }
 
@@ -392,13 +431,14 @@ package final class NamespaceHost: EnvironmentAccess {
         _ directory: ReplicaDirectory, _ namespace: Namespace, _ outcome: ReplicaLoader.Outcome,
         on poller: borrowing Poller
     ) {
+        directories.statuses[directory] = outcome.status
         do {
-            try loops.start(try outcome.get(), settings(of: namespace), on: poller)
+            try loops.start(try outcome.replica.get(), settings(of: namespace), on: poller)
             ownership.replicaOpened(in: directory)
             finalBackups.forget(directory)
             untrimmed.insert(directory.group)
             failures[directory] = nil
-            if directory.hasDamagedCopy { rebuilding.insert(directory) }
+            if outcome.status?.hasDamagedCopy == true { rebuilding.insert(directory) }
             report(.notice("namespace \(namespace.name): this node has a replica in \(directory.path)"))
         } catch {
             fail(directory, namespace, (error as? StartError)?.message ?? "\(error)")
@@ -410,16 +450,18 @@ package final class NamespaceHost: EnvironmentAccess {
     private func rebuild(_ directory: ReplicaDirectory, _ namespace: Namespace) {
         let others: Int = namespace.voters.count { $0.id != directory.replica }
         guard namespace.isReady, others * 2 > namespace.voters.count else { return }
-        let isRepeated: Bool = directory.hasDamagedCopy
-        do {
-            try directory.setAside(on: maintenance)
+        let isRepeated: Bool = directories.statuses[directory]?.hasDamagedCopy == true
+        directories.change(directory, directory.setAside(on:)) { [unowned self] failure in
+            if let failure {
+                return report(.warning("can't move the damaged \(directory.path) aside: \(failure)"))
+            }
             if !isRepeated { retryTimes[directory] = nil }
+            // The catalogue may have moved past the directory meanwhile.
+            hasClosed = true
             report(
                 .warning(
                     "namespace \(namespace.name): rebuilding this node's replica from its peers; until then "
                         + "its files are kept in \(directory.damagedPath)"))
-        } catch {
-            report(.warning("can't move the damaged \(directory.path) aside: \(error)"))
         }
     }
 

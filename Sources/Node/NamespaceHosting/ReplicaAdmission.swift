@@ -17,6 +17,7 @@ struct ReplicaAdmission {
     private static let minClients: Int = 64
     /// The free disk space that a new replica needs.
     static let minFreeDisk: Int = 4 * DiskBudget.minFree
+    private static let physicalMemory: Int = Memory.available()
 
     private let environment: NodeEnvironment
     private let http: HTTPTransport
@@ -24,7 +25,6 @@ struct ReplicaAdmission {
     /// The connections that each port allows while the node has no replicas.
     private let connectionsPerPort: Int
     private let descriptorLimit: Int = ProcessLimits.raiseDescriptorLimit(0)
-    private let physicalMemory: Int = Memory.available()
 
     init(environment: NodeEnvironment, process: ProcessResources) {
         self.environment = environment
@@ -48,10 +48,8 @@ struct ReplicaAdmission {
         for socket in sockets { socket.server.maxConnections = count }
     }
 
-    /// Returns why a replica can't be opened beside the others; nil if it can.
-    func obstacle(toOpening directory: ReplicaDirectory, of namespace: Namespace, beside replicas: Int)
-        -> String?
-    {
+    /// Returns why the process lacks the descriptors for a further replica; nil if it has them.
+    func obstacle(toOpeningBeside replicas: Int) -> String? {
         let connections: Int = sockets.reduce(http.openConnections - http.peerConnectionCount) {
             $0 + $1.server.openConnections
         }
@@ -60,22 +58,22 @@ struct ReplicaAdmission {
                 for: max(
                     DescriptorBudget.minClientConnections, connections - DescriptorBudget.peerConnections))
             + (replicas + 1) * DescriptorBudget.replicaUse + environment.configuration.threadDescriptors
-        guard needed <= descriptorLimit else {
-            return
-                "it would need too many open files: the process is limited to \(descriptorLimit) (ulimit -Hn)"
-        }
+        guard needed > descriptorLimit else { return nil }
+        return "it would need too many open files: the process is limited to \(descriptorLimit) (ulimit -Hn)"
+    }
+
+    /// Returns why a replica does not fit in memory or on the disk; nil if it does. Waits for the disk.
+    static func obstacle(
+        toLoading directory: ReplicaDirectory, of namespace: Namespace, in dataDirectory: String,
+        budget: MemoryBudget
+    ) -> String? {
         let exists: Bool = directory.exists || namespace.isSeeded(on: directory.replica)
         // A voter's data is loaded even beyond --memory-limit, because only then can it be deleted.
-        let memory: Int =
-            exists && !namespace.isJoining(directory.replica)
-            ? physicalMemory : environment.memoryBudget.critical
+        let memory: Int = exists && !namespace.isJoining(directory.replica) ? physicalMemory : budget.critical
         let store: CheckpointStore<PosixDisk> = CheckpointStore(
             disk: PosixDisk(), directory: directory.path + "/checkpoints")
-        guard Memory.used() + ((try? store.list())?.first?.bytes ?? 0) < memory else {
-            return Self.memoryObstacle
-        }
-        let free: Int = FileSystemSpace(of: environment.configuration.dataDirectory)?.free ?? .max
-        return exists || free >= Self.minFreeDisk ? nil : Self.diskObstacle
+        guard Memory.used() + ((try? store.list())?.first?.bytes ?? 0) < memory else { return memoryObstacle }
+        return exists || FileSystemSpace(of: dataDirectory)?.free ?? .max >= minFreeDisk ? nil : diskObstacle
     }
 
     /// Returns why a replica that is still copying its data must give up; nil if it may continue.

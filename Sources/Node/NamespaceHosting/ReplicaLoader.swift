@@ -9,7 +9,11 @@ import Workers
 
 /// Creates and reads the directories of replicas on other threads.
 final class ReplicaLoader: EnvironmentAccess {
-    typealias Outcome = Result<LoadedReplica, any Error>
+    struct Outcome: Sendable {
+        let replica: Result<LoadedReplica, any Error>
+        /// The directory after the attempt; nil if there is none.
+        let status: DirectoryStatus?
+    }
 
     private struct Job {
         let directory: ReplicaDirectory
@@ -33,9 +37,9 @@ final class ReplicaLoader: EnvironmentAccess {
 
     func isLoading(_ group: GroupID) -> Bool { jobs.contains { $0.directory.group == group } }
 
-    func start(_ directory: ReplicaDirectory, _ settings: ReplicaSettings) {
+    func start(_ directory: ReplicaDirectory, _ settings: ReplicaSettings, isInitialized: Bool) {
         let isSeeded: Bool = settings.namespace.isSeeded(on: directory.replica)
-        let hasData: Bool = isSeeded || directory.exists
+        let hasData: Bool = isSeeded || isInitialized
         let load: @Sendable () -> Outcome = loader(of: directory, settings)
         let task: BackgroundTask<Outcome> = BackgroundTask(
             on: isSeeded ? workers.restores : workers.loaders
@@ -57,20 +61,26 @@ final class ReplicaLoader: EnvironmentAccess {
     private func loader(of directory: ReplicaDirectory, _ settings: ReplicaSettings)
         -> @Sendable () -> Outcome
     {
-        { [configuration, cluster = memberList.cluster] in
-            let namespace: Namespace = settings.namespace
-            if namespace.isSeeded(on: directory.replica), !directory.exists {
-                try? ReplicaSeed(for: directory).install()
-            }
-            guard directory.exists || namespace.voters.map(\.id) != [directory.replica] else {
-                return .failure(
-                    StartError.failure("its data directory is missing, and no other replica has the data"))
-            }
-            return Result {
-                try LoadedReplica(
+        { [configuration, cluster = memberList.cluster, budget = environment.memoryBudget] in
+            let replica: Result<LoadedReplica, any Error> = Result {
+                let namespace: Namespace = settings.namespace
+                if let obstacle = ReplicaAdmission.obstacle(
+                    toLoading: directory, of: namespace, in: configuration.dataDirectory, budget: budget)
+                {
+                    throw StartError.failure(obstacle)
+                }
+                if namespace.isSeeded(on: directory.replica), !directory.exists {
+                    try? ReplicaSeed(for: directory).install()
+                }
+                guard directory.exists || namespace.voters.map(\.id) != [directory.replica] else {
+                    throw StartError.failure(
+                        "its data directory is missing, and no other replica has the data")
+                }
+                return try LoadedReplica(
                     namespace, in: directory, node: configuration, rootCluster: cluster,
                     divisor: settings.divisor)
             }
+            return Outcome(replica: replica, status: DirectoryStatus(of: directory, on: configuration))
         }
     }
 }

@@ -7,6 +7,8 @@ import WAL
 package import Workers
 
 /// The data directory of a namespace's replica: `groups/GROUP-REPLICA` in the node's data directory.
+///
+/// The members that read or change it wait for the disk.
 package struct ReplicaDirectory: Hashable, Sendable {
     /// The suffix of a directory whose files are being removed.
     private static let deletedSuffix = ".deleted"
@@ -32,6 +34,14 @@ package struct ReplicaDirectory: Hashable, Sendable {
             guard numbers.count == 2, let group = numbers[0], let replica = numbers[1] else { return nil }
             return ReplicaDirectory(group: GroupID(group), replica: NodeID(replica), in: dataDirectory)
         }
+    }
+
+    /// One that can't be read counts as present.
+    var isPresent: Bool {
+        do throws(DiskError) { _ = try PosixDisk().list(path) } catch {
+            return error.code != DiskError.noEntry
+        }
+        return true
     }
 
     /// Whether the directory has been initialized. One that can't be read counts as initialized, so that
@@ -60,7 +70,7 @@ package struct ReplicaDirectory: Hashable, Sendable {
     }
 
     package var damagedPath: String { path + Self.damagedSuffix }
-    package var hasDamagedCopy: Bool { (try? Files.list(damagedPath)) != nil }
+    var hasDamagedCopy: Bool { (try? Files.list(damagedPath)) != nil }
 
     /// Moves the files aside, so that the replica starts empty. An earlier copy takes precedence, because the
     /// replica has not been complete since.

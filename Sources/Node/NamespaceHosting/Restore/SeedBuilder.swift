@@ -21,7 +21,7 @@ final class SeedBuilder: EnvironmentAccess {
     private struct Assignment {
         var outcome: Outcome?
         var nextReport: Instant = .zero
-        /// Whether an earlier process has left the seed on disk.
+        /// Whether the seed was on disk before the assignment.
         let existed: Bool
         var lastProgress: Instant
     }
@@ -31,6 +31,8 @@ final class SeedBuilder: EnvironmentAccess {
     private let host: NamespaceHost
     private var assignments: [GroupID: Assignment] = [:]
     private var running: (group: GroupID, task: BackgroundTask<Outcome>)?
+    /// The groups whose seeds an earlier process has left, or this one has written.
+    private var seeds: Set<GroupID>
     private var needsCleanup: Bool = true
     @exclusivity(unchecked) private(set) var deadline: Instant = .zero
 
@@ -38,6 +40,7 @@ final class SeedBuilder: EnvironmentAccess {
         environment = root.environment
         self.root = root
         self.host = host
+        seeds = ReplicaSeed.groups(in: root.configuration.dataDirectory)
     }
 
     var loader: SeedLoader {
@@ -56,6 +59,7 @@ final class SeedBuilder: EnvironmentAccess {
     func record(_ outcome: Outcome?, of group: GroupID) {
         assignments[group]?.lastProgress = now
         guard let outcome else { return }
+        if case .success = outcome { seeds.insert(group) }
         assignments[group]?.outcome = outcome
         needsCleanup = true
         deadline = .zero
@@ -90,7 +94,7 @@ final class SeedBuilder: EnvironmentAccess {
     private func advance(_ shard: RestoreJob.Shard, of job: RestoreJob) {
         let group: GroupID = shard.entry.group
         var assignment: Assignment =
-            assignments[group] ?? Assignment(existed: loader.seed(of: shard).exists, lastProgress: now)
+            assignments[group] ?? Assignment(existed: seeds.contains(group), lastProgress: now)
         defer { assignments[group] = assignment }
         if job.state == .copying {
             assignment.outcome = host.directory(of: shard.entry).flatMap { host.failures[$0] }.map {
@@ -134,10 +138,13 @@ final class SeedBuilder: EnvironmentAccess {
     private func removeUnusedSeeds(expecting expected: Set<GroupID>) {
         needsCleanup = false
         let lastGroup: GroupID = root.core.keyspace.lastGroupID
-        ReplicaSeed.removeAll(in: configuration.dataDirectory, on: root.process.shared.workers.maintenance) {
-            group in
-            expected.contains(group) || group == running?.group || group > lastGroup
-                || host.catalogue.values.contains { $0.group == group && $0.isRestoring }
+        let restoring: [GroupID] = host.catalogue.values.filter(\.isRestoring).map(\.group)
+        let needed: Set<GroupID> = expected.union(restoring + (running.map { [$0.group] } ?? []))
+        // A job that begins before the worker lists the seeds has higher group IDs.
+        let isNeeded: @Sendable (GroupID) -> Bool = { needed.contains($0) || $0 > lastGroup }
+        seeds = seeds.filter(isNeeded)
+        root.process.shared.workers.maintenance.run { [directory = configuration.dataDirectory] in
+            ReplicaSeed.removeAll(in: directory, unless: isNeeded)
         }
     }
 }

@@ -6,7 +6,6 @@ import Platform
 package import Primitives
 package import Store
 import WAL
-package import Workers
 
 /// The first replica of a restored group, which waits beside its future directory until the catalogue has it.
 package struct ReplicaSeed: Sendable {
@@ -19,8 +18,15 @@ package struct ReplicaSeed: Sendable {
 
     var path: String { directory.path + Self.suffix }
 
-    /// A seed has its name only once it is complete.
-    package var exists: Bool { (try? Files.list(path)) != nil }
+    /// Returns the groups that have a seed. A seed has its name only once it is complete.
+    package static func groups(in dataDirectory: String) -> Set<GroupID> {
+        let names: [String] = (try? Files.list(ReplicaDirectory.parent(in: dataDirectory))) ?? []
+        return Set(names.filter { $0.hasSuffix(suffix) }.compactMap(group(inName:)))
+    }
+
+    private static func group(inName name: String) -> GroupID? {
+        UInt64(name.prefix { $0 != "-" }).map { GroupID($0) }
+    }
 
     func write(_ keyspace: Keyspace, of name: String, node: NodeConfiguration, cluster: ClusterID) throws {
         let parent: String = ReplicaDirectory.parent(in: node.dataDirectory)
@@ -48,15 +54,13 @@ package struct ReplicaSeed: Sendable {
         try Files.syncDirectory(directory.path + "/..")
     }
 
-    /// Deletes the complete and unfinished seeds of the groups that `isNeeded` rejects, in the background.
-    package static func removeAll(
-        in dataDirectory: String, on pool: WorkerPool, unless isNeeded: (GroupID) -> Bool
-    ) {
+    /// Deletes the complete and unfinished seeds of the groups that `isNeeded` rejects.
+    package static func removeAll(in dataDirectory: String, unless isNeeded: (GroupID) -> Bool) {
         let parent: String = ReplicaDirectory.parent(in: dataDirectory)
         for name in (try? Files.list(parent)) ?? []
         where name.hasSuffix(suffix) || name.hasSuffix(unfinishedSuffix) {
-            guard let group = UInt64(name.prefix { $0 != "-" }), !isNeeded(GroupID(group)) else { continue }
-            pool.run { try? Files.removeRecursively("\(parent)/\(name)") }
+            guard let group = group(inName: name), !isNeeded(group) else { continue }
+            try? Files.removeRecursively("\(parent)/\(name)")
         }
     }
 

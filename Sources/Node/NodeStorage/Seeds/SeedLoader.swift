@@ -26,7 +26,7 @@ package struct SeedLoader: Sendable {
         maxMemory = memory.restoreLimit(using: Memory.used())
     }
 
-    package func seed(of shard: RestoreJob.Shard) -> ReplicaSeed {
+    private func seed(of shard: RestoreJob.Shard) -> ReplicaSeed {
         ReplicaSeed(
             for: ReplicaDirectory(group: shard.entry.group, replica: shard.seed.id, in: node.dataDirectory))
     }
