@@ -2,6 +2,7 @@
 // size as the process's memory. The files are real, but sparse and never synced. Changes and syncs are
 // reported to the simulator, which undoes unsynced changes in a power failure.
 #define _GNU_SOURCE
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -49,6 +50,36 @@ static bool is_on_volume(const char *path) {
     return strstr(path, volume()) || (readlink(path, target, sizeof target - 1) > 0 && strstr(target, volume()));
 }
 
+/// Notes an event loop's access to the volume.
+static void record_access(const char *call, const char *path) {
+    if (!is_event_loop() || !strstr(path, volume())) return;
+    // If two states do not fit in memory, the root replica loads a snapshot itself. It has none meanwhile.
+    bool is_read = strcmp(call, "open") == 0 || strcmp(call, "pread") == 0;
+    if (is_read && strstr(path, ".checkpoint") && !strstr(path, "/groups/")) return;
+    record_blocking(call, path);
+}
+
+static void record_file_access(const char *call, int file) {
+    if (!is_event_loop() || file == SIMULATION_CONTROL) return;
+    char link[NAME_MAX], path[PATH_MAX] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    if (readlink(link, path, sizeof path - 1) > 0) record_access(call, path);
+}
+
+/// Replaces a function only to record its calls.
+#define RECORDED(type, name, parameters, record, subject, ...) \
+    type name parameters {                                     \
+        record(#name, subject);                                \
+        return REAL(name)(subject, ##__VA_ARGS__);             \
+    }
+
+RECORDED(int, access, (const char *path, int mode), record_access, path, mode)
+RECORDED(int, stat, (const char *path, struct stat *status), record_access, path, status)
+RECORDED(int, lstat, (const char *path, struct stat *status), record_access, path, status)
+RECORDED(DIR *, opendir, (const char *path), record_access, path)
+RECORDED(ssize_t, read, (int file, void *buffer, size_t count), record_file_access, file, buffer, count)
+RECORDED(ssize_t, write, (int file, const void *bytes, size_t count), record_file_access, file, bytes, count)
+
 static void report_file(int file, struct simulation_request request) {
     struct stat status;
     if (fstat(file, &status) != 0) return;
@@ -94,6 +125,7 @@ static bool reserve(int file, off_t size) {
 }
 
 int statvfs(const char *path, struct statvfs *result) {
+    record_access("statvfs", path);
     bool is_limited = is_on_volume(path);
     *result = (struct statvfs){
         .f_frsize = block_bytes,
@@ -104,11 +136,13 @@ int statvfs(const char *path, struct statvfs *result) {
 }
 
 int posix_fallocate(int file, off_t offset, off_t count) {
+    record_file_access("fallocate", file);
     report_write(file, offset, 0);
     return reserve(file, offset + count) ? 0 : ENOSPC;
 }
 
 ssize_t pwrite(int file, const void *buffer, size_t count, off_t offset) {
+    record_file_access("pwrite", file);
     const char *bytes = buffer;
     bool is_zero = count > block_bytes && bytes[0] == 0 && memcmp(bytes, bytes + 1, count - 1) == 0;
     // Filling a new log segment with zeros replaces nothing that is worth saving.
@@ -124,29 +158,36 @@ ssize_t pwrite(int file, const void *buffer, size_t count, off_t offset) {
 }
 
 int ftruncate(int file, off_t size) {
+    record_file_access("ftruncate", file);
     is_disk_measured = false;
     report_file(file, (struct simulation_request){.call = simulation_truncate, .offset = size});
     return REAL(ftruncate)(file, size);
 }
 
 int unlink(const char *path) {
+    record_access("unlink", path);
     is_disk_measured = false;
     return report_paths(REAL(unlink)(path), simulation_remove, path, "");
 }
 
-int rmdir(const char *path) { return report_paths(REAL(rmdir)(path), simulation_remove, path, ""); }
+int rmdir(const char *path) {
+    record_access("rmdir", path);
+    return report_paths(REAL(rmdir)(path), simulation_remove, path, "");
+}
 
 int mkdir(const char *path, mode_t mode) {
+    record_access("mkdir", path);
     return report_paths(REAL(mkdir)(path, mode), simulation_create, path, "");
 }
 
 int rename(const char *path, const char *target) {
+    record_access("rename", path);
     if (is_on_volume(target)) is_disk_measured = false;
     return report_paths(REAL(rename)(path, target), simulation_rename, path, target);
 }
 
 int fsync(int file) {
-    record_blocking("fsync");
+    record_blocking("fsync", "");
     report_file(file, (struct simulation_request){.call = simulation_begin_sync});
     int64_t version = machine.disk_version;
     sleep_for(machine.sync_latency / 2 + (int64_t)(next_random() % (uint64_t)machine.sync_latency));
@@ -169,7 +210,8 @@ int open(const char *path, int flags, ...) {
     if (strstr(path, "self/schedstat")) return open_scheduler_statistics();
     // The statistics of the host's cgroups vary in length, which would change the heap.
     if (strcmp(path, "/proc/self/cgroup") == 0) path = "/dev/null";
-    bool is_new = flags & O_CREAT && access(path, F_OK) != 0;
+    record_access("open", path);
+    bool is_new = flags & O_CREAT && REAL(access)(path, F_OK) != 0;
     va_list list;
     va_start(list, flags);
     int file = REAL(open)(path, flags & ~O_TRUNC, flags & O_CREAT ? va_arg(list, int) : 0);
@@ -194,7 +236,10 @@ static ssize_t read_sparse(int file, void *buffer, size_t count, off_t offset) {
 
 ssize_t pread(int file, void *buffer, size_t count, off_t offset) {
     static int64_t next_measurement;
-    if (file != statm) return read_sparse(file, buffer, count, offset);
+    if (file != statm) {
+        record_file_access("pread", file);
+        return read_sparse(file, buffer, count, offset);
+    }
     if (machine.now >= next_measurement) {
         struct mallinfo2 heap = mallinfo2();
         // The heap differs slightly between runs, and nodes send its size to their peers.

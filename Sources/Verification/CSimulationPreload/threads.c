@@ -5,6 +5,7 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -16,7 +17,7 @@
 
 #include "CSimulationPreload.h"
 
-enum { max_threads = 2048, max_descriptors = 8192 };
+enum { max_threads = 2048, max_descriptors = 8192, max_call_bytes = 256 };
 /// A process that never blocks is preempted after this many calls that could have blocked.
 enum { calls_per_slice = 256 };
 /// One in this many uses of an eventfd preempts the thread, and one in this many of those also delays it.
@@ -33,9 +34,9 @@ struct thread {
     const struct pollfd *descriptors;
     nfds_t count;
     const struct thread *joined;
-    /// Whether the thread has begun to take turns, and where it has waited since its last one.
+    /// Whether the thread has begun to take turns, and where it first waited since its last one.
     bool is_event_loop, is_starting;
-    const char *blocking_call;
+    char blocking_call[max_call_bytes];
 };
 
 static struct thread main_thread;
@@ -109,25 +110,28 @@ static void await_ready(const struct pollfd *descriptors, nfds_t count, int64_t 
     block(descriptors, count, timeout < 0 ? NEVER : machine.now + timeout);
 }
 
-void record_blocking(const char *call) {
-    if (current->is_event_loop) current->blocking_call = call;
+bool is_event_loop(void) { return current->is_event_loop; }
+
+void record_blocking(const char *call, const char *path) {
+    if (!current->is_event_loop || *current->blocking_call) return;
+    snprintf(current->blocking_call, max_call_bytes, *path ? "%s of %s" : "%s", call, path);
 }
 
 /// A wait is reported only now, because a loop may wait after its last turn.
 static void begin_turn(void) {
-    const char *call = current->blocking_call;
+    char *call = current->blocking_call;
     current->is_event_loop = !current->is_starting;
-    current->blocking_call = NULL;
-    if (!call) return;
+    if (!*call) return;
     send_request((struct simulation_request){.call = simulation_blocked_loop}, call, strlen(call));
     receive_reply();
+    *call = 0;
 }
 
 /// A node starts by taking over its signals. It serves nothing before it has locked its data directory.
 int signalfd(int descriptor, const sigset_t *mask, int flags) {
     current->is_starting = true;
     current->is_event_loop = false;
-    current->blocking_call = NULL;
+    *current->blocking_call = 0;
     return REAL(signalfd)(descriptor, mask, flags);
 }
 
@@ -184,7 +188,7 @@ int pthread_create(pthread_t *handle, const pthread_attr_t *attributes, void *(*
 }
 
 int pthread_join(pthread_t handle, void **value) {
-    record_blocking("pthread_join");
+    record_blocking("pthread_join", "");
     current->joined = (struct thread *)handle;
     block(NULL, 0, NEVER);
     if (value) *value = current->joined->value;
@@ -202,25 +206,25 @@ static int64_t nanoseconds_of(const struct timespec *time) {
 }
 
 int nanosleep(const struct timespec *time, struct timespec *rest) {
-    record_blocking("nanosleep");
+    record_blocking("nanosleep", "");
     sleep_for(nanoseconds_of(time));
     return 0;
 }
 
 int usleep(useconds_t microseconds) {
-    record_blocking("usleep");
+    record_blocking("usleep", "");
     sleep_for(microseconds * MICROSECOND);
     return 0;
 }
 
 int poll(struct pollfd *descriptors, nfds_t count, int milliseconds) {
-    if (milliseconds != 0) record_blocking("poll");
+    if (milliseconds != 0) record_blocking("poll", "");
     await_ready(descriptors, count, milliseconds * MILLISECOND);
     return REAL(poll)(descriptors, count, 0);
 }
 
 int ppoll(struct pollfd *descriptors, nfds_t count, const struct timespec *timeout, const sigset_t *mask) {
-    if (nanoseconds_of(timeout) != 0) record_blocking("ppoll");
+    if (nanoseconds_of(timeout) != 0) record_blocking("ppoll", "");
     await_ready(descriptors, count, nanoseconds_of(timeout));
     return REAL(poll)(descriptors, count, 0);
 }

@@ -23,7 +23,7 @@ enum simulation_call {
     simulation_remove,
     simulation_begin_sync,
     simulation_end_sync,
-    /// An event loop has waited between two of its turns. The payload names the call.
+    /// An event loop has waited between two of its turns. The payload names the call, and any path.
     simulation_blocked_loop,
 };
 

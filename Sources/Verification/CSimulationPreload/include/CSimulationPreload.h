@@ -2,6 +2,7 @@
 // process. Only one of its threads runs at a time, so nothing here needs a lock.
 #pragma once
 #include <dlfcn.h>
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "CSimulation.h"
@@ -30,8 +31,10 @@ void receive_reply(void);
 uint64_t next_random(void);
 /// Lets other threads and processes run.
 void sleep_for(int64_t nanoseconds);
-/// Notes a call that an event loop must not make.
-void record_blocking(const char *call);
+/// Whether the current thread has begun to take turns.
+bool is_event_loop(void);
+/// Notes a call that an event loop must not make. The path may be empty.
+void record_blocking(const char *call, const char *path);
 /// The last readings.
 extern int64_t memory_bytes, disk_bytes;
 
