@@ -251,6 +251,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "NodeServices": [
         "Glibc": ["AuditFile.swift", "AuditStream.swift"],
         "Synchronization": [
+            "APISocket.swift",
             "AuditFile.swift", "ConnectionAdmission.swift", "DiskReserve.swift", "InjectedDiskDelay.swift",
             "ProcessView.swift", "RelayOrigins.swift", "ResourceLedger.swift", "SharedMemoryGauge.swift",
             "SlotQueue.swift", "VerifiedPasswords.swift",

@@ -45,13 +45,13 @@ struct ReplicaAdmission {
             connectionsPerPort, max(1, max(Self.minClients, budget.clientConnections) / ports))
         // Peers use the same port, and must not take the clients' slots.
         http.maxConnections = count + (replicas > 0 ? http.peerConnectionCount : 0)
-        for socket in sockets { socket.server.maxConnections = count }
+        for socket in sockets { socket.limitConnections(to: count) }
     }
 
     /// Returns why the process lacks the descriptors for a further replica; nil if it has them.
     func obstacle(toOpeningBeside replicas: Int) -> String? {
         let connections: Int = sockets.reduce(http.openConnections - http.peerConnectionCount) {
-            $0 + $1.server.openConnections
+            $0 + $1.openConnections
         }
         let needed: Int =
             DescriptorBudget.descriptors(

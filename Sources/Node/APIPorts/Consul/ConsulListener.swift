@@ -84,9 +84,7 @@ final class ConsulListener: EventSource {
 
     /// Returns false if the event belongs to another port.
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
-        guard socket.server.owns(event.token) else { return false }
-        socket.server.handle(event, at: now, on: poller, into: &inbound)
-        return true
+        socket.handle(event, at: now, on: poller, into: &inbound)
     }
 
     func dispatch(on poller: borrowing Poller) {
@@ -124,7 +122,7 @@ final class ConsulListener: EventSource {
                 }
             }
         }
-        socket.server.flush(at: now, on: poller, into: &inbound)
+        socket.flush(at: now, on: poller, into: &inbound)
         let change: Int = blockedCount - exchange(&reportedCount, with: blockedCount)
         if change != 0 { context.notifyRoot { $0.services.metrics.addConsulQueries(blocked: change) } }
     }

@@ -69,9 +69,8 @@ final class EtcdTransport {
     }
 
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
-        guard socket.server.owns(event.token) else { return false }
-        if sessions.wantsInput { socket.server.handle(event, at: now, on: poller, into: &inbound) }
-        return true
+        sessions.wantsInput
+            ? socket.handle(event, at: now, on: poller, into: &inbound) : socket.server.owns(event.token)
     }
 
     func dispatch(to delegate: some EtcdTransportDelegate, on poller: borrowing Poller) {
@@ -115,7 +114,7 @@ final class EtcdTransport {
         for (thread, streams) in remoteStreams.enumerated() where streams.hasCommands {
             socket.server.sendToTunnelHandler(streams.takeCommands(), on: thread)
         }
-        socket.server.flush(at: now, on: poller, into: &inbound)
+        socket.flush(at: now, on: poller, into: &inbound)
     }
 
     func dropStalledReaders() {

@@ -2,13 +2,14 @@ package import Admission
 package import HTTP
 package import HTTPServer
 package import NodeSettings
-import Platform
+package import Platform
 package import Primitives
+import Synchronization
 package import TLS
 
 /// The listening socket of an ``APIPort``, and its connections.
 ///
-/// The unchecked conformance is safe: once an event loop has taken the socket, no other thread uses it.
+/// The unchecked conformance is safe: only the port's event loop uses its variables.
 package final class APISocket: @unchecked Sendable {
     /// The raw value is the tag of the first port's poller tokens.
     package enum Kind: UInt8 { case consul = 0x01, etcd = 0x80 }
@@ -18,6 +19,9 @@ package final class APISocket: @unchecked Sendable {
 
     package let settings: APIPort
     package var server: HTTPServer
+    /// The main event loop divides the node's descriptors with these.
+    private let connectionLimit: Atomic<Int>
+    private let connectionCount: Atomic<Int> = Atomic(0)
     private var largeBodies: [ConnectionID: (bytes: [UInt8], sent: Int)] = [:]
 
     /// Opens a node's ports for one API. They accept connections only once the event loop runs.
@@ -54,6 +58,26 @@ package final class APISocket: @unchecked Sendable {
 
     package var meter: any ConnectionMeter { PortMeter(accounts: server.accounts, countsBytes: false) }
 
+    /// As of the port's last turn.
+    package var openConnections: Int { connectionCount.load(ordering: .relaxed) }
+
+    package func limitConnections(to count: Int) { connectionLimit.store(count, ordering: .relaxed) }
+
+    /// Returns false if the event belongs to another port.
+    package func handle(
+        _ event: Poller.Ready, at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]
+    ) -> Bool {
+        guard server.owns(event.token) else { return false }
+        server.maxConnections = connectionLimit.load(ordering: .relaxed)
+        server.handle(event, at: now, on: poller, into: &inbox)
+        return true
+    }
+
+    package func flush(at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]) {
+        server.flush(at: now, on: poller, into: &inbox)
+        connectionCount.store(server.openConnections, ordering: .relaxed)
+    }
+
     package func unsentBytes(on id: ConnectionID) -> Int {
         server.outputCount(of: id) + (largeBodies[id]?.bytes.count ?? 0)
     }
@@ -88,6 +112,7 @@ package final class APISocket: @unchecked Sendable {
 
     private init(_ settings: APIPort, _ server: consuming HTTPServer) {
         self.settings = settings
+        connectionLimit = Atomic(server.maxConnections)
         self.server = server
     }
 }
