@@ -64,8 +64,6 @@ final class ReplicaLoop {
     private var review: (number: Int, activeGroups: Int) = (1, 0)
     private var snapshot: RootSnapshot?
     private var isNodeStopping: Bool = false
-    /// Set once a replica has lost its state, and the node is about to exit.
-    private var isHalted: Bool = false
 
     /// Creates the main event loop's instance, or with `other` that of another loop.
     init(beside root: RootReplica, other: (shared: SharedServices, transport: LoopTransport)? = nil) {
@@ -170,7 +168,6 @@ final class ReplicaLoop {
     func drainMailboxes() { for entry in entries { entry.replica.drainMailbox() } }
 
     func perform(_ command: LoopCommand) {
-        guard !isHalted else { return }
         switch command {
         case .start(let id, let loaded, let settings, let snapshot, let statistics):
             start(id, loaded, settings, snapshot, statistics)
@@ -240,7 +237,6 @@ final class ReplicaLoop {
     // MARK: Turns
 
     var deadline: Instant {
-        guard !isHalted else { return .never }
         var deadline: Instant = closing.isEmpty ? .never : shared.clock.now + Self.closeInterval
         for (index, until) in sleepsUntil.enumerated() {
             deadline = min(deadline, until == .zero ? entries[index].deadline : until)
@@ -256,7 +252,7 @@ final class ReplicaLoop {
             pacer.review(groups: review.activeGroups, at: now, statistics: SchedulerStatistics.currentThread)
             review = (review.number + 1, 0)
         }
-        for index in entries.indices where sleepsUntil[index] <= now && !isHalted {
+        for index in entries.indices where sleepsUntil[index] <= now {
             let entry: Entry = entries[index]
             let replica: NamespaceReplica = entry.replica
             if replica.deadline <= now {
@@ -294,12 +290,7 @@ final class ReplicaLoop {
         if let obstacle = ReplicaAdmission.obstacle(toJoining: replica.environment), replica.isJoining {
             replica.environment.failure = obstacle
         }
-        guard let failure = replica.environment.failure else { return }
-        if replica.environment.hasLostState {
-            isHalted = true
-            report(.fatal("namespace \(replica.namespace.name): \(failure)"))
-        }
-        guard !replica.environment.isStopping else { return }
+        guard let failure = replica.environment.failure, !replica.environment.isStopping else { return }
         report(.failed(replica.directory, reason: failure))
         replica.report(.warning("closing this node's replica: \(failure)"))
         detachHolds(of: replica)

@@ -43,8 +43,6 @@ import Store
     /// A fatal error. In the root replica it ends the event loop after the current iteration. A namespace's
     /// replica is closed and opened again.
     @exclusivity(unchecked) package var failure: String?
-    /// Whether the failure has left the replica without its state, so that it can't finish its requests.
-    package var hasLostState: Bool = false
     /// Whether a move or a restore is still filling this replica, so that it is not meant to vote yet.
     package var isJoining: Bool = false
 
