@@ -9,10 +9,10 @@ import Testing
     @Test func `a late response cannot reach the next request on the connection`() {
         var table = RequestHandleTable()
         let first = table.open(on: connection)
-        #expect(table.finish(first) == connection)
-        #expect(table.finish(first) == nil)
+        table.finish(first)
+        #expect(table.openConnection(of: first) == nil && table.connection(of: first) == connection)
         let second = table.open(on: connection)
-        #expect(table.finish(first) == nil)
+        table.finish(first)
         #expect(table.connection(of: first) == nil && table.openConnection(of: second) == connection)
     }
 
