@@ -60,7 +60,7 @@ import Testing
         calls[0].trackResponse(of: stalled) { unsent }
         #expect(!hasMemory("a") && hasMemory("b"))
         unsent = 0
-        #expect(first.node.deadline == .never)
+        #expect(first.node.deadline == first.node.now + .milliseconds(10), "a loop polls scarce memory")
         #expect(hasMemory("a"))
     }
 

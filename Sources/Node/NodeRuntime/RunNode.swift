@@ -252,7 +252,7 @@ private func run(
         clock: LoopClock(), server: resources.server, inbound: resources.inbound)
     var shared: SharedServices = try SharedServices(
         configuration, memberList: memberList, clock: http.clock, transport: http, gate: admission,
-        socket: resources.socket, auditFile: auditFile, responseBytes: http.responseBytes)
+        socket: resources.socket, auditFile: auditFile)
     shared.limiter.add(http.meter)
     shared.serverSecrets = secrets
     shared.recoveryToken = makeMachineToken(configuration, report)

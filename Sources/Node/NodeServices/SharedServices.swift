@@ -1,7 +1,6 @@
 package import Admission
 package import Curl
 import FaultInjection
-package import HTTPServer
 package import NodeSettings
 package import NodeStorage
 package import Platform
@@ -43,7 +42,7 @@ package struct SharedServices {
     package init(
         _ configuration: NodeConfiguration, memberList: MemberList, clock: LoopClock,
         transport: some ClientTransport & ConnectionAccounting, gate: ConnectionAdmission,
-        socket: consuming UDPSocket, auditFile: AuditFile?, responseBytes: SharedCounter = SharedCounter()
+        socket: consuming UDPSocket, auditFile: AuditFile?
     ) throws(SystemError) {
         workers = try NodeWorkers(configuration)
         let main: MainLoopServices = MainLoopServices(
@@ -60,11 +59,11 @@ package struct SharedServices {
         probes = ProbeService(configuration)
         passwords = main.passwords.verified
         diskDelay = main.faultControl?.diskDelay
-        ledger = ResourceLedger(directory: configuration.dataDirectory, responses: responseBytes)
+        ledger = ResourceLedger(directory: configuration.dataDirectory, responses: transport.responseBytes)
         scheduler = NodeScheduler(
             meter: Self.makeMeter(), memoryLimit: configuration.memory.limit, reads: workers.reads,
             passwords: workers.passwords)
-        scheduler.responses.measure = { responseBytes.value }
+        scheduler.responses.measure = { [ledger] in ledger.responseBytes }
     }
 
     /// Returns the services of another event loop.

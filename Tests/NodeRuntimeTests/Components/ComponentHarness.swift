@@ -141,7 +141,7 @@ final class ComponentHarness {
         gate = ConnectionAdmission(configuration, try PeerKeyring(name: "n1", keys: []))
         let shared = try SharedServices(
             configuration, memberList: memberList, clock: LoopClock(), transport: transport, gate: gate,
-            socket: try UDPSocket(on: "127.0.0.1:0"), auditFile: nil, responseBytes: transport.responseBytes)
+            socket: try UDPSocket(on: "127.0.0.1:0"), auditFile: nil)
         environment = NodeEnvironment(
             configuration: configuration, memberList: memberList, policy: .root, ledger: shared.ledger
         ) {

@@ -107,6 +107,8 @@ extension ConnectionCommand {
 
 /// Counts connections and bytes per account (one client's usage counters), for rate limiting.
 package protocol ConnectionAccounting: AnyObject {
+    /// The memory of all unsent responses of the node.
+    var responseBytes: SharedCounter { get }
     /// Counts a request's connection in an account. Returns whether it was there already.
     @discardableResult func assignConnection(of handle: RequestHandle, to account: Int) -> Bool
     /// Closes the ticket's account when the response is complete, or the client is gone.

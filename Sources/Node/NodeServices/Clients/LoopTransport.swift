@@ -27,6 +27,7 @@ package enum MainLoopCall: Sendable {
 /// thread that owns the connection.
 package final class LoopTransport {
     package let clock: LoopClock = LoopClock()
+    package let responseBytes: SharedCounter
     let node: PublishedProcessView
     private let limits: Limits
     private let heartbeats: RelayHeartbeats
@@ -43,6 +44,7 @@ package final class LoopTransport {
     package init(for http: HTTPTransport, node: PublishedProcessView, wakeup: Wakeup) {
         self.node = node
         self.wakeup = wakeup
+        responseBytes = http.responseBytes
         limits = http.limits
         heartbeats = http.heartbeats
         writer = http.makeWriter(waking: wakeup)
