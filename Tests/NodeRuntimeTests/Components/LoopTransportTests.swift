@@ -57,8 +57,10 @@ private final class TwoLoops {
         for case .command(let connection, let command) in other.mainLoopCalls.takeBatch() {
             http.perform(command, on: connection)
         }
-        http.flush(on: poller)
+        endMainTurn()
     }
+
+    func endMainTurn() { http.flush(on: poller) }
 
     /// Returns what the client can read within a tenth of a second.
     func read() -> String {
@@ -70,7 +72,7 @@ private final class TwoLoops {
         return String(decoding: buffer[..<count], as: UTF8.self)
     }
 
-    func reaches(_ condition: () -> Bool) -> Bool { (0..<1_000).contains { _ in condition() } }
+    func reaches(_ condition: () -> Bool) -> Bool { (0..<300).contains { _ in condition() } }
 }
 
 @Suite struct LoopTransportTests {
@@ -83,6 +85,16 @@ private final class TwoLoops {
             #expect(loops.reaches { loops.read().hasSuffix(text) })
             try loops.request()
         }
+    }
+
+    @Test func `the main loop's close does not overtake the output of another`() throws {
+        let loops = try TwoLoops(ioThreads: 1)
+        #expect(loops.other.beginStream(loops.handle, Response(status: 200)))
+        loops.http.close(loops.handle)
+        loops.endMainTurn()
+        #expect(loops.read().isEmpty)
+        loops.other.flush()
+        #expect(loops.reaches { loops.read().hasPrefix("HTTP/1.1 200") })
     }
 
     @Test(arguments: [0, 1])

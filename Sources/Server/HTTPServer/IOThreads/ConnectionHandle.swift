@@ -16,6 +16,8 @@ public final class ConnectionHandle: Sendable {
         var isWatched: Bool = false
         /// Whether the request in flight is a long poll or an endless stream.
         var isOpenEnded: Bool = false
+        /// The commands that are on their way to an I/O thread.
+        var pendingCount: Int = 0
 
         var endsAtHalfClose: Bool { awaitsResponse && (isOpenEnded || isWatched) }
 
@@ -25,7 +27,7 @@ public final class ConnectionHandle: Sendable {
             switch command {
             case .respond, .render, .endStream:
                 guard awaitsResponse else { return false }
-                self = State(awaitsResponse: false, isWatched: isWatched)
+                self = State(awaitsResponse: false, isWatched: isWatched, pendingCount: pendingCount)
             case .beginStream(_, let length, let isFinite):
                 guard awaitsResponse else { return false }
                 isStreaming = true
@@ -33,7 +35,8 @@ public final class ConnectionHandle: Sendable {
             case .write, .renderChunk: return isStreaming
             case .watch(let watches): isWatched = watches
             case .beginLongPoll: isOpenEnded = awaitsResponse
-            case .close, .reportDrain, .limitUnsent, .enableKeepalive, .rejectArriving: break
+            case .close: isOpen = false
+            case .reportDrain, .limitUnsent, .enableKeepalive, .rejectArriving: break
             }
             return true
         }
@@ -84,17 +87,33 @@ public final class ConnectionHandle: Sendable {
     /// Records a command that `writer`'s loop is about to send to the owner. If this returns false, the
     /// command must be dropped.
     public func accept(_ command: ConnectionCommand, from writer: Wakeup) -> Bool {
-        if case .close = command { return close().isOpen }
-        guard current.withLock({ $0.apply(command) }) else { return false }
-        output.enqueue(command.outputBytes, by: writer)
+        let isAccepted: Bool = current.withLock { state in
+            guard state.apply(command) else { return false }
+            state.pendingCount += 1
+            return true
+        }
+        guard isAccepted else { return false }
+        if case .close = command { close() } else { output.enqueue(command.outputBytes, by: writer) }
         return true
+    }
+
+    /// Records that the I/O thread has taken a command, and returns whether it must now close the connection.
+    /// One loop's `close` may overtake the output of another, which the client must still get.
+    func completeCommand() -> Bool {
+        current.withLock { state in
+            state.pendingCount -= 1
+            return state.pendingCount == 0 && !state.isOpen
+        }
     }
 
     /// Ends all counts of the connection, and returns its last state.
     @discardableResult public func close() -> State {
         output.close()
         account?.release(isClosed: true)
-        return current.withLock { exchange(&$0, with: State(isOpen: false, awaitsResponse: false)) }
+        return current.withLock {
+            let closed: State = State(isOpen: false, awaitsResponse: false, pendingCount: $0.pendingCount)
+            return exchange(&$0, with: closed)
+        }
     }
 
     /// Returns false if the connection is closed.

@@ -59,8 +59,12 @@ final class ConnectionWorker {
     private func perform(_ command: ConnectionCommand, on handle: ConnectionHandle, at now: Instant) {
         // The command may be for an earlier connection in the same slot.
         guard let id = localIDs[Int(handle.id.slot)], server.originalID(of: id) == handle.id else { return }
-        server.perform(command, on: id, at: now, into: &inbox)
+        switch command {
+        case .close: break
+        default: server.perform(command, on: id, at: now, into: &inbox)
+        }
         handle.output.update(buffered: server.outputCount(of: id), dequeued: command.outputBytes)
+        if handle.completeCommand() { server.perform(.close, on: id, at: now, into: &inbox) }
     }
 
     // MARK: A turn
