@@ -3,8 +3,8 @@ public import Platform
 import Primitives
 import Synchronization
 
-/// Performs the TLS handshakes of new connections on a low-priority thread. A handshake takes up to a
-/// millisecond of CPU time, which must not delay other work.
+/// Performs the TLS handshakes of new connections on a thread of its own. A handshake takes up to several
+/// milliseconds of CPU time, which must not delay other work.
 public final class HandshakeWorker: Sendable {
     /// A finished handshake.
     public struct Completion: Sendable {
@@ -159,7 +159,6 @@ private struct HandshakeLoop: ~Copyable {
     }
 
     consuming func run() {
-        try? CurrentThread.lowerPriority(to: 5)
         var ready: [Poller.Ready] = []
         var request: [HandshakeRequest] = []
         while !state.isStopping.load(ordering: .acquiring) {
@@ -230,8 +229,8 @@ private struct HandshakeLoop: ~Copyable {
         }
     }
 
-    /// Yields the CPU during a flood of handshakes. Low priority alone is not enough, because the thread
-    /// would still run for a whole time slice of several milliseconds.
+    /// Yields the CPU during a flood of handshakes, instead of running for a whole time slice. With a low
+    /// priority as well, new clients of a busy node would time out.
     private mutating func yieldDuringFlood() {
         let now = Clock.now()
         if now >= second.end { second = (now + .seconds(1), 0) }
