@@ -83,7 +83,9 @@ final class RelayedHold: RelayedWork {
         }
         if isLast { return end([]) }
         if isPlanted(.relayKeepsHold) { return }
-        if !writer.isReady() { end(Problem(.overloaded, "the client is not reading the stream")) }
+        // A write also fails if the client has just left, which must release the hold.
+        guard !writer.isReady(), writer.transport.isStreaming(writer.handle) else { return }
+        end(Problem(.overloaded, "the client is not reading the stream"))
     }
 
     private func forward(_ line: [UInt8]) {
