@@ -104,6 +104,8 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
         loop.ports.dispatch(on: poller)
         scheduler.runQueued()
         loop.runReplicas(on: poller)
+        // A client that has its response must find the audit record, so the ports write afterwards.
+        sendOutput()
         loop.ports.finishTurn(on: poller)
         sendOutput()
         transport.clock.endTurn()
@@ -142,7 +144,6 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
     }
 
     private func sendOutput() {
-        // A client that has its response must find the audit record.
         defer { transport.flush() }
         guard !transport.mainLoopCalls.isEmpty || loop.hasReports else { return }
         let batch: Output = Output(calls: transport.mainLoopCalls.takeBatch(), reports: loop.takeReports())

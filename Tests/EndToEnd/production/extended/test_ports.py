@@ -70,3 +70,13 @@ def test_revocation_applies_to_the_next_call(cluster):
         with pytest.raises(StatusError) as denial:
             consul.get(f"{path}&stale")
         assert denial.value.status == HTTPStatus.FORBIDDEN
+
+
+@pytest.mark.cluster(hosts=0, shards=1, port_namespace=SHARDED)
+def test_acknowledged_write_is_in_the_audit_log(cluster):
+    admin = cluster.client(user=ADMIN)
+    consul = cluster.client(api="consul")
+    for number in range(5 * ROUNDS):
+        path = f"/v1/kv/audited/{number}"
+        consul.put(path, b"1")
+        assert f'"{path}"'.encode() in admin.get("/audit?max=10").body
