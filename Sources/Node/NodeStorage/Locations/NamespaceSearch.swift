@@ -29,6 +29,12 @@ struct NamespaceSearch {
     private func plan(among histories: [BackupHistory]) throws(BackupReadError) -> NamespacePlan {
         guard name != Namespace.defaultName else { return try planAlone(try index.root(at: time)) }
         guard !histories.isEmpty else { throw missing(name) }
+        // A cluster that got a namespace of this name only later must not get another cluster's.
+        if time != .latest, index.choice.required.isEmpty, !index.roots.isEmpty,
+            Set(histories.compactMap(\.lineage?.id)).count > 1
+        {
+            _ = try index.root(at: time)
+        }
         let choice: Result<BackupHistory?, BackupReadError> = Result { () throws(BackupReadError) in
             try index.choice.select(from: histories, at: time, in: index.files)
         }

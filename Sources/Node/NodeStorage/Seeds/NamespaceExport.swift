@@ -1,3 +1,4 @@
+import Primitives
 import Store
 
 /// Turns a namespace's files at a point in time into one backup for each shard, which a client uploads.
@@ -38,8 +39,10 @@ package struct NamespaceExport {
     {
         var backup: LoadedBackup = try repository.load(store, at: time, progress: progress)
         backup.keyspace.discardHistory()
+        // The node guesses a lone file's origin from its cluster ID, which repeats in other histories.
+        let isNamed: Bool = plan.settings != nil || store.history != nil
         return Backup(
             warnings: backup.summary.warnings,
-            writer: CheckpointWriter(backup.keyspace, cluster: backup.header.cluster))
+            writer: CheckpointWriter(backup.keyspace, cluster: isNamed ? .zero : backup.header.cluster))
     }
 }
