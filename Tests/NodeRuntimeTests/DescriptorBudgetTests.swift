@@ -18,6 +18,11 @@ import Testing
         #expect(DescriptorBudget.sparePeerConnections(clients: 12_000, descriptors: 21_280) == 4_000)
     }
 
+    @Test func `replicas keep their connections to earlier releases without spare descriptors`() {
+        #expect(DescriptorBudget.replicaConnections(descriptors: 20_000) == 256 * 8)
+        #expect(DescriptorBudget.replicaConnections(descriptors: 256) == 0)
+    }
+
     @Test(arguments: [(2, 4_000, 136), (999, 4_000, 4_124), (999, 10, 138), (79, 0, 128)])
     func `reserved inbound slots grow with the cluster, as far as descriptors allow`(
         peers: Int, spare: Int, slots: Int

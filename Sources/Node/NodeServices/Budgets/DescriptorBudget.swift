@@ -17,6 +17,7 @@ package struct DescriptorBudget: Equatable {
     static let internalUse = 96
     /// The files of a namespace's replica, and its connections to peers that have no channels.
     package static let replicaUse = 28
+    private static let usualPeers: Int = 2
     /// The poller and the events with which an I/O thread runs replicas.
     static let eventLoopUse: Int = 4
     /// The I/O threads may have one part in this many of all descriptors.
@@ -63,6 +64,12 @@ package struct DescriptorBudget: Equatable {
         max(0, descriptors - Self.descriptors(for: minClientConnections)) / replicaUse
     }
 
+    /// Returns how many connections the replicas may keep open to peers that have no channels.
+    static func replicaConnections(descriptors: Int) -> Int {
+        min(maxReplicas(descriptors: descriptors), Store.Limits.replicasPerNode) * usualPeers
+            * connectionsPerPeer
+    }
+
     /// Returns the number of descriptors needed for this many clients.
     package static func descriptors(for clients: Int) -> Int { clients + peerConnections + internalUse }
 }
@@ -103,7 +110,9 @@ package func makeServer(
 /// Returns the transport's limits, with as many idle connections as the descriptor limit allows.
 package func peerLimits(_ configuration: NodeConfiguration) -> PeerLimits {
     var limits = PeerLimits()
-    limits.idleConnections += configuration.sparePeerConnections
+    limits.idleConnections +=
+        configuration.sparePeerConnections
+        + DescriptorBudget.replicaConnections(descriptors: ProcessLimits.raiseDescriptorLimit(0))
     return limits
 }
 
