@@ -88,6 +88,7 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.afterEffects)
         scheduler.run(.deliver)
         for source in sources { source.finishTurn(on: poller) }
+        for source in sources { source.flush(on: poller) }
         scheduler.run(.flush)
         root.flushPeers()
         http.flush(on: poller)

@@ -13,6 +13,8 @@ package protocol EventSource: AnyObject {
     func dispatch(on poller: borrowing Poller)
     /// Runs after the root replica's `deliver` phase.
     func finishTurn(on poller: borrowing Poller)
+    /// Writes the turn's responses to the source's own connections.
+    func flush(on poller: borrowing Poller)
     /// Runs after the connections have been flushed, as the last step before the loop waits.
     func endTurn()
     /// Runs after the last turn. Sources close in reverse order.
@@ -21,6 +23,7 @@ package protocol EventSource: AnyObject {
 
 extension EventSource {
     package func finishTurn(on poller: borrowing Poller) {}
+    package func flush(on poller: borrowing Poller) {}
     package func readUrgentInput() {}
     package func endTurn() {}
     package func close() {}

@@ -122,10 +122,11 @@ final class ConsulListener: EventSource {
                 }
             }
         }
-        socket.flush(at: now, on: poller, into: &inbound)
         let change: Int = blockedCount - exchange(&reportedCount, with: blockedCount)
         if change != 0 { context.notifyRoot { $0.services.metrics.addConsulQueries(blocked: change) } }
     }
+
+    func flush(on poller: borrowing Poller) { socket.flush(at: now, on: poller, into: &inbound) }
 
     private func checkBlocked(_ replica: ConsulReplicaAdapter, _ server: ConsulServer) {
         nextCheck = now + .seconds(1)

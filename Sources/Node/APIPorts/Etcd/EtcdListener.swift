@@ -124,8 +124,9 @@ final class EtcdListener: EventSource {
             if server.deadline <= now { server.tick(at: now) }
             replica.finishTransfers(at: now)
         }
-        transport.flush(on: poller)
     }
+
+    func flush(on poller: borrowing Poller) { transport.flush(on: poller) }
 
     private func tick() {
         nextTick = now + Self.tickInterval

@@ -104,9 +104,10 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
         loop.ports.dispatch(on: poller)
         scheduler.runQueued()
         loop.runReplicas(on: poller)
+        loop.ports.finishTurn(on: poller)
         // A client that has its response must find the audit record, so the ports write afterwards.
         sendOutput()
-        loop.ports.finishTurn(on: poller)
+        loop.ports.flush(on: poller)
         sendOutput()
         transport.clock.endTurn()
         return min(loop.deadline, loop.ports.deadline, scheduler.deadline, publishLoad())

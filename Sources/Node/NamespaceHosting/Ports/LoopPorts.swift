@@ -34,6 +34,7 @@ final class LoopPorts: EventSource {
     }
 
     func finishTurn(on poller: borrowing Poller) { for source in sources { source.finishTurn(on: poller) } }
+    func flush(on poller: borrowing Poller) { for source in sources { source.flush(on: poller) } }
 
     func close() {
         while let source = sources.popLast() { source.close() }
