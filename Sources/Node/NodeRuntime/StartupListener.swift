@@ -5,6 +5,7 @@ import HTTPServer
 import NodeServices
 import NodeSettings
 import PeerAuthentication
+import PeerTransport
 import Platform
 import Primitives
 import RootRuntime
@@ -101,14 +102,18 @@ struct StartupListener {
         }
         guard request.hasPathPrefix("/peer/") else { return nil }
         if request.path.elementsEqual(PeerKeyring.path.utf8) { return admission.keyring.respond(to: request) }
-        if admission.isProvenPeer(request, from: connectionInfo),
-            let envelope = try? Envelope(decoding: request.body)
-        {
-            discovery.recordCaller(at: request.fieldText("parley-peer-url"), of: envelope.cluster)
+        if admission.isProvenPeer(request, from: connectionInfo), let cluster = Self.cluster(of: request) {
+            discovery.recordCaller(at: request.fieldText("parley-peer-url"), of: cluster)
         }
         var response = unavailable
         response.setField(PeerProbe.processHeader, discovery.process)
         return response
+    }
+
+    /// An upgrade counts as contact. The first message needs another connection, which may come too late.
+    private static func cluster(of request: Request) -> ClusterID? {
+        request.path.elementsEqual(ChannelUpgrade.path.utf8)
+            ? ChannelUpgrade(query: request.query)?.cluster : (try? Envelope(decoding: request.body))?.cluster
     }
 
     private var unavailable: Response {
