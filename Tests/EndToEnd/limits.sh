@@ -34,8 +34,17 @@ codes() {
     for ((n = 0; n < 20; n++)); do urls+=(-o /dev/null "$1"); done
     curl -s -m 20 -w '%{http_code}\n' "${urls[@]}" "${@:2}" | sort | uniq -c | tr -s ' \n' ' '
 }
-same "who was quiet sends those of a second at once, and then no more" " 5 200 15 429 " "$(codes "$a/kv/k" "${Z[@]}")"
-json -i "${Z[@]}" "$a/kv/k" | tr -d '\r' >"$WORK/refused"
+# admits RATE STATUS URL OPTION...: a second's requests get STATUS at once, later ones only at RATE, and the rest get 429.
+admits() {
+    local start=${EPOCHREALTIME/./} counts
+    counts=$(codes "${@:3}")
+    local refilled=$(((${EPOCHREALTIME/./} - start) * $1 / 1000000))
+    echo "$counts with $refilled refilled"
+    [[ $counts =~ ^\ ([0-9]+)\ $2\ [0-9]+\ 429\ $ ]] && ((BASH_REMATCH[1] >= $1 && BASH_REMATCH[1] <= $1 + refilled))
+}
+check "who was quiet sends those of a second at once, and then no more" admits 5 200 "$a/kv/k" "${Z[@]}"
+is_refused() { json -i "${Z[@]}" "$a/kv/k" | tr -d '\r' >"$WORK/refused"; grep -q '^HTTP/1.1 429' "$WORK/refused"; }
+for _ in $(seq 20); do is_refused && break; done
 check "the answer says when to come again" grep -q '^Retry-After: 1$' "$WORK/refused"
 same "and which limit it was" '["rate_limited","requests_per_s",5]' "$(tail -1 "$WORK/refused" | jq -c '[.code,.limit,.most]')"
 same "leases are renewed all the same" " 20 200 " "$(codes "$a/leases/zoes/renew" "${Z[@]}" -X POST)"
@@ -73,8 +82,8 @@ same "then another one may wait" 404 "$(status "${Z[@]}" "$a/kv/later?wait=100ms
 
 # Everybody else.
 limit '*' '{"requests_per_s":4}' >/dev/null
-same "others have the limits of all" " 4 200 16 429 " "$(codes "$a/kv/k" "${M[@]}")"
-same "who is not known has them by his address" " 4 401 16 429 " "$(codes "$a/kv/k")"
+check "others have the limits of all" admits 4 200 "$a/kv/k" "${M[@]}"
+check "who is not known has them by his address" admits 4 401 "$a/kv/k"
 same "probes are always answered" " 20 200 " "$(codes "$a/readyz")"
 same "an administrator gets through" " 20 200 " "$(codes "$a/auth/users" "${R[@]}")"
 export PARLEY_ENDPOINTS=$a PARLEY_TOKEN=${R[1]##* }
