@@ -33,6 +33,21 @@ extension LockFixture {
         return apply(.act(ApplyRangeTransaction(transaction))).output(RangeTransactionResult.self) != nil
     }
 
+    /// The rejections of a conditional put, and of the same in a nested transaction.
+    fileprivate func lockWithKey(_ lease: LeaseChoice) -> [Rejection?] {
+        let nested = Transaction(
+            conditions: [.version(key: [2], .equal, 0)],
+            then: [.leasedPut(key: [2], value: [], returnPrevious: false, lease: lease)])
+        let operations: [Store.Operation] = [
+            .leasedPut(key: [2], value: [], guard: .absent, returnPrevious: false, lease: lease),
+            .transaction(Transaction(then: [.transaction(nested)])),
+        ]
+        return operations.map { operation in
+            var copy = self
+            return if case .rejected(let rejection) = copy.apply(operation) { rejection } else { nil }
+        }
+    }
+
     fileprivate mutating func lockWithConsul(session: String) -> KeyOperation.Failure? {
         apply(.act(CreateSession { $0.session.id = session }))
         var step = KeyOperation(.lock, [1])
@@ -84,6 +99,30 @@ extension LockFixture {
         #expect(scene.takeNotifications() == "a has it")
         #expect(scene.lockWithEtcd("job", lease: 1) == true)
         #expect(scene.lockWithConsul(session: "s") == nil)
+    }
+
+    @Test(arguments: [LeaseChoice.existing("new"), .dedicated(milliseconds: 1_000)])
+    mutating func `a conditional put with a lease waits, but a plain one does not`(lease: LeaseChoice) {
+        scene.grantLease("old")
+        scene.restore()
+        scene.grantLease("new")
+        let delayed = Rejection.coordination(.lock(.delayedKey([2])))
+        #expect(scene.lockWithKey(lease) == [delayed, delayed])
+        scene.apply(.leasedPut(key: [3], value: [], guard: nil, returnPrevious: false, lease: lease))
+        #expect(scene.keyspace.count == 1)
+        scene.endDelays()
+        #expect(scene.lockWithKey(lease) == [nil, nil])
+        let lost = Rejection.coordination(.leaseNotFound("old"))
+        #expect(scene.lockWithKey(.existing("old")) == [lost, lost])
+    }
+
+    @Test(arguments: [(Precondition?.none, [Int64]()), (.absent, [8_000])])
+    func `only a conditional put's time to live sets the delay`(condition: Precondition?, delays: [Int64]) {
+        var scene = scene
+        let lease = LeaseChoice.dedicated(milliseconds: 7_000)
+        scene.apply(.leasedPut(key: [2], value: [], guard: condition, returnPrevious: false, lease: lease))
+        scene.restore()
+        #expect(scene.delays == delays)
     }
 
     @Test mutating func `a client can't take back the etcd lock that it held in the backup`() {

@@ -333,6 +333,7 @@ struct SeatCodingTests {
             .held(block), .held(LockConflict(lock: Self.lock, holder: nil, position: 1, available: 0)),
             .notHolder(Self.lock, token: 7), .notFound(Self.lock), .tooManyWaiters(Self.lock),
             .tooManyPermits(Self.lock, requested: 4, permits: 2), .leaseEnded(Self.lock, lease: "l"),
+            .delayedKey([0xFF, 0]),
         ]
         let outcomes: [LockOutcome] =
             [

@@ -23,7 +23,7 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
             exit code is 76. If this program is killed, the command is terminated too.
 
             A key given with --put belongs to one process: this exits with 75 while another process holds \
-            it. After a crash, it waits until the earlier lease has expired.
+            it. After a crash or a restore, it waits until the earlier lease has expired.
             """)
 
     @OptionGroup var options: LeaseGrantOptions
@@ -70,11 +70,7 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
         keepAlive.begin(since: requestedAt)
         var code: Int32 = 0
         do {
-            for item in items {
-                try keepAlive.renewIfDue { client throws(ClientError) in _ = try client.renew(lease: lease.id)
-                }
-                try create(item, under: lease.id, &keepAlive)
-            }
+            for item in items { try create(item, under: lease.id, &keepAlive) }
             if let reaper {
                 code = try runCommand(lease.id, client.endpoints, &keepAlive, reaper)
             } else {
@@ -89,16 +85,21 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
         if code != 0 { throw ExitCode(code) }
     }
 
-    private func create(_ item: Item, under lease: String, _ keepAlive: inout KeepAlive)
-        throws(CommandFailure)
-    {
-        do throws(ClientError) {
-            _ = try keepAlive.client.put(item.key, item.value, if: .absent, under: .existing(lease))
-        } catch {
-            if case .refused(let problem) = error, problem.status == 412 {
-                throw CommandFailure(.notAcquired, "another process created the key \(item.name) first")
+    /// Waits for the lock delay after a restore.
+    private func create(_ item: Item, under lease: String, _ keepAlive: inout KeepAlive) throws {
+        while true {
+            try keepAlive.renewIfDue { client throws(ClientError) in _ = try client.renew(lease: lease) }
+            do throws(ClientError) {
+                _ = try keepAlive.client.put(item.key, item.value, if: .absent, under: .existing(lease))
+                return
+            } catch {
+                guard case .refused(let problem) = error else { throw CommandFailure(error) }
+                if problem.status == 412 {
+                    throw CommandFailure(.notAcquired, "another process created the key \(item.name) first")
+                }
+                guard problem.code == "lock_held" else { throw CommandFailure(error) }
             }
-            throw CommandFailure(error)
+            try keepAlive.pauseBetweenPolls()
         }
     }
 
@@ -149,9 +150,11 @@ extension KeepAlive {
 
     private mutating func waitForExpiry(_ lease: String, of name: String) throws {
         var holder = CurrentHolder(name: name, lease: lease)
-        while try holder.hasLease(&client) {
-            pause(until: Clock.now() + CurrentHolder.pollInterval)
-            if let number = stopSignal() { throw ExitCode(128 + number) }
-        }
+        while try holder.hasLease(&client) { try pauseBetweenPolls() }
+    }
+
+    fileprivate mutating func pauseBetweenPolls() throws {
+        pause(until: Clock.now() + CurrentHolder.pollInterval)
+        if let number = stopSignal() { throw ExitCode(128 + number) }
     }
 }

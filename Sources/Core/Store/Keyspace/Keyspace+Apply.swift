@@ -146,6 +146,12 @@ extension Keyspace {
         case .leaseNotFound(let id): return .rejected(.coordination(.leaseNotFound(id)))
         default: return .rejected(.coordination(.full))
         }
+        if condition != nil {
+            do {
+                try checkLockDelay(ofConditionalPut: unsafe Array(put.key), lease: lease)
+            } catch { return .rejected(error) }
+            recordLockLease(ofConditionalPut: lease)
+        }
         let id = unsafe leaseID(lease, for: put.key)
         return unsafe self.put(put, under: id, returnPrevious: returnPrevious)
     }

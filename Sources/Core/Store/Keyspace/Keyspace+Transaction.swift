@@ -14,6 +14,7 @@ private struct SelectedSteps {
     var steps: [Transaction.Step] = []
     /// For each step, its index at each depth of transaction nesting, outermost first.
     var paths: [[Int]] = []
+    var isConditional: Bool = false
 }
 
 extension Keyspace {
@@ -54,6 +55,9 @@ extension Keyspace {
                 return .rejected(.transaction(.step(at: index, rejection)))
             }
         }
+        for case .leasedPut(let key, _, _, let lease) in choice.steps where choice.isConditional {
+            do { try checkLockDelay(ofConditionalPut: key, lease: lease) } catch { return .rejected(error) }
+        }
         if hasStorageLimits, let rejection = quotaRejection(of: choice.steps) { return .rejected(rejection) }
         if let (index, rejection) = queueRejection(of: choice.steps) {
             return .rejected(.transaction(.step(at: choice.paths[index], rejection)))
@@ -62,6 +66,9 @@ extension Keyspace {
         // Resolve and create leases before executing the read steps, so that the reads see the final lease
         // ids.
         let before = coordination
+        for case .leasedPut(_, _, _, let lease) in choice.steps where choice.isConditional {
+            recordLockLease(ofConditionalPut: lease)
+        }
         let steps = resolveLeases(of: choice.steps)
         guard read(steps, into: &results) else {
             coordination = before
@@ -84,6 +91,7 @@ extension Keyspace {
             if isPlanted(.looksAtFirstCondition), index > 0 { return nil }
             return failure(of: transaction.conditions[index], at: index)
         }
+        if !transaction.conditions.isEmpty { choice.isConditional = true }
         let branch = failed.isEmpty ? transaction.then : transaction.otherwise ?? []
         var nodes: [SelectedSteps.Result] = []
         for (index, step) in branch.enumerated() {

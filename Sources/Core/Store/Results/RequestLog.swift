@@ -225,7 +225,7 @@ extension CoordinationRejection {
         case .access(let rejection): rejection.status
         case .lock(let rejection):
             switch rejection {
-            case .held, .notHolder, .leaseEnded: .conflict
+            case .held, .notHolder, .leaseEnded, .delayedKey: .conflict
             case .notFound: .notFound
             case .tooManyWaiters: .full
             case .tooManyPermits: .invalid

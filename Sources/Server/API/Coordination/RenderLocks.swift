@@ -79,6 +79,13 @@ extension HTTPAPI {
                 "errors",
                 .errors([.init(field: "permits", message: "exceeds the semaphore's total of \(permits)")]))
         case .leaseEnded(_, let lease): return Self.problem(.leaseNotFound(lease))
+        case .delayedKey(let key):
+            var problem: Problem = Problem(
+                .lockHeld,
+                "after a restore, a conditional write of '\(readable(key))' with a lease or ttl must wait "
+                    + "until the earlier leases have expired")
+            problem.retryAfter = 1
+            return problem
         }
     }
 

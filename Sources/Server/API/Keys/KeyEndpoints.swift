@@ -16,7 +16,7 @@ extension RouteEntry {
             [.ifRevision, .ifAbsent, .prev, .ttl, .lease, .keepLease] + Parameter.fenced
         )
         .parameter(.ttl, .init(.leaseTTL))
-        .errors(.badKey, .leaseNotFound, .alreadyExists, .lengthRequired, .preconditionFailed),
+        .errors(.badKey, .leaseNotFound, .alreadyExists, .lengthRequired, .preconditionFailed, .lockHeld),
         route(
             .deleteKey, .delete, "/kv/{key...}", .write(.kv),
             [.ifRevision, .prev, .mustExist] + Parameter.fenced
@@ -46,7 +46,7 @@ extension RouteEntry {
         )
         .errors(
             .badJSON, .invalid, .badKey, .leaseNotFound, .queueNotFound, .receiptExpired, .txnFailed,
-            .queueFull),
+            .queueFull, .lockHeld),
         route(
             .compareKeys, .get, "/diff", .read(.kv, .some),
             Parameter.range + Parameter.freshness + [.from, .to, .keys, .meta, .limit, .cursor, .explain]

@@ -12,7 +12,7 @@ extension ProblemCode {
             cause:
                 """
                 Another client holds the lock or is ahead in its wait queue; see the response fields holder \
-                and queue_position.
+                and queue_position. After a restore, earlier holders' leases must expire first.
                 """,
             remedy: "Wait for the lock with wait=30s, or try again after Retry-After.",
             example: "curl -X POST '$P/locks/deploy/acquire?owner=b'"),

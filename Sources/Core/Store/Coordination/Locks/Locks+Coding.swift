@@ -226,6 +226,7 @@ extension LockRejection: BinaryCodable {
         case .tooManyWaiters(let lock): writer.tagged(4, lock)
         case .tooManyPermits(let lock, let wanted, let permits): writer.tagged(5, lock, wanted, permits)
         case .leaseEnded(let lock, let lease): writer.tagged(6, lock, lease)
+        case .delayedKey(let key): writer.tagged(7, key)
         }
     }
 
@@ -239,6 +240,7 @@ extension LockRejection: BinaryCodable {
             self = .tooManyPermits(
                 try LockID(reading: &reader), requested: try reader.varint(), permits: try reader.varint())
         case 6: self = .leaseEnded(try LockID(reading: &reader), lease: try reader.string())
+        case 7: self = .delayedKey([UInt8](try reader.sized()))
         default: throw .malformed
         }
     }

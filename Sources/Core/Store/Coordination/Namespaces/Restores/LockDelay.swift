@@ -218,19 +218,30 @@ extension Keyspace {
         for lock in coordination.keys(RowKey(.lock)) { coordination.markDirty(LockID(of: lock)) }
     }
 
-    /// Rejects a transaction that could acquire a lock too early: a conditional put with a lease.
+    /// A conditional put with a lease or a time to live can acquire a lock, so it must wait for the delay too.
+    func checkLockDelay(ofConditionalPut key: @autoclosure () -> [UInt8], lease: LeaseChoice)
+        throws(Rejection)
+    {
+        guard history.origin != nil, lease != .current else { return }
+        let id: String = if case .existing(let id) = lease { id } else { "" }
+        if predatesRestore(lease: id) { throw .coordination(.leaseNotFound(id)) }
+        if isDelayed(key: key(), lease: id) { throw .coordination(.lock(.delayedKey(key()))) }
+    }
+
     func checkLockDelay(of transaction: RangeTransaction) throws(Rejection) {
-        guard history.origin != nil, !transaction.comparisons.isEmpty else { return }
-        var rejection: CoordinationRejection?
+        guard history.origin != nil else { return }
+        var isConditional: Bool = !transaction.comparisons.isEmpty
+        var puts: [(key: [UInt8], lease: LeaseChoice)] = []
         transaction.forEachStep { step in
-            guard case .put(let put) = step, case .existing(let id)? = put.lease else { return }
-            if predatesRestore(lease: id) {
-                rejection = .leaseNotFound(id)
-            } else if isDelayed(key: put.key, lease: id) {
-                rejection = .lock(
-                    .held(LockConflict(lock: LockID(.lock, id), holder: nil, position: 1, available: 0)))
-            }
+            if case .transaction(let nested) = step, !nested.comparisons.isEmpty { isConditional = true }
+            if case .put(let put) = step, let lease = put.lease { puts.append((put.key, lease)) }
         }
-        if let rejection { throw .coordination(rejection) }
+        guard isConditional else { return }
+        for put in puts { try checkLockDelay(ofConditionalPut: put.key, lease: put.lease) }
+    }
+
+    /// An explicit lease was recorded when it was granted.
+    mutating func recordLockLease(ofConditionalPut lease: LeaseChoice) {
+        if case .dedicated(let milliseconds) = lease { recordLockLease(milliseconds: milliseconds) }
     }
 }
