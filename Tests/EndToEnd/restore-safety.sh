@@ -64,7 +64,19 @@ same "and its lock is not granted again" lock_held "$(curl -s -X POST "$(url 1)/
 get -X DELETE "$(url 1)/ns/orders/leases/early" >/dev/null
 check "until its holder has given it up" get -X POST "$(url 1)/ns/orders/locks/job/acquire"
 
+parley ns create held >/dev/null
+within 20 compgen -G "$backups/ns-held/*.parley" >/dev/null
+before=$(now)
+get -X PUT "$(url 1)/ns/held/kv/owner?if_absent&ttl=4s" -d first >/dev/null
+parley ns restore held --at "$before" --confirm held >/dev/null 2>&1
+same "a key that serves as a lock is delayed too" lock_held \
+    "$(curl -s -X PUT "$(url 1)/ns/held/kv/owner?if_absent&ttl=4s" -d second | jq -r .code)"
+check "and lease hold waits for it" "$PARLEY_BIN" lease hold --endpoints "$(url 1)" --ns held --ttl 2s --put owner=second -- true
+parley ns delete held --confirm held >/dev/null
+
 check "the location is verified" within 20 verifies
+check "but not one namespace's subdirectory" exits_with 1 "$PARLEY_BIN" backup verify "$backups/ns-orders"
+check "whose restore warns" says 'subdirectory of the namespace orders' restore "$backups/ns-orders"
 rm -r "$backups/ns-orders"
 check "lost files are noticed" within 30 grep -q 'vanished from .*ns-orders' "$WORK/n1.log"
 check "and replaced" within 30 verifies

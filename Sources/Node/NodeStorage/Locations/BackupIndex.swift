@@ -29,6 +29,14 @@ struct BackupIndex {
         roots = try BackupHistory.all(in: contents, markers: markers, in: files)
     }
 
+    /// Why a history at the top is not that of `default`; nil if it may be.
+    func subdirectoryProblem(of root: BackupHistory) -> String? {
+        root.manifest?.store.settings.map {
+            "\(files.location) is the subdirectory of the namespace \($0.name): "
+                + "only the directory above it shows whether files are missing"
+        }
+    }
+
     /// Reads the directories of these stores.
     func contents(of names: [String]) throws(BackupReadError) -> DirectoryContents {
         var contents: DirectoryContents = DirectoryContents()

@@ -18,8 +18,11 @@ package struct VerifiedHistory {
 extension BackupRepository {
     /// Reads every file, with one store's state in memory at a time. Returns the problems of other files.
     package func verify(onResult: (VerifiedHistory) -> Void) throws(BackupReadError) -> [String] {
-        // Backups are not valid if a restore with the same options could not choose among them.
         let top: BackupIndex = try index()
+        if let problem = top.roots.compactMap(top.subdirectoryProblem).first {
+            throw BackupReadError(.foreign, problem)
+        }
+        // Backups are not valid if a restore with the same options could not choose among them.
         if choice.required.isEmpty { _ = try choice.select(from: top.roots, at: .latest, in: top.files) }
         let (stores, warnings) = try inventory()
         var problems: [String] = warnings

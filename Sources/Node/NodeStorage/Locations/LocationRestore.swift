@@ -110,6 +110,7 @@ private struct LocationRestore {
         onPlan(plan)
         var summary: BackupSummary = root.summary
         summary.warnings += notes
+        if let problem = index.subdirectoryProblem(of: history) { summary.warnings.append(problem) }
         let point: RestorePoint = RestorePoint(
             time: time, assumesIdle: options.assumesIdle, identities: identities)
         try namespaces.restoreFiles(options, to: point, identities, into: &summary, progress)
