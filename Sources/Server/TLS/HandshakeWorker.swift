@@ -18,8 +18,9 @@ public final class HandshakeWorker: Sendable {
         public func takeSession() -> TLSSession? { sessionBox?.take() }
     }
 
-    /// The maximum number of handshakes queued for the thread. The caller orders the others.
-    static let maxQueued = 32
+    /// The maximum number of handshakes queued for the thread, which every new one must wait for. The caller
+    /// orders the others.
+    static let maxQueued = 16
     /// The maximum number of unfinished handshakes. When it is exceeded, the oldest handshake is aborted, so
     /// that stalled clients can't lock out others.
     static let maxInProgress = 1_024
@@ -127,7 +128,7 @@ private final class ActiveHandshake {
 private struct HandshakeLoop: ~Copyable {
     private static let wakeupToken = UInt64.max
     /// The maximum number of new handshakes to start before returning to the handshakes in progress.
-    private static let startBatchSize = 8
+    private static let startBatchSize = 4
 
     /// Above this many handshake steps per second, the thread assumes a connection flood and starts yielding
     /// the CPU.
