@@ -165,12 +165,6 @@ extension Descriptor {
         _ = setsockopt(number, SOL_SOCKET, SO_LINGER, &linger, socklen_t(MemoryLayout.size(ofValue: linger)))
     }
 
-    /// Sets the socket's kernel buffer sizes, in bytes. Nil leaves a size unchanged.
-    public func limitBuffers(send: Int32? = nil, receive: Int32? = nil) throws(SystemError) {
-        if let send { try setOption(number, SOL_SOCKET, SO_SNDBUF, send) }
-        if let receive { try setOption(number, SOL_SOCKET, SO_RCVBUF, receive) }
-    }
-
     /// Limits the unsent bytes that the kernel buffers, excluding data in flight (tcp(7), TCP_NOTSENT_LOWAT).
     /// It has no effect on a broken connection.
     public func limitUnsent(to bytes: Int32) {
