@@ -2,10 +2,6 @@ public import Primitives
 import Replication
 
 extension Node {
-    /// Drops the in-memory state to make room for a snapshot. The caller must load the snapshot before
-    /// delivering any other event.
-    public mutating func dropState() { replica.dropState() }
-
     /// Sets how many bytes of writes are admitted until the next call. `bytes` limits writes that add data,
     /// and `reserve` limits writes that finish work already in progress.
     public mutating func allowWrites(bytes: Int, reserve: Int = .max, at now: Instant, wall: WallTime) {

@@ -134,13 +134,9 @@ extension Replica {
         }
     }
 
-    /// Drops the in-memory state to make room for a snapshot. The caller must load the snapshot before
-    /// delivering any other event.
-    public mutating func dropState() { keyspace = Keyspace(limits: keyspace.limits) }
-
     /// Releases all memory. The replica is unusable afterwards.
     public mutating func clear() {
-        dropState()
+        keyspace = Keyspace(limits: keyspace.limits)
         cache.removeAll()
     }
 

@@ -46,25 +46,37 @@ public func runNode(
     let discovery = try Discovery(configuration, keyring, admit: admit, report: report)
     var isRestart = false
     while true {
-        if let exit = try start(configuration, discovery, isRestart: isRestart, report) { return exit }
-        report(
-            .notice(
-                """
-                a cluster is running already, and this node has no data: restarting as a member of that \
-                cluster
-                """
-            ))
-        try withStartError { try DataDirectory.disown(configuration.dataDirectory, on: PosixDisk()) }
+        switch try start(configuration, discovery, isRestart: isRestart, report) {
+        case .exited(let exit): return exit
+        case .needsRestart: Memory.trim()
+        case .foundCluster:
+            report(
+                .notice(
+                    """
+                    a cluster is running already, and this node has no data: restarting as a member of that \
+                    cluster
+                    """
+                ))
+            try withStartError { try DataDirectory.disown(configuration.dataDirectory, on: PosixDisk()) }
+        }
+        // The keys may have been rotated since the process started.
+        configuration.clusterKeys = keyring.keys
         isRestart = true
     }
 }
 
-/// Starts the node and runs it until it exits. Returns nil if the node is still empty and must restart to
-/// enter a cluster that it found.
+private enum RunOutcome {
+    case exited(NodeExit)
+    /// The node is still empty, and must restart to enter the cluster.
+    case foundCluster
+    case needsRestart
+}
+
+/// Starts the node and runs it until it exits or must restart.
 private func start(
     _ configuration: NodeConfiguration, _ discovery: Discovery, isRestart: Bool,
     _ report: @escaping @Sendable (NodeLogEvent) -> Void
-) throws -> NodeExit? {
+) throws -> RunOutcome {
     let signals = try withStartError { try SignalSource([.terminate, .interrupt, .hangUp]) }
     let admission = ConnectionAdmission(configuration, discovery.keyring)
     let secrets = try configuration.tls.map(readSecrets)
@@ -95,7 +107,7 @@ private func start(
         }
     } else if isRestart || !discovery.planner.bootstrapsWithPeers {
         var listener = StartupListener(configuration, discovery, admission)
-        guard let held = try listener.run(&server, &poller) else { return .interrupted }
+        guard let held = try listener.run(&server, &poller) else { return .exited(.interrupted) }
         inbound = held
     }
     try withStartError {
@@ -224,7 +236,7 @@ private func run(
     _ secrets: TLSCredentials?, _ resources: consuming StartupResources,
     _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery, seed: UInt64,
     _ report: @escaping @Sendable (NodeLogEvent) -> Void
-) throws -> NodeExit? {
+) throws -> RunOutcome {
     let queues: ReplicaQueues = try ReplicaQueues()
     let mailbox: Mailbox<NodeInput> = try Mailbox(capacity: ReplicaQueues.capacity)
     let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
@@ -298,8 +310,9 @@ private func run(
     if let lost = auditFile?.stop(), lost > 0 {
         environment.report(.warning("the audit log could not be flushed; records lost: \(lost)"))
     }
-    if failure == nil, environment.isStopping { loop.finishShutdown() }
+    if failure == nil, environment.isStopping, !environment.needsRestart { loop.finishShutdown() }
     _ = directory.path  // Keeps the directory locked until here.
     if let failure { throw failure }
-    return search.hasFoundCluster && !environment.isStopping ? nil : .stopped
+    if environment.needsRestart { return .needsRestart }
+    return search.hasFoundCluster && !environment.isStopping ? .foundCluster : .exited(.stopped)
 }

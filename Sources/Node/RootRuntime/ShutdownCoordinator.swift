@@ -25,6 +25,7 @@ final class ShutdownCoordinator: LoopComponent {
     }
 
     func register(with scheduler: TurnScheduler) {
+        scheduler.on(.timers) { [self] in if environment.needsRestart, drain.began == nil { beginRestart() } }
         // Peers stay connected until then, because the requests in flight depend on their messages.
         scheduler.on(.afterEffects) { [self] in if drain.isDrained { closeConnections() } }
     }
@@ -33,7 +34,9 @@ final class ShutdownCoordinator: LoopComponent {
 
     /// Handles SIGTERM and SIGINT.
     func requestStop() {
+        let wasRestarting: Bool = exchange(&environment.needsRestart, with: false)
         if let began = drain.began {
+            if wasRestarting { return report(.stopping) }
             // A second signal ends the process. One that comes soon after the first is ignored, because a
             // terminal and a parent process may both send the same signal.
             if now >= began + DrainCoordinator.transferTimeout {
@@ -42,6 +45,12 @@ final class ShutdownCoordinator: LoopComponent {
             return
         }
         report(.stopping)
+        gossip.leave()
+        drain.begin()
+    }
+
+    private func beginRestart() {
+        report(.notice("restarting this node: \(NodeEnvironment.reloadReason)"))
         gossip.leave()
         drain.begin()
     }

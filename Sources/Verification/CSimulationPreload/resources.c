@@ -52,11 +52,7 @@ static bool is_on_volume(const char *path) {
 
 /// Notes an event loop's access to the volume.
 static void record_access(const char *call, const char *path) {
-    if (!is_event_loop() || !strstr(path, volume())) return;
-    // If two states do not fit in memory, the root replica loads a snapshot itself. It has none meanwhile.
-    bool is_read = strcmp(call, "open") == 0 || strcmp(call, "pread") == 0;
-    if (is_read && strstr(path, ".checkpoint") && !strstr(path, "/groups/")) return;
-    record_blocking(call, path);
+    if (is_event_loop() && strstr(path, volume())) record_blocking(call, path);
 }
 
 static void record_file_access(const char *call, int file) {

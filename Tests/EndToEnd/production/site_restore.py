@@ -14,7 +14,7 @@ from pathlib import Path
 
 from fixture import programs
 from fixture.client import LOOPBACK
-from fixture.cluster import ADMIN, MEMORY_LIMIT, SHARDED, Cluster
+from fixture.cluster import ADMIN, SHARDED, Cluster
 from fixture.settings import Settings
 from fixture.waiting import wait_until
 
@@ -103,7 +103,7 @@ def peak_mib(node):
 def restore_voter(cluster, node):
     """Returns the command's peak memory in MiB."""
     identity = [text for text in cluster.options(node) if text.startswith(("--name", "--data-dir", "--cluster"))]
-    environment = programs.environment() | {"PARLEY_MEMORY_LIMIT": MEMORY_LIMIT}
+    environment = programs.environment() | {"PARLEY_MEMORY_LIMIT": Settings.memory_limit}
     with node.log_file.open("ab") as log:
         process = subprocess.Popen([cluster.binary, "restore", BUCKET, *identity], env=environment, stdout=log, stderr=log)
     _, status, usage = os.wait4(process.pid, 0)

@@ -1,6 +1,5 @@
 import API
 import Consensus
-import DiskIO
 import HTTP
 import NodeCore
 import NodeServices
@@ -9,7 +8,6 @@ import PeerTransport
 import Platform
 import Primitives
 import Store
-import WAL
 import Workers
 
 /// Serves checkpoints to peers, and fetches the leader's snapshot no faster than the disk can store it.
@@ -112,28 +110,14 @@ final class SnapshotTransfer: EnvironmentAccess {
         _ = peerChannel.post(.continueFetch(id: id))
     }
 
-    /// Loads a leader's snapshot that did not fit in memory beside the current state.
+    /// Has the replica closed, because the leader's snapshot did not fit in memory beside its state. It then
+    /// opens as after a crash, from the stored snapshot and outside an event loop.
     func replaceState(by reference: SnapshotReference) {
         guard reference.position.index > core.keyspace.appliedIndex else {
             return core.step(.checkpoint(.snapshotFailed(reference, "the node's state is already newer")))
         }
-        if policy.isMovable { return closeForReload() }
-        // This blocks the main event loop, which can serve nothing without the root replica's state.
-        core.node.dropState()
-        Memory.trim()
-        do {
-            let (keyspace, _) = try CheckpointStore(in: configuration.dataDirectory).load(reference.position)
-            core.step(.checkpoint(.snapshotLoaded(keyspace, reference)))
-        } catch {
-            // The next start recovers from the previous checkpoint.
-            environment.failure = "the leader's snapshot \(reference.position) can't be loaded: \(error)"
-        }
-    }
-
-    /// Has a namespace's replica closed, which frees its state. It then opens as after a crash, from the
-    /// stored snapshot and on another thread.
-    private func closeForReload() {
         guard environment.failure == nil, !environment.isStopping else { return }
+        guard policy.isMovable else { return environment.needsRestart = true }
         let fits: Bool =
             core.raft.configuration.isVoter(memberList.localID)
             || Memory.used() - account.usage.state + receivedBytes <= environment.memoryBudget.critical

@@ -15,7 +15,7 @@ import Store
         case draining
     }
 
-    /// The ``failure`` of a namespace's replica that is intact, and must be opened again at once.
+    /// Why an intact replica must be opened again at once. It is the ``failure`` of a namespace's replica.
     package static let reloadReason: String = "it must free its state to load the leader's snapshot"
 
     @usableFromInline package let configuration: NodeConfiguration
@@ -43,6 +43,8 @@ import Store
     /// A fatal error. In the root replica it ends the event loop after the current iteration. A namespace's
     /// replica is closed and opened again.
     @exclusivity(unchecked) package var failure: String?
+    /// Whether the root replica must be opened again, for which the node stops gracefully and restarts.
+    @exclusivity(unchecked) package var needsRestart: Bool = false
     /// Whether a move or a restore is still filling this replica, so that it is not meant to vote yet.
     package var isJoining: Bool = false
 
