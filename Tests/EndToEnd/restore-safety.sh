@@ -67,10 +67,12 @@ check "until its holder has given it up" get -X POST "$(url 1)/ns/orders/locks/j
 parley ns create held >/dev/null
 within 20 compgen -G "$backups/ns-held/*.parley" >/dev/null
 before=$(now)
-get -X PUT "$(url 1)/ns/held/kv/owner?if_absent&ttl=4s" -d first >/dev/null
+get -X PUT "$(url 1)/ns/held/kv/owner?if_absent&ttl=8s" -d first >/dev/null
 parley ns restore held --at "$before" --confirm held >/dev/null 2>&1
 same "a key that serves as a lock is delayed too" lock_held \
-    "$(curl -s -X PUT "$(url 1)/ns/held/kv/owner?if_absent&ttl=4s" -d second | jq -r .code)"
+    "$(curl -s -X PUT "$(url 1)/ns/held/kv/owner?if_absent&ttl=8s" -d second | jq -r .code)"
+same "also in a dry run" lock_held "$(curl -s "$(url 1)/ns/held/txn?dry_run" \
+    --json '{"if":[{"key":"owner","absent":true}],"then":[{"put":{"key":"owner","value":"second","ttl":"8s"}}]}' | jq -r .code)"
 check "and lease hold waits for it" "$PARLEY_BIN" lease hold --endpoints "$(url 1)" --ns held --ttl 2s --put owner=second -- true
 parley ns delete held --confirm held >/dev/null
 

@@ -3,6 +3,8 @@ import Testing
 
 @testable import Store
 
+private let lockKey = Array("k".utf8)
+
 extension LockFixture {
     /// Restores this state, in place of `live` if there is one.
     fileprivate mutating func restore(over live: LockFixture? = nil) {
@@ -36,10 +38,10 @@ extension LockFixture {
     /// The rejections of a conditional put, and of the same in a nested transaction.
     fileprivate func lockWithKey(_ lease: LeaseChoice) -> [Rejection?] {
         let nested = Transaction(
-            conditions: [.version(key: [2], .equal, 0)],
-            then: [.leasedPut(key: [2], value: [], returnPrevious: false, lease: lease)])
+            conditions: [.version(key: lockKey, .equal, 0)],
+            then: [.leasedPut(key: lockKey, value: [], returnPrevious: false, lease: lease)])
         let operations: [Store.Operation] = [
-            .leasedPut(key: [2], value: [], guard: .absent, returnPrevious: false, lease: lease),
+            .leasedPut(key: lockKey, value: [], guard: .absent, returnPrevious: false, lease: lease),
             .transaction(Transaction(then: [.transaction(nested)])),
         ]
         return operations.map { operation in
@@ -106,7 +108,7 @@ extension LockFixture {
         scene.grantLease("old")
         scene.restore()
         scene.grantLease("new")
-        let delayed = Rejection.coordination(.lock(.delayedKey([2])))
+        let delayed = Rejection.coordination(.lock(.delayedKey(lockKey)))
         #expect(scene.lockWithKey(lease) == [delayed, delayed])
         scene.apply(.leasedPut(key: [3], value: [], guard: nil, returnPrevious: false, lease: lease))
         #expect(scene.keyspace.count == 1)
@@ -117,12 +119,30 @@ extension LockFixture {
     }
 
     @Test(arguments: [(Precondition?.none, [Int64]()), (.absent, [8_000])])
-    func `only a conditional put's time to live sets the delay`(condition: Precondition?, delays: [Int64]) {
+    func `only a conditional put's time to live counts`(condition: Precondition?, delays: [Int64]) throws {
         var scene = scene
         let lease = LeaseChoice.dedicated(milliseconds: 7_000)
-        scene.apply(.leasedPut(key: [2], value: [], guard: condition, returnPrevious: false, lease: lease))
+        scene.apply(
+            .leasedPut(key: lockKey, value: [], guard: condition, returnPrevious: false, lease: lease))
         scene.restore()
         #expect(scene.delays == delays)
+        let id = try #require(scene.keyspace.leases(limit: 1).first).id
+        let renewal = scene.apply(.act(RenewLease(id: id, timeToLive: nil)))
+        #expect((renewal.output(LeaseOutcome.self) == nil) == (condition != nil))
+    }
+
+    @Test mutating func `a conditional put with a long time to live delays only its key`() {
+        var live = scene
+        let lease = LeaseChoice.dedicated(milliseconds: 600_000)
+        live.apply(.leasedPut(key: lockKey, value: [], guard: .absent, returnPrevious: false, lease: lease))
+        scene.restore(over: live)
+        #expect(scene.delays == [601_000])
+        #expect(scene.lock("a") == "has it")
+        let delayed = Rejection.coordination(.lock(.delayedKey(lockKey)))
+        #expect(scene.lockWithKey(lease) == [delayed, delayed])
+        #expect(Outcome.rejected(delayed).isProvisional)
+        scene.apply(.act(BreakLock(LockID(.lock, "k"))))
+        #expect(scene.lockWithKey(lease) == [nil, nil])
     }
 
     @Test mutating func `a client can't take back the etcd lock that it held in the backup`() {

@@ -87,6 +87,7 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
 
     /// Waits for the lock delay after a restore.
     private func create(_ item: Item, under lease: String, _ keepAlive: inout KeepAlive) throws {
+        var hasWaited: Bool = false
         while true {
             try keepAlive.renewIfDue { client throws(ClientError) in _ = try client.renew(lease: lease) }
             do throws(ClientError) {
@@ -98,6 +99,11 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
                     throw CommandFailure(.notAcquired, "another process created the key \(item.name) first")
                 }
                 guard problem.code == "lock_held" else { throw CommandFailure(error) }
+            }
+            if !exchange(&hasWaited, with: true) {
+                Terminal.write(
+                    "parley: after a restore, the key \(item.name) waits for earlier leases to expire\n",
+                    to: STDERR_FILENO)
             }
             try keepAlive.pauseBetweenPolls()
         }

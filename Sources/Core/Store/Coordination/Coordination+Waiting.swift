@@ -14,7 +14,11 @@ extension Outcome {
     }
 
     /// Whether the request had no effect yet and may be retried with the same idempotency key.
-    var isProvisional: Bool { isEmptyReceive || isMissingQueue || isOverQuota }
+    var isProvisional: Bool { isEmptyReceive || isMissingQueue || isOverQuota || isDelayedKey }
+
+    private var isDelayedKey: Bool {
+        if case .rejected(.coordination(.lock(.delayedKey))) = self { true } else { false }
+    }
 
     /// Whether a prefix quota, a size limit or a node's capacity was exceeded. A retry may succeed.
     private var isOverQuota: Bool {

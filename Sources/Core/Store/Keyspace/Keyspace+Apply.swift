@@ -150,9 +150,8 @@ extension Keyspace {
             do {
                 try checkLockDelay(ofConditionalPut: unsafe Array(put.key), lease: lease)
             } catch { return .rejected(error) }
-            recordLockLease(ofConditionalPut: lease)
         }
-        let id = unsafe leaseID(lease, for: put.key)
+        let id = unsafe leaseID(lease, for: put.key, isConditional: condition != nil)
         return unsafe self.put(put, under: id, returnPrevious: returnPrevious)
     }
 

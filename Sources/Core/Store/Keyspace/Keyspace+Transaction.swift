@@ -66,10 +66,7 @@ extension Keyspace {
         // Resolve and create leases before executing the read steps, so that the reads see the final lease
         // ids.
         let before = coordination
-        for case .leasedPut(_, _, _, let lease) in choice.steps where choice.isConditional {
-            recordLockLease(ofConditionalPut: lease)
-        }
-        let steps = resolveLeases(of: choice.steps)
+        let steps = resolveLeases(of: choice.steps, isConditional: choice.isConditional)
         guard read(steps, into: &results) else {
             coordination = before
             return .rejected(.transaction(.readLimitExceeded))

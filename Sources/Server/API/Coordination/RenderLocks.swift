@@ -79,14 +79,17 @@ extension HTTPAPI {
                 "errors",
                 .errors([.init(field: "permits", message: "exceeds the semaphore's total of \(permits)")]))
         case .leaseEnded(_, let lease): return Self.problem(.leaseNotFound(lease))
-        case .delayedKey(let key):
-            var problem: Problem = Problem(
-                .lockHeld,
-                "after a restore, a conditional write of '\(readable(key))' with a lease or ttl must wait "
-                    + "until the earlier leases have expired")
-            problem.retryAfter = 1
-            return problem
+        case .delayedKey(let key): return Self.problem(delayedKey: key)
         }
+    }
+
+    static func problem(delayedKey key: [UInt8]) -> Problem {
+        var problem: Problem = Problem(
+            .lockHeld,
+            "after a restore, a conditional write of '\(readable(key))' with a lease or ttl must wait "
+                + "until the earlier leases have expired")
+        problem.retryAfter = 1
+        return problem
     }
 
     private func problem(_ block: LockConflict, _ context: ResponseContext) -> Problem {

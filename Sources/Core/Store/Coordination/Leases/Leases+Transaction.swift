@@ -14,23 +14,33 @@ extension Keyspace {
 
     /// Returns the id of the lease to attach a key to, or nil for none. For `.dedicated`, creates a new lease
     /// for the key. The caller has already validated the choice.
-    mutating func leaseID(_ choice: LeaseChoice, for key: UnsafeRawBufferPointer) -> String? {
+    mutating func leaseID(_ choice: LeaseChoice, for key: UnsafeRawBufferPointer, isConditional: Bool = false)
+        -> String?
+    {
         switch choice {
         case .existing(let id): id
         case .current: unsafe current.find(SearchKey(key)).flatMap { unsafe Row($0).lease }
         case .dedicated(let milliseconds):
-            grantLease(LeaseSettings(timeToLive: milliseconds), isPrivate: true).id
+            grantLease(
+                LeaseSettings(timeToLive: milliseconds), isPrivate: true,
+                hasLockKey: isConditional && agreedLevel >= .safeRestore
+            ).id
         }
     }
 
     /// Replaces each put's lease choice with a lease id, creating new per-key leases in step order. All keys
     /// are attached before any step runs. Otherwise a lease could end when one step removes its last key,
     /// before a later step attaches another.
-    mutating func resolveLeases(of steps: [Transaction.Step]) -> [Transaction.Step] {
+    mutating func resolveLeases(of steps: [Transaction.Step], isConditional: Bool = false)
+        -> [Transaction.Step]
+    {
         var resolved = steps
         for (index, step) in steps.enumerated() {
             guard case .leasedPut(let key, let value, let returnPrevious, let choice) = step else { continue }
-            guard let id = unsafe key.withUnsafeBytes({ unsafe leaseID(choice, for: $0) }) else {
+            let id: String? = unsafe key.withUnsafeBytes {
+                unsafe leaseID(choice, for: $0, isConditional: isConditional)
+            }
+            guard let id else {
                 resolved[index] = .put(key: key, value: value, returnPrevious: returnPrevious)
                 continue
             }

@@ -59,6 +59,8 @@ public struct Lease: Sendable, Equatable {
     /// Whether the lease was created implicitly for one key or held resource, such as a lock, and ends with
     /// that key or resource.
     public internal(set) var isPrivate: Bool
+    /// Whether a conditional put created this private lease, so that its key may serve as a lock.
+    var hasLockKey: Bool = false
 }
 
 /// The result of a lease command.
@@ -73,17 +75,24 @@ public enum LeaseOutcome: Sendable, Equatable {
 }
 
 extension Lease: BinaryCodable {
+    private enum Kind: UInt8 {
+        case explicit, implicit, lockKey
+    }
+
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         id = try reader.string()
         settings = try LeaseSettings(reading: &reader)
         timer = try reader.varint()
         grantedRevision = try reader.counter()
         grantedAt = WallTime(milliseconds: try reader.signed())
-        isPrivate = try reader.bool()
+        guard let kind = Kind(rawValue: try reader.byte()) else { throw .malformed }
+        isPrivate = kind != .explicit
+        hasLockKey = kind == .lockKey
     }
 
     package func encode(into writer: inout ByteWriter) {
-        writer.values(id, settings, timer, grantedRevision, grantedAt.milliseconds, isPrivate)
+        let kind: Kind = hasLockKey ? .lockKey : isPrivate ? .implicit : .explicit
+        writer.values(id, settings, timer, grantedRevision, grantedAt.milliseconds, kind.rawValue)
     }
 }
 
@@ -112,7 +121,7 @@ extension Keyspace {
     }
 
     /// Creates a lease. The caller has checked that its id is unused.
-    mutating func grantLease(_ settings: LeaseSettings, isPrivate: Bool) -> Lease {
+    mutating func grantLease(_ settings: LeaseSettings, isPrivate: Bool, hasLockKey: Bool = false) -> Lease {
         var id = settings.id
         while id == nil {
             // Skip generated ids that are taken: a client may have chosen an id in the same format.
@@ -121,12 +130,12 @@ extension Keyspace {
             if let shard: UInt64 = coordination.value(RowKey(.shardIndex)) { generated += ".\(shard)" }
             if !coordination.contains(RowKey(.lease, generated)) { id = generated }
         }
-        if !isPrivate { recordLockLease(milliseconds: settings.timeToLive) }
+        if !isPrivate || hasLockKey { recordLockLease(milliseconds: settings.timeToLive) }
         let name = id ?? ""
         let lease = Lease(
             id: name, settings: settings,
             timer: coordination.arm(.lease(name), milliseconds: settings.timeToLive),
-            grantedRevision: revision, grantedAt: lastTime, isPrivate: isPrivate)
+            grantedRevision: revision, grantedAt: lastTime, isPrivate: isPrivate, hasLockKey: hasLockKey)
         coordination.set(RowKey(.lease, name), lease)
         coordination.notifications.append(.transitioned(.lease(name, .granted)))
         return lease

@@ -62,7 +62,7 @@ package struct LockDelay: FieldCodable, Equatable {
                         milliseconds: lease.delay
                     ))
             }
-            guard !lease.isPrivate else { continue }
+            guard !lease.isPrivate || lease.hasLockKey else { continue }
             let keys: [[UInt8]] = state.keys(ofLease: lease.id, limit: Self.maxHolders + 1)
             for key in keys {
                 let name: ArraySlice<UInt8> = lockName(of: key, lease: lease.id)
@@ -148,7 +148,7 @@ extension Keyspace {
     }
 
     func canHoldLock(_ lease: Lease) -> Bool {
-        !lease.isPrivate || holds(ofLease: lease.id, limit: 1).first?.kind == .lockHolder
+        !lease.isPrivate || lease.hasLockKey || holds(ofLease: lease.id, limit: 1).first?.kind == .lockHolder
     }
 
     /// Whether a lease can only expire, because its client may hold a lock that a restore has forgotten.
@@ -203,8 +203,11 @@ extension Keyspace {
     mutating func endDelays(of lock: LockID? = nil, proof: @autoclosure () -> String? = nil) -> Bool {
         guard hasRestoreDelay else { return false }
         let proof: String? = proof()
-        let prefix: RowKey = lock.map { RowKey(.restoreDelay, "\($0.delayHash)") } ?? RowKey(.restoreDelay)
-        let rows: [RowKey] = coordination.keys(prefix).filter {
+        // A lock's name also stands for the key of that name.
+        let prefixes: [RowKey] =
+            lock.map { [$0.delayHash, fnv1a($0.name.utf8)].map { RowKey(.restoreDelay, "\($0)") } }
+            ?? [RowKey(.restoreDelay)]
+        let rows: [RowKey] = prefixes.flatMap { coordination.keys($0) }.filter {
             $0 != Self.allLocks
                 && (proof == nil || $0.lastName.split(separator: " ").contains { String($0) == proof })
         }
@@ -238,10 +241,5 @@ extension Keyspace {
         }
         guard isConditional else { return }
         for put in puts { try checkLockDelay(ofConditionalPut: put.key, lease: put.lease) }
-    }
-
-    /// An explicit lease was recorded when it was granted.
-    mutating func recordLockLease(ofConditionalPut lease: LeaseChoice) {
-        if case .dedicated(let milliseconds) = lease { recordLockLease(milliseconds: milliseconds) }
     }
 }
