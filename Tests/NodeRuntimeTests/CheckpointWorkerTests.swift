@@ -219,6 +219,24 @@ import Workers
         #expect(try follower.store.list().isEmpty && stranger.store.list().isEmpty)
     }
 
+    @Test(arguments: [(32, true), (31, false)])
+    func `a full node still loads a small snapshot beside its state`(factor: Int, isLoaded: Bool) throws {
+        let leader = try CheckpointRunner()
+        _ = try write(keyspace(50), with: leader)
+        let bytes = try fetch(50, from: leader, step: 1 << 20)
+        let follower = try CheckpointRunner(memoryLimit: factor * bytes.count)
+        follower.post(.beginReceiving(reference(50)))
+        follower.post(.receive(reference(50), offset: 0, bytes: bytes, isLast: true))
+        let wasLoaded = try follower.reports.next { input -> Bool? in
+            switch input {
+            case .checkpoint(.snapshotLoaded): true
+            case .checkpoint(.snapshotStored): false
+            default: nil
+            }
+        }
+        #expect(wasLoaded == isLoaded)
+    }
+
     @Test func `a gap aborts a snapshot transfer, and later parts are ignored`() throws {
         let leader = try CheckpointRunner()
         _ = try write(keyspace(50), with: leader)

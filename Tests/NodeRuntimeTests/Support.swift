@@ -6,6 +6,7 @@ import DiskIO
 import Glibc
 import HTTP
 import NodeCore
+import NodeSettings
 import Platform
 import Primitives
 import Replication
@@ -169,13 +170,14 @@ final class CheckpointRunner {
     let reports: Reports
     private let worker: WorkerHandle
 
-    init(cluster: UInt64 = 7) throws {
+    init(cluster: UInt64 = 7, memoryLimit: Int = .max) throws {
         directory = try TemporaryDirectory()
         store = CheckpointStore(disk: PosixDisk(), directory: directory.path)
         inbox = WorkQueue(capacity: 1024)
         reports = try Reports()
         let loop = CheckpointWorker(
-            store: store, cluster: ClusterID(cluster), inbox: inbox, reports: reports.mailbox)
+            store: store, cluster: ClusterID(cluster), inbox: inbox, reports: reports.mailbox,
+            memory: MemoryBudget(limit: memoryLimit))
         worker = try makePool().start(loop, reading: inbox)
     }
 

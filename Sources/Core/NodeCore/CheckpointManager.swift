@@ -53,7 +53,7 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
     private let store: CheckpointStore<D>
     private let cluster: ClusterID
     private let storeLimits: Store.Limits
-    private let hasMemory: @Sendable () -> Bool
+    private let hasMemory: @Sendable (_ receivedBytes: UInt64) -> Bool
     private var writing: Writing?
     private var receiving: Receiving?
     private var served = ServedCheckpoints()
@@ -82,7 +82,7 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
     /// store. `hasMemory` returns whether there is memory to load more of a snapshot.
     public init(
         store: CheckpointStore<D>, cluster: ClusterID, storeLimits: Store.Limits = Store.Limits(),
-        hasMemory: @escaping @Sendable () -> Bool = { true }
+        hasMemory: @escaping @Sendable (_ receivedBytes: UInt64) -> Bool = { _ in true }
     ) {
         self.hasMemory = hasMemory
         self.store = store
@@ -247,7 +247,7 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
         do {
             guard offset == current.offset else { throw SnapshotError.gap }
             current.offset += UInt64(bytes.count)
-            var isOverBudget = !hasMemory()
+            var isOverBudget = !hasMemory(current.offset)
             if isPlanted(.snapshotIgnoresBudget) { isOverBudget = false }
             if isOverBudget {
                 current.reader = nil

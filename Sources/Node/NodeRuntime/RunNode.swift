@@ -44,9 +44,11 @@ public func runNode(
         try PeerKeyring(name: configuration.name, keys: configuration.clusterKeys)
     }
     let discovery = try Discovery(configuration, keyring, admit: admit, report: report)
+    // Read once, because files that a running node has rejected must not end it at a restart.
+    let secrets: TLSCredentials? = try configuration.tls.map(readSecrets)
     var isRestart = false
     while true {
-        switch try start(configuration, discovery, isRestart: isRestart, report) {
+        switch try start(configuration, discovery, secrets, isRestart: isRestart, report) {
         case .exited(let exit): return exit
         case .needsRestart: Memory.trim()
         case .foundCluster:
@@ -74,12 +76,11 @@ private enum RunOutcome {
 
 /// Starts the node and runs it until it exits or must restart.
 private func start(
-    _ configuration: NodeConfiguration, _ discovery: Discovery, isRestart: Bool,
+    _ configuration: NodeConfiguration, _ discovery: Discovery, _ secrets: TLSCredentials?, isRestart: Bool,
     _ report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws -> RunOutcome {
     let signals = try withStartError { try SignalSource([.terminate, .interrupt, .hangUp]) }
     let admission = ConnectionAdmission(configuration, discovery.keyring)
-    let secrets = try configuration.tls.map(readSecrets)
     let handshakes = try withStartError {
         try secrets.map { try HandshakeWorker($0) { report(.warning($0)) } }
     }
@@ -126,7 +127,7 @@ private func start(
     for warning in configuration.warnings(dataLevel: level, memberURL: url) { report(.warning(warning)) }
     let resources = StartupResources(
         signals: signals, server: server, socket: socket, poller: poller, inbound: inbound, etcd: etcd,
-        consul: consul)
+        consul: consul, isRestart: isRestart)
     do {
         return try run(
             configuration, memberList, admission, secrets, resources, restored, discovery, seed: seed, report)
@@ -153,6 +154,7 @@ private struct StartupResources: ~Copyable {
     /// Requests that arrived while the data directory was being prepared.
     let inbound: [Inbound]
     let etcd: [APISocket], consul: [APISocket]
+    let isRestart: Bool
 }
 
 /// Starts the thread that searches for an already running cluster while this node waits to bootstrap and has
@@ -209,13 +211,15 @@ private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
 
 /// Opens the audit log file, if one is configured.
 private func openAuditFile(
-    _ configuration: NodeConfiguration, reports: Mailbox<NodeInput>
+    _ configuration: NodeConfiguration, isRestart: Bool, reports: Mailbox<NodeInput>
 ) throws(StartError) -> AuditFile? {
     guard let log = configuration.auditLog else { return nil }
     let settings = HTTPAPI.Settings(
         nodeName: configuration.name, advertisedURL: "", clusterName: configuration.clusterName,
         version: parleyVersion)
-    return try AuditFile(log, HTTPAPI(settings: settings)) { _ = reports.post(.audit($0)) }
+    return try AuditFile(log, HTTPAPI(settings: settings), opensLater: isRestart) {
+        _ = reports.post(.audit($0))
+    }
 }
 
 /// Starts resolving the peers' host names.
@@ -259,7 +263,7 @@ private func run(
     let store = restored.checkpoints
     let directory = restored.directory
     let addresses = try startResolver(of: memberList.peers, mailbox)
-    let auditFile = try openAuditFile(configuration, reports: mailbox)
+    let auditFile = try openAuditFile(configuration, isRestart: resources.isRestart, reports: mailbox)
     let http: HTTPTransport = HTTPTransport(
         clock: LoopClock(), server: resources.server, inbound: resources.inbound)
     var shared: SharedServices = try SharedServices(

@@ -29,6 +29,9 @@ package struct MemoryBudget: Sendable, Equatable {
     /// speed meanwhile.
     package var forSecondState: MemoryBudget { MemoryBudget(limit: limit / 3 * 2) }
 
+    /// The size of a snapshot that fits in the reserve, however full the node is.
+    package var smallSnapshot: Int { limit / 32 }
+
     /// Returns the usage at which a restore that begins at `used` is abandoned. It stays below ``full``, so
     /// that other namespaces still accept writes. It leaves some memory even above ``warning``, where a
     /// follower can remain indefinitely.

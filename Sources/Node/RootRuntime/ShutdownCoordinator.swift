@@ -12,6 +12,8 @@ final class ShutdownCoordinator: LoopComponent {
     private let drain: DrainCoordinator
     private let http: HTTPTransport
     private let gossip: GossipDriver
+    /// When the first signal arrived.
+    private var requestedAt: Instant?
     /// When the node stops waiting for connections to close by themselves.
     private var closeDeadline: Instant = .never
     /// When the process exits, after any connection handshakes in flight have completed.
@@ -34,23 +36,26 @@ final class ShutdownCoordinator: LoopComponent {
 
     /// Handles SIGTERM and SIGINT.
     func requestStop() {
-        let wasRestarting: Bool = exchange(&environment.needsRestart, with: false)
-        if let began = drain.began {
-            if wasRestarting { return report(.stopping) }
+        environment.needsRestart = false
+        if let requestedAt {
             // A second signal ends the process. One that comes soon after the first is ignored, because a
             // terminal and a parent process may both send the same signal.
-            if now >= began + DrainCoordinator.transferTimeout {
+            if now >= requestedAt + DrainCoordinator.transferTimeout {
                 environment.failure = "stopped immediately by a second signal"
             }
             return
         }
+        requestedAt = now
         report(.stopping)
-        gossip.leave()
-        drain.begin()
+        if drain.began == nil { begin() }
     }
 
     private func beginRestart() {
         report(.notice("restarting this node: \(NodeEnvironment.reloadReason)"))
+        begin()
+    }
+
+    private func begin() {
         gossip.leave()
         drain.begin()
     }

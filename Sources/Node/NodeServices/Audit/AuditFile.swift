@@ -29,9 +29,9 @@ package final class AuditFile: Sendable {
 
     private let queue: Queue
 
-    /// Opens the file and starts the writer thread. Later write errors go to `report`.
+    /// Opens the file, unless it `opensLater`, and starts the writer thread. Later errors go to `report`.
     package init(
-        _ log: AuditLog, _ api: HTTPAPI, capacity: Int = 16_384,
+        _ log: AuditLog, _ api: HTTPAPI, capacity: Int = 16_384, opensLater: Bool = false,
         report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws(StartError) {
         // The number of a closed stream may belong to one of the node's own files, which are close-on-exec.
@@ -39,7 +39,7 @@ package final class AuditFile: Sendable {
             throw .usage("--audit-log \(log.path): that stream is closed")
         }
         do throws(SystemError) {
-            let file: OpenAuditFile? = log.stream == nil ? try OpenAuditFile(log.path) : nil
+            let file: OpenAuditFile? = log.stream == nil && !opensLater ? try OpenAuditFile(log.path) : nil
             let queue = try Queue(capacity: capacity)
             self.queue = queue
             let writer = AuditWriter(log: log, api: api, queue: queue, report: report, file: file)

@@ -62,7 +62,8 @@ package final class DrainCoordinator: LoopComponent {
         // hold, a resource such as a lock.
         hostedReplica.settleWhileDraining()
         let isLate: Bool = now >= began + Self.requestTimeout
-        if isLate { failPendingRequests() }
+        // Before a restart, they wait for the snapshot that only the restart loads.
+        if isLate || environment.needsRestart { failPendingRequests() }
         guard !isDrained else { return }
         if awaitsDownloads, !downloads.isEmpty, now < began + Self.downloadTimeout { return }
         isDrained =

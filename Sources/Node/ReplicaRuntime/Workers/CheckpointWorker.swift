@@ -26,7 +26,9 @@ struct CheckpointWorker<D: Disk & Sendable>: ~Copyable, PoolWorker {
         reports: Mailbox<ReplicaInput>, memory: MemoryBudget = MemoryBudget(limit: .max),
         pacer: BulkPacer? = nil
     ) {
-        manager = CheckpointManager(store: store, cluster: cluster) { Memory.used() < memory.full }
+        manager = CheckpointManager(store: store, cluster: cluster) { receivedBytes in
+            receivedBytes <= memory.smallSnapshot || Memory.used() < memory.full
+        }
         self.inbox = inbox
         self.reports = reports
         self.pacer = pacer
