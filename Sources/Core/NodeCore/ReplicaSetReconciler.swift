@@ -17,6 +17,8 @@ package struct ReplicaSetReconciler {
 
     private static let retryInterval = Instant.TimeAmount.seconds(1)
 
+    /// The replica that should lead once the group has reached its desired replicas.
+    package var preferredLeader: NodeID?
     private var lastAttempt: (step: Step, retryAt: Instant)?
     /// The last version for which this replica has tried to pass on its leadership.
     private var transferVersion: UInt64 = 0
@@ -57,20 +59,19 @@ package struct ReplicaSetReconciler {
             return nil
         }
         guard isDone, node.replica.raft.transferTarget == nil else { return nil }
-        return preferredLeader(of: namespace, &node, at: now).map { .transferLeadership(to: $0) }
+        return transferTarget(in: namespace, &node, at: now).map { .transferLeadership(to: $0) }
             ?? .confirm(version: adopted)
     }
 
     /// Returns the replica that should lead; nil if that is this one, or can't take over now.
-    private func preferredLeader(of namespace: Namespace, _ node: inout Node, at now: Instant) -> NodeID? {
+    private func transferTarget(in namespace: Namespace, _ node: inout Node, at now: Instant) -> NodeID? {
         guard transferVersion < namespace.version, !namespace.replicas.contains(where: \.isLeaving) else {
             return nil
         }
-        let preferred: NodeID? = namespace.preferredLeader
         let isCaughtUp = node.replica.raft.peers.contains { peer in
-            peer.id == preferred && peer.match > .zero
+            peer.id == preferredLeader && peer.match > .zero
                 && peer.lastContact.map { now - $0 < .milliseconds(250) } == true
         }
-        return isCaughtUp ? preferred : nil
+        return isCaughtUp ? preferredLeader : nil
     }
 }

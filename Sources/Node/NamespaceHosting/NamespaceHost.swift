@@ -45,6 +45,7 @@ package final class NamespaceHost: EnvironmentAccess {
     /// The namespaces by name, as of the root replica's last turn.
     package private(set) var catalogue: [String: Namespace] = [:]
     private var byGroup: [GroupID: Namespace] = [:]
+    private(set) var preferredLeaders: PreferredLeaders = PreferredLeaders()
     private(set) var restoreJobs: [RestoreJob] = []
     private let loader: ReplicaLoader
     /// Whether the event loop has yet to take its first turn.
@@ -201,6 +202,7 @@ package final class NamespaceHost: EnvironmentAccess {
         let previous = catalogue
         catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
         byGroup = Dictionary(namespaces.map { ($0.group, $0) }) { first, _ in first }
+        preferredLeaders = PreferredLeaders(namespaces)
         let previousJobs: [RestoreJob] = exchange(&restoreJobs, with: root.core.keyspace.restoreJobs)
         if catalogue != previous || restoreJobs != previousJobs { root.persistCommitIndex() }
         // A new group can be restored only if the backups of the catalogue have it too.
@@ -319,7 +321,7 @@ package final class NamespaceHost: EnvironmentAccess {
             return own
         }
         return ReplicaSettings(
-            namespace: namespace,
+            namespace: namespace, preferredLeader: preferredLeaders[namespace.group],
             divisor: shares.divisor(of: namespace.baseName, on: namespace.replicas.map(\.node)),
             backupDescription: description)
     }

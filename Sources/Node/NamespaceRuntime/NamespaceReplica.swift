@@ -227,6 +227,8 @@ package final class NamespaceReplica: EnvironmentAccess {
         onWake()
     }
 
+    package func setPreferredLeader(_ replica: NodeID?) { placement.setPreferredLeader(replica) }
+
     package func update(_ namespace: Namespace) {
         invariant(namespace.group == directory.group, "a replica never changes its group")
         if namespace != placement.namespace { recordActivity() }

@@ -20,6 +20,8 @@ final class PlacementFollower: LoopComponent {
         (self.root, self.namespace) = (root, namespace)
     }
 
+    func setPreferredLeader(_ replica: NodeID?) { reconciler.preferredLeader = replica }
+
     func register(with scheduler: TurnScheduler) {
         scheduler.addDeadline { [self] in reconciler.deadline(for: namespace, &core.node, at: now) }
         scheduler.on(.timers) { [self] in

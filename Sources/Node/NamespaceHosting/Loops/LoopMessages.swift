@@ -39,6 +39,7 @@ struct RoutedRequest: Sendable {
 /// What the catalogue says about one of this node's replicas.
 struct ReplicaSettings: Equatable, Sendable {
     let namespace: Namespace
+    let preferredLeader: NodeID?
     /// The replica gets one part in this many of the node's budgets.
     let divisor: Int
     let backupDescription: StoreDescription?

@@ -93,6 +93,7 @@ final class ReplicaLoop {
                 settings.namespace, from: loaded, divisor: settings.divisor, shared: shared, root: link,
                 requests: requests, report: log)
             replica.backups.description = settings.backupDescription
+            replica.setPreferredLeader(settings.preferredLeader)
             let entry: Entry = Entry(replica, id: id, statistics: statistics)
             entries.append(entry)
             starting.append(entry)
@@ -174,6 +175,7 @@ final class ReplicaLoop {
         case .update(let id, let settings):
             replica(id)?.backups.description = settings.backupDescription
             replica(id)?.account.divisor = settings.divisor
+            replica(id)?.setPreferredLeader(settings.preferredLeader)
             replica(id)?.update(settings.namespace)
         case .drain(let id, let awaitsDownloads):
             guard let replica = replica(id) else { return }

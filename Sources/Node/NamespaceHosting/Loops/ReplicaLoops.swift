@@ -35,7 +35,7 @@ final class OpenReplica {
         self.settings = settings
         self.loop = loop
         name = settings.namespace.name
-        assignment = LoopAssignment.Candidate(settings.namespace, in: directory)
+        assignment = LoopAssignment.Candidate(settings, in: directory)
         published = Published(ReplicaStatistics(group: id.group))
         transport = GroupTransport(group: id.group, client: peers)
         transport.onReport = { loop.send(.peer($0, id)) }
@@ -123,7 +123,7 @@ final class ReplicaLoops: EnvironmentAccess {
     func start(_ loaded: LoadedReplica, _ settings: ReplicaSettings, on poller: borrowing Poller)
         throws(SystemError)
     {
-        let loop: LoopHandle = try chooseLoop(for: settings.namespace, in: loaded.directory, on: poller)
+        let loop: LoopHandle = try chooseLoop(for: settings, in: loaded.directory, on: poller)
         lastSerial += 1
         let id: ReplicaID = ReplicaID(group: loaded.directory.group, serial: lastSerial)
         invariant(byGroup[id.group] == nil, "a node runs at most one replica of a group")
@@ -158,13 +158,14 @@ final class ReplicaLoops: EnvironmentAccess {
     }
 
     private func chooseLoop(
-        for namespace: Namespace, in directory: ReplicaDirectory, on poller: borrowing Poller
+        for settings: ReplicaSettings, in directory: ReplicaDirectory, on poller: borrowing Poller
     )
         throws(SystemError) -> LoopHandle
     {
-        if portNamespaces.contains(namespace.name) { return try loop(forPortOf: namespace.name, on: poller) }
+        let name: String = settings.namespace.name
+        if portNamespaces.contains(name) { return try loop(forPortOf: name, on: poller) }
         let index: Int = LoopAssignment.loop(
-            for: LoopAssignment.Candidate(namespace, in: directory),
+            for: LoopAssignment.Candidate(settings, in: directory),
             among: ([localHandle] + threads).map { loop in all.filter { $0.loop === loop }.map(\.assignment) }
         )
         return try loop(at: index, on: poller)
@@ -256,7 +257,8 @@ final class ReplicaLoops: EnvironmentAccess {
 }
 
 extension LoopAssignment.Candidate {
-    fileprivate init(_ namespace: Namespace, in directory: ReplicaDirectory) {
-        self.init(namespace: namespace.baseName, leads: namespace.preferredLeader == directory.replica)
+    fileprivate init(_ settings: ReplicaSettings, in directory: ReplicaDirectory) {
+        self.init(
+            namespace: settings.namespace.baseName, leads: settings.preferredLeader == directory.replica)
     }
 }

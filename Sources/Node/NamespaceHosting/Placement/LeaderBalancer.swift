@@ -52,7 +52,7 @@ final class LeaderBalancer: EnvironmentAccess {
     }
 
     private func isWanted(_ replica: OpenReplica) -> Bool {
-        replica.namespace.preferredLeader == replica.directory.replica && !replica.statistics.isLeader
+        replica.settings.preferredLeader == replica.directory.replica && !replica.statistics.isLeader
             && !root.core.keyspace.placement(of: memberList.localID).isDraining
     }
 

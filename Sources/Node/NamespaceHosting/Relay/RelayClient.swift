@@ -111,7 +111,7 @@ final class RelayClient: EnvironmentAccess {
     func candidates(of namespace: Namespace, isWrite: Bool = false) -> [NodeID] {
         let replicas = namespace.replicas
         // Any other replica than the leader would forward a write once more.
-        let leader: NodeID? = isWrite ? namespace.preferredLeader : nil
+        let leader: NodeID? = isWrite ? host.preferredLeaders[namespace.group] : nil
         let first: Int =
             replicas.firstIndex { $0.id == leader }
             ?? Int(

@@ -118,12 +118,6 @@ package struct Namespace: FieldCodable, Equatable {
 
     package func replica(on node: NodeID) -> ReplicaAssignment? { replicas.first { $0.node == node } }
 
-    /// The replica that should lead, so that the leaders of many groups are spread over the nodes.
-    package var preferredLeader: NodeID? {
-        let candidates: [ReplicaAssignment] = desiredReplicas.sorted { $0.node < $1.node }
-        return candidates.isEmpty ? nil : candidates[Int(group.rawValue % UInt64(candidates.count))].id
-    }
-
     /// Returns the cluster ID under which the group's replicas store data and exchange messages.
     package static func clusterID(of group: GroupID, in cluster: ClusterID) -> ClusterID {
         ClusterID(fnv1a("\(cluster)/\(group)".utf8))
