@@ -74,9 +74,11 @@ final class NamespaceMonitor: EnvironmentAccess {
             if !hosted.isEmpty, hosted.allSatisfy(\.isSettled) { stats.stalledDrains.append(member.name) }
         }
         stats.isPaused = keyspace.placementSettings.isPaused
-        let unreachable = members.count { !live.contains($0.id) }
+        let unreachable: Set<NodeID> = Set(members.map(\.id)).subtracting(live)
         stats.suspendsRepairs =
-            members.count > 3 && PlacementPlanner.suspendsRepairs(unreachable: unreachable, of: members.count)
+            members.count > 3
+            && PlacementPlanner.suspendsRepairs(
+                unreachable: unreachable, of: members.count, hosting: host.catalogue.values)
         guard Set(zones.values).count > 1 else { return stats }
         stats.inOneZone = host.catalogue.values.filter { namespace in
             let used = namespace.voters.compactMap { zones[$0.node] }

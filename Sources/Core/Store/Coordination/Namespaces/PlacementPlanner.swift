@@ -15,6 +15,7 @@ package struct PlacementPlanner {
     private let settings: PlacementSettings
     private let silence: [NodeID: Instant.TimeAmount]
     private let warmingUp: Set<NodeID>, failing: Set<NodeID>
+    private let suspendsRepairs: Bool
     /// The groups that are bootstrapped and have a quorum. Others can't change their replicas.
     private var groups: [Namespace] = []
     private var placer: ReplicaPlacer
@@ -33,6 +34,8 @@ package struct PlacementPlanner {
         (settings, self.silence, self.warmingUp) = (state.placementSettings, silence, warmingUp)
         self.failing = failing
         placer = ReplicaPlacer(state, namespaces: namespaces, unreachable: silence.keys)
+        suspendsRepairs = Self.suspendsRepairs(
+            unreachable: Set(silence.keys), of: placer.candidates.count, hosting: namespaces)
         for namespace in namespaces where namespace.isReady && !namespace.awaitsHosts {
             guard namespace.voters.count(where: isReachable) * 2 > namespace.voters.count else { continue }
             groups.append(namespace)
@@ -46,16 +49,18 @@ package struct PlacementPlanner {
     }
 
     /// Whether so many nodes are unreachable that the cause is probably the network. Rebuilding their
-    /// replicas would then only overload the rest.
-    package static func suspendsRepairs(unreachable: Int, of members: Int) -> Bool {
-        unreachable * 3 >= members
+    /// replicas would then only overload the rest. Unreachable nodes without replicas do not count, or every
+    /// machine that was ever lost would.
+    package static func suspendsRepairs(
+        unreachable: Set<NodeID>, of members: Int, hosting namespaces: some Sequence<Namespace>
+    ) -> Bool {
+        guard !unreachable.isEmpty else { return false }
+        let hosts: Int = unreachable.intersection(namespaces.flatMap(\.desiredReplicas).map(\.node)).count
+        return hosts * 3 >= members - unreachable.count + hosts
     }
 
     package mutating func plan() -> [MoveReplica] {
-        if !settings.isPaused, !Self.suspendsRepairs(unreachable: silence.count, of: placer.candidates.count)
-        {
-            repair()
-        }
+        if !settings.isPaused, !suspendsRepairs { repair() }
         drain()
         guard !settings.isPaused else { return planned }
         relieveCapacity()
