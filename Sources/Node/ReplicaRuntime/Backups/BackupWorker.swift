@@ -45,7 +45,15 @@ struct BackupWorker: PoolWorker {
     /// it.
     private final class OpenBackup {
         let file: WAL.CheckpointReader<PosixDisk>
+        /// Set once the file has been verified.
+        var info: BackupInfo?
         init(_ file: consuming WAL.CheckpointReader<PosixDisk>) { self.file = file }
+    }
+
+    private struct Download {
+        let backup: OpenBackup
+        /// Whether the last read has ended before the file does, so that another range will be requested.
+        var isPartial: Bool = false
     }
 
     /// A backup that is being verified, one chunk in each step.
@@ -57,6 +65,8 @@ struct BackupWorker: PoolWorker {
     }
 
     private static let chunkBytes: Int = 1 << 20
+    /// How long a client may take from the end of one range to its request for the next.
+    private static let resumeTimeout: Instant.TimeAmount = .seconds(15)
 
     private let store: CheckpointStore<PosixDisk>
     private let inbox: WorkQueue<BackupCommand>
@@ -65,7 +75,9 @@ struct BackupWorker: PoolWorker {
     private let pacer: BulkPacer
     private var commands: [BackupCommand] = []
     private var verification: Verification?
-    private var open: [RequestHandle: OpenBackup] = [:]
+    private var open: [RequestHandle: Download] = [:]
+    /// The backups that stay open between the ranges of a download, in the order in which they expire.
+    private var pinned: [(backup: OpenBackup, until: Instant)] = []
     /// The last verified backup, and when that verification expires. Cached so that a download in byte ranges
     /// does not verify the backup again for each range.
     private var lastVerified: (note: BackupInfo, until: Instant)?
@@ -87,7 +99,8 @@ struct BackupWorker: PoolWorker {
             return .zero
         }
         if commands.isEmpty { inbox.drain(into: &commands) }
-        guard !commands.isEmpty else { return .never }
+        pinned.removeAll { $0.until <= Clock.now() }
+        guard !commands.isEmpty else { return pinned.first?.until ?? .never }
         while verification == nil, !commands.isEmpty {
             guard handle(commands.removeFirst()) else { return nil }
         }
@@ -99,9 +112,15 @@ struct BackupWorker: PoolWorker {
         case .list(let handle): send(handle, .listed(list()))
         case .open(let handle, let position): open(position, for: handle)
         case .read(let handle, let bytes):
-            let chunk = try? open[handle]?.file.read(at: bytes.lowerBound, count: bytes.count)
+            guard let backup = open[handle]?.backup else {
+                send(handle, .notFound)
+                break
+            }
+            let chunk = try? backup.file.read(at: bytes.lowerBound, count: bytes.count)
+            open[handle]?.isPartial = bytes.upperBound < backup.file.checkpoint.bytes
             send(handle, chunk?.count == bytes.count ? .chunk(chunk ?? []) : .notFound)
-        case .close(let handle): open[handle] = nil
+        case .close(let handle):
+            if let download = open.removeValue(forKey: handle), download.isPartial { pin(download.backup) }
         case .copyScheduled(let job):
             do {
                 uploads.start(
@@ -125,15 +144,29 @@ struct BackupWorker: PoolWorker {
         }
     }
 
+    private mutating func pin(_ backup: OpenBackup) {
+        pinned.removeAll { $0.backup.info?.id == backup.info?.id }
+        if pinned.count == BackupDownload.limit { pinned.removeFirst() }
+        pinned.append((backup, Clock.now() + Self.resumeTimeout))
+    }
+
     private mutating func open(_ position: LogPosition, for handle: RequestHandle) {
-        guard let file = try? store.read(position) else { return send(handle, .notFound) }
         let id = BackupID(index: position.index, term: position.term)
+        if let backup = pinned.first(where: { $0.backup.info?.id == id })?.backup, let info = backup.info {
+            return begin(backup, info, for: handle)
+        }
+        guard let file = try? store.read(position) else { return send(handle, .notFound) }
         if let lastVerified, lastVerified.note.id == id, Clock.now() < lastVerified.until {
-            open[handle] = OpenBackup(file)
-            send(handle, .opened(lastVerified.note))
+            begin(OpenBackup(file), lastVerified.note, for: handle)
         } else {
             verification = Verification(handle: handle, backup: OpenBackup(file))
         }
+    }
+
+    private mutating func begin(_ backup: OpenBackup, _ info: BackupInfo, for handle: RequestHandle) {
+        backup.info = info
+        open[handle] = Download(backup: backup)
+        send(handle, .opened(info))
     }
 
     private mutating func verifyChunk(of current: consuming Verification) {
@@ -149,9 +182,8 @@ struct BackupWorker: PoolWorker {
             }
             try current.inspector.finish()
             let info: BackupInfo = try Self.info(of: backup.file, checksum: current.checksum)
-            open[handle] = backup
             lastVerified = (info, Clock.now() + .seconds(60))
-            send(handle, .opened(info))
+            begin(backup, info, for: handle)
         } catch {
             send(handle, .damaged(backup.file.checkpoint.position, "\(error)"))
         }
