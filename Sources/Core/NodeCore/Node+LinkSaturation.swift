@@ -6,7 +6,7 @@ import Replication
 // alarm, because a peer responds without waiting long for its disk.
 
 extension Node {
-    /// The longest time that a request may be in flight on a healthy link.
+    /// The longest time that a request may be in flight on a healthy link to a nearby peer.
     static var linkSaturationThreshold: Instant.TimeAmount { .milliseconds(500) }
 
     /// Requests are slow while this node is busy, and another leader would be just as busy.
@@ -25,7 +25,9 @@ extension Node {
                 continue
             }
             guard links[index].isSlow(at: now) else { return }
-            if links[index].longestWait(at: now) > Self.linkSaturationThreshold { isLate = true }
+            let limit: Instant.TimeAmount = links[index].latency.transferTime(
+                nearby: Self.linkSaturationThreshold)
+            if links[index].longestWait(at: now) > limit { isLate = true }
         }
         if isPlanted(.thinLineLeads) { return }
         if isLate { step(.linkSaturated, now, wall) }

@@ -83,6 +83,7 @@ public struct PeerLink: Sendable {
     public private(set) var duplicates: UInt64 = 0
     /// The smoothed round-trip time. It includes the peer's disk write if the response waits for it.
     public private(set) var roundTrip: Instant.TimeAmount?
+    private(set) var latency: LinkLatency = LinkLatency()
     /// When the last batch of messages arrived from the peer.
     public private(set) var lastContact: Instant?
     /// The completion time of the most recent request that took longer than ``Limits/slow``.
@@ -267,12 +268,14 @@ public struct PeerLink: Sendable {
 
     /// Adjusts the request size limit according to how long a large request took.
     private mutating func adapt(to duration: Instant.TimeAmount, bytes: Int, at now: Instant) {
-        if duration > .seconds(1) {
+        if duration > latency.transferTime(nearby: .seconds(1)) {
             if isPlanted(.batchesIgnoreLine) { return }
             batchLimit = max(batchLimit / 2, limits.large)
             lastBandwidthSample = (now, bytes * 1_000 / Int(duration.milliseconds))
         }
-        if duration < .milliseconds(250) { batchLimit = min(batchLimit * 2, limits.batchBytes) }
+        if duration < latency.requestTime(nearby: .milliseconds(250)) {
+            batchLimit = min(batchLimit * 2, limits.batchBytes)
+        }
     }
 
     mutating func responded(_ batch: UInt64, at now: Instant) {
@@ -283,7 +286,8 @@ public struct PeerLink: Sendable {
             delivered += request.entries.map { ($0, min(request.resendAfter, now + limits.acknowledgement)) }
         }
         let sample = now - request.since
-        if sample > limits.slow { lastSlow = now }
+        latency.record(sample)
+        if sample > latency.requestTime(nearby: limits.slow) { lastSlow = now }
         if request.isLarge { adapt(to: sample, bytes: request.bytes, at: now) }
         guard let smoothed = roundTrip else {
             roundTrip = sample
@@ -300,7 +304,8 @@ public struct PeerLink: Sendable {
 
     /// Whether requests are currently slow.
     func isSlow(at now: Instant) -> Bool {
-        longestWait(at: now) > limits.slow || lastSlow.map { now - $0 < .seconds(1) } ?? false
+        longestWait(at: now) > latency.requestTime(nearby: limits.slow)
+            || lastSlow.map { now - $0 < .seconds(1) } ?? false
     }
 
     /// Records a request that got no response. If the request definitely did not reach the peer, returns the
