@@ -180,6 +180,9 @@ public struct Node: Sendable {
         if !dropped.isEmpty { step(.undelivered(dropped), now, wall) }
     }
 
+    /// Whether the group makes progress without this replica.
+    package mutating func isLeftBehind(at now: Instant) -> Bool { replica.isLeftBehind(at: now) }
+
     /// Writes the commit index to disk at the end of this turn.
     package mutating func persistCommit() { replica.persistCommit() }
 

@@ -1,5 +1,5 @@
 import Consensus
-import Primitives
+package import Primitives
 import Store
 
 extension Replica {
@@ -124,6 +124,14 @@ extension Replica {
             if timing.queue.count == 0 { outages.endSuspicion() }
         }
         leaderContactAt = nil
+    }
+
+    /// Whether the group makes progress without this replica, which can't reach the leader or has a stalled
+    /// disk. A fault that stops the whole group does not count, because no other replica would do better.
+    /// Mutating only because a nonmutating call would copy the replica.
+    package mutating func isLeftBehind(at now: Instant) -> Bool {
+        guard raft.leader != nil else { return preVoteRejections.areRepeated(at: now) }
+        return isStalled && raft.role == .follower && keyspace.appliedIndex < leaderCommit
     }
 
     /// Under continuous writes, a slow follower never reaches the latest commit index. It is as recent as the

@@ -148,6 +148,7 @@ public struct Replica: Sendable {
     var leaderContactAt: Instant?
     /// An earlier commit index of the leader that this node has yet to apply, and when it was received.
     var catchUpTarget: (commit: LogIndex, time: Instant)?
+    var preVoteRejections: PreVoteRejections = PreVoteRejections()
     var nextSweep = Instant.never
     /// When to add the next chunk of a large command's changes to the revision history.
     var nextHistory = Instant.zero
@@ -369,6 +370,11 @@ public struct Replica: Sendable {
             guard message.from == peer, message.to == raft.id else { return }
             stepRaft(.received(message), at: now, into: &effects)
             recordLeaderCommit(of: message, at: now)
+            if raft.leader != nil {
+                preVoteRejections.recordLeader()
+            } else if case .voteResponse(let vote) = message.body, vote.isPreVote, !vote.granted {
+                preVoteRejections.record(at: now, electionTimeout: raft.options.electionTimeout.upperBound)
+            }
             if case .readIndexRequest = message.body { batching.recordFollowerRequest(at: now) }
         case .forward(let forward):
             batching.recordFollowerRequest(at: now)

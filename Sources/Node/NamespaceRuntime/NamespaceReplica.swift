@@ -44,6 +44,8 @@ package final class NamespaceReplica: EnvironmentAccess {
     package private(set) var hasOutput = false
     /// Whether the group is quiescent, or this replica has not heard from its leader since.
     package private(set) var isWaking = false
+    /// Whether the group made progress without this replica in its last turn.
+    package private(set) var isLeftBehind: Bool = false
     /// The requests that may become holds, by connection slot. A hold that outlives this replica needs its
     /// credentials.
     private var holdRequests: [UInt32: Request] = [:]
@@ -176,7 +178,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         return ReplicaSummary(
             acceptsClients: acceptsClients,
             servesRequests: acceptsClients && placement.namespace.servesClients,
-            isWaking: isWaking, isQuiescent: isQuiescent, isDrained: isDrained,
+            isLeftBehind: isLeftBehind, isWaking: isWaking, isQuiescent: isQuiescent, isDrained: isDrained,
             hasSizeLimit: core.keyspace.sizeLimit.isSet,
             outOfServiceReason: core.outOfService?.reason,
             accessVersion: root.snapshot.freshness.isUsable ? mirror.version : nil)
@@ -267,10 +269,18 @@ package final class NamespaceReplica: EnvironmentAccess {
         for phase in Self.closingPhases { scheduler.run(phase) }
         core.sharedAllowance?.finishTurn(&core.node)
         (isInTurn, isWaking) = (false, core.isUnconfirmed)
+        updateProgress()
         hasOutput =
             components.hostedReplica.hasOutput || !components.services.buffers.isEmpty
             || !components.operations.downloads.isEmpty
         nextTurn = min(scheduler.nextDeadline, now + Self.maxSleep * (isQuiescent ? 20 : 1))
+    }
+
+    private func updateProgress() {
+        let wasLeftBehind: Bool = exchange(&isLeftBehind, with: core.node.isLeftBehind(at: now))
+        guard isLeftBehind, !wasLeftBehind, servesRequests else { return }
+        let cause: String = core.raft.leader == nil ? "reaches no leader" : "waits for its disk"
+        report(.notice("this node's replica \(cause), so its requests go to the other replicas"))
     }
 
     package func drainMailbox() {
@@ -289,9 +299,10 @@ package final class NamespaceReplica: EnvironmentAccess {
         components.requestRouter.route(request, on: handle)
     }
 
-    /// Gives up the holds if the replica is moving away, and returns those that this node must relay.
+    /// Gives up the holds for another replica to continue, and returns those that this node must relay.
     package func detachHolds() -> [(HoldDescriptor, Request, RequestHandle)] {
         wake()
+        detachedHolds = detachedHolds.filter { components.services.transport.isWaiting($0) }
         return components.hostedReplica.holds.detachAll().compactMap { handle, hold in
             detachedHolds.insert(handle)
             return holdRequests[handle.slot].map { (hold, $0, handle) }

@@ -2,13 +2,16 @@
 package struct ReplicaSummary: Equatable, Sendable {
     /// That of a replica that its event loop has yet to start.
     package static let starting: ReplicaSummary = ReplicaSummary(
-        acceptsClients: false, servesRequests: false, isWaking: false, isQuiescent: false, isDrained: false,
+        acceptsClients: false, servesRequests: false, isLeftBehind: false, isWaking: false,
+        isQuiescent: false, isDrained: false,
         hasSizeLimit: false, outOfServiceReason: nil, accessVersion: nil)
 
     /// Whether clients should use the replica. One that is joining or has left has no current data.
     package let acceptsClients: Bool
     /// Whether, in addition, its namespace has been created or restored.
     package let servesRequests: Bool
+    /// Whether its group makes progress without it, so that other replicas should serve its clients.
+    package let isLeftBehind: Bool
     /// Whether the group is quiescent, or the replica has not heard from its leader since.
     package let isWaking: Bool
     package let isQuiescent: Bool

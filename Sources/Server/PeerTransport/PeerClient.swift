@@ -114,6 +114,18 @@ package final class PeerClient {
         }
     }
 
+    /// Returns false while a peer is unreachable or silent, and then reconnects without making a call wait.
+    package func probe(_ node: NodeID) -> Bool {
+        guard let slot = slots[node]?[TrafficClass.control.rawValue],
+            slot.route.isFailing || slot.current?.silentSince != nil
+        else { return true }
+        // The calls on a silent channel already test it.
+        if slot.route.isFailing || slot.current?.needsChecks != true, slot.nextAttemptAt <= Clock.now() {
+            connect(slot)
+        }
+        return false
+    }
+
     /// Drops a peer's addresses and channels. Its calls fail.
     package func forget(_ node: NodeID) {
         let reason: String = "the peer was removed"
@@ -341,6 +353,7 @@ package final class PeerClient {
             for channel in slot.channels {
                 verify(channel)
                 guard !channel.checkProgress(limits, at: now), channel === slot.current else { continue }
+                slot.route.isFailing = true
                 slot.replaceCurrent()
                 connect(slot)
             }

@@ -7,6 +7,8 @@ final class PeerRoute {
     let node: NodeID
     /// The scheme and authority of the last request.
     var origin: String = ""
+    /// Whether a connection has failed or stalled, and none has been opened since.
+    var isFailing: Bool = false
     private(set) var addresses: [String] = []
     private(set) var backoffUntil: Instant = .zero
     private var backoff: Instant.TimeAmount = .zero
@@ -33,6 +35,7 @@ final class PeerRoute {
     func rotate() { if !addresses.isEmpty { index = (index + 1) % addresses.count } }
 
     func recordFailure(_ limits: PeerLimits, at now: Instant) {
+        isFailing = true
         // When a peer is down, all connections to it fail together.
         guard backoffUntil <= now else { return }
         backoff = backoff == .zero ? limits.minBackoff : min(backoff * 2, limits.maxBackoff)
@@ -41,6 +44,7 @@ final class PeerRoute {
     }
 
     func recordSuccess() {
+        isFailing = false
         backoff = .zero
         backoffUntil = .zero
     }

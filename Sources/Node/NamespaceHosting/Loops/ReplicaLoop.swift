@@ -258,7 +258,9 @@ final class ReplicaLoop {
             let entry: Entry = entries[index]
             let replica: NamespaceReplica = entry.replica
             if replica.deadline <= now {
-                if replica.hasHolds, !replica.acceptsClients { detachHolds(of: replica) }
+                if replica.hasHolds, !replica.acceptsClients || replica.isLeftBehind {
+                    detachHolds(of: replica)
+                }
                 replica.core.node.setBatchInterval(pacer.interval)
                 replica.finishTurn()
                 countWrites(of: entry)

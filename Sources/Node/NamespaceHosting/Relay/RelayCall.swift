@@ -40,6 +40,8 @@ final class RelayCall {
     private var handler: ((Event) -> Void)?
     /// Whether the response's head may wait for an event, and whether the call may last indefinitely.
     private let waits: Bool, isLongLived: Bool
+    /// Any other replica would forward a write once more.
+    private let prefersLeader: Bool
     private let startedAt: Instant, deadline: Instant
     private var retryUntil: Instant
     private var number: UInt64 = 0
@@ -64,6 +66,7 @@ final class RelayCall {
         content = .init(
             request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
             hold: hold)
+        prefersLeader = !request.method.isSafe && !api.addressesReplica(request)
         let timeout = api.timeout(of: request)
         retryUntil = startedAt + min(Self.retryDuration, timeout - .milliseconds(200))
         let wait = api.longestWait(of: request)
@@ -114,7 +117,7 @@ final class RelayCall {
     func redirect(to handler: @escaping (Event) -> Void) { self.handler = handler }
 
     /// Makes later calls prefer another replica.
-    func avoidReplica() { if let node { client.avoid(node, for: content.group) } }
+    func avoidReplica() { if let node { client.selector.avoid(node, for: content.group) } }
 
     // MARK: Attempts
 
@@ -131,11 +134,8 @@ final class RelayCall {
             return finish(
                 .failed(isUncertain ? Problem(.outcomeUnknown, problem.detail) : problem))
         }
-        (untried, failures) = (
-            client.candidates(
-                of: namespace, isWrite: !content.request.method.isSafe && content.request.hasPathPrefix("/kv")
-            ).reversed(), []
-        )
+        untried = client.selector.candidates(of: namespace, prefersLeader: prefersLeader).reversed()
+        failures = []
         tryNext()
     }
 
@@ -148,7 +148,7 @@ final class RelayCall {
             }
             attempt = (next, call)
             sentAt = client.now
-            wasAlive = client.gossipState(of: next) == .alive
+            wasAlive = client.selector.gossipState(of: next) == .alive
             return
         }
         if let rejection, !isUncertain { return finish(rejection) }
@@ -197,13 +197,16 @@ final class RelayCall {
                 return fail(reason, mayHaveExecuted: false)
             }
             response.removeField(RelayMessage.servedHeader)
+            if prefersLeader, let leader = response.fieldText("Parley-Served-By") {
+                client.selector.recordLeader(leader, of: content.group)
+            }
             head = response
         }
         if case .failure(let error)? = report.end, head != nil || !hasHead {
             if !error.reached, let node { client.recordConnectFailure(of: node) }
             // A live node that is slow to connect is busy, for example with TLS handshakes.
             if !error.reached, client.now - sentAt > Self.quickRejection, let node,
-                client.gossipState(of: node) == .alive
+                client.selector.gossipState(of: node) == .alive
             {
                 retryUntil = min(
                     client.now + Self.quickRejection,
@@ -245,8 +248,8 @@ final class RelayCall {
         guard let node else { return beginRound() }
         // A frozen or vanished node does not close its connections. Where gossip never works, its verdict
         // means nothing.
-        if client.gossipState(of: node) == .alive { wasAlive = true }
-        let state = wasAlive ? client.gossipState(of: node) : .alive
+        if client.selector.gossipState(of: node) == .alive { wasAlive = true }
+        let state = wasAlive ? client.selector.gossipState(of: node) : .alive
         let isOverdue = !hasHead && !waits && client.now - sentAt > Self.quickRejection
         if state == .dead || state == .suspect && isOverdue || !hasHead && deadline <= client.now {
             fail("it does not respond", mayHaveExecuted: attempt?.call.isSent == true)

@@ -1,5 +1,4 @@
 import Admission
-import FaultInjection
 import Gossip
 import HTTPServer
 import NamespaceRuntime
@@ -15,10 +14,6 @@ import Store
 
 /// Sends relayed requests to the nodes that have a replica, and passes the responses to their calls.
 final class RelayClient: EnvironmentAccess {
-    private struct Route: Hashable { let group: GroupID, node: NodeID }
-
-    /// How long a replica that has failed is tried last.
-    private static let avoidance = Instant.TimeAmount.seconds(5)
     private static let noticeDelivery: PeerCall.Delivery = .whole(maxBytes: 64 << 10, timeout: .seconds(2))
     /// The memory that the limit on calls assumes for one on a channel, and for one with a connection.
     private static let callBytes: Int = 8 << 10
@@ -30,6 +25,7 @@ final class RelayClient: EnvironmentAccess {
     let root: RootReplica
     let host: NamespaceHost
     let peers: PeerClient
+    let selector: ReplicaSelector
     private let maxCalls: Int
     private let maxTransfers: Int
     private let descriptorLimit = ProcessLimits.raiseDescriptorLimit(0)
@@ -42,12 +38,12 @@ final class RelayClient: EnvironmentAccess {
     private var callsByNode: [NodeID: Int] = [:]
     private var nodeStates: [NodeID: MemberState] = [:]
     private var shares: RelayShares = RelayShares()
-    private var avoided: [Route: Instant] = [:]
     private var nextHeartbeat: Instant = .zero
 
     init(root: RootReplica, host: NamespaceHost) {
         (environment, self.root, self.host) = (root.environment, root, host)
         peers = root.process.peers
+        selector = ReplicaSelector(root: root, host: host)
         maxCalls = environment.memoryBudget.limit / Self.callBytes
         maxTransfers = max(
             Self.minTransfers,
@@ -85,10 +81,9 @@ final class RelayClient: EnvironmentAccess {
 
     /// Checks the timeouts, and returns whether any call has one that is due soon.
     func checkTimeouts() -> Bool {
-        avoided = avoided.filter { now < $0.value }
         var hasChanged: Bool = false
         for node in callsByNode.keys {
-            let state: MemberState = gossipState(of: node)
+            let state: MemberState = selector.gossipState(of: node)
             if nodeStates.updateValue(state, forKey: node) != state { hasChanged = true }
         }
         for call in Array((hasChanged ? calls : waiting).values) { call.checkTimeouts() }
@@ -99,49 +94,12 @@ final class RelayClient: EnvironmentAccess {
     /// Tells the replicas' nodes that this process still watches the clients that hold or wait for something.
     private func sendHeartbeats() {
         nextHeartbeat = now + Self.heartbeatInterval
-        for node in callsByNode.keys where !isPartitioned(from: node) {
+        for node in callsByNode.keys where !selector.isPartitioned(from: node) {
             _ = send(nil, to: node, as: RelayMessage.heartbeatNumber, .control) { _ in }
         }
     }
 
     // MARK: Calls
-
-    /// Returns the nodes that may serve a namespace, the best first. A node keeps choosing the same replica,
-    /// which a client that downloads a backup depends on.
-    func candidates(of namespace: Namespace, isWrite: Bool = false) -> [NodeID] {
-        let replicas = namespace.replicas
-        // Any other replica than the leader would forward a write once more.
-        let leader: NodeID? = isWrite ? host.preferredLeaders[namespace.group] : nil
-        let first: Int =
-            replicas.firstIndex { $0.id == leader }
-            ?? Int(
-                (memberList.localID.rawValue &+ namespace.group.rawValue) % UInt64(max(1, replicas.count)))
-        var ranked: [(rank: (Int, Int, Int), node: NodeID)] = []
-        for (index, replica) in replicas.enumerated() where !isPartitioned(from: replica.node) {
-            let isLocal = replica.node == memberList.localID
-            guard !isLocal || host.loops[namespace.group]?.status.acceptsClients == true else { continue }
-            let hasFailed =
-                !avoided.isEmpty && avoided[Route(group: namespace.group, node: replica.node)] != nil
-            // A leaving replica may have left already, and its successor may not be a confirmed voter yet.
-            let state = !replica.isVoter ? 2 : replica.isLeaving ? 1 : 0
-            let distance = isLocal ? -1 : (index + replicas.count - first) % replicas.count
-            ranked.append(
-                (
-                    (hasFailed || gossipState(of: replica.node) != .alive ? 1 : 0, state, distance),
-                    replica.node
-                ))
-        }
-        return ranked.sorted { $0.rank < $1.rank }.map(\.node)
-    }
-
-    func gossipState(of node: NodeID) -> MemberState {
-        node == memberList.localID
-            ? .alive : root.process.shared.mainLoop.datagrams.membership.state(of: node) ?? .dead
-    }
-
-    func avoid(_ node: NodeID, for group: GroupID) {
-        avoided[Route(group: group, node: node)] = now + Self.avoidance
-    }
 
     /// Registers a call under a new transfer number.
     func register(_ call: RelayCall) -> UInt64 {
@@ -195,11 +153,5 @@ final class RelayClient: EnvironmentAccess {
             return peers.cancel(call, clientClosed: clientClosed)
         }
         _ = send(nil, to: node, as: number, .control) { [peers] _ in peers.cancel(call) }
-    }
-
-    private func isPartitioned(from node: NodeID) -> Bool {
-        guard let table = root.process.shared.mainLoop.faultControl?.table else { return false }
-        return table.isBlocked(memberList.localID, node, at: now)
-            || table.isBlocked(node, memberList.localID, at: now)
     }
 }

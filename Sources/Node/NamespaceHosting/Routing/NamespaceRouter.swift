@@ -129,6 +129,10 @@ final class NamespaceRouter: EnvironmentAccess {
                 handle, .namespaceUnavailable, detail ?? "it has no replica")
         }
         // Another replica can serve the request sooner.
+        guard canServe(content.request, replica) else {
+            return root.responder.rejectPeer(
+                handle, .namespaceUnavailable, "its replica reaches no leader, or waits for its disk")
+        }
         guard root.freshness.isUsable else {
             return root.responder.rejectPeer(
                 handle, .namespaceUnavailable, "it has not caught up after its start")
@@ -184,17 +188,23 @@ final class NamespaceRouter: EnvironmentAccess {
             return chooseShard(for: pending, namespace.sharding)
         }
         let replica = host.loops[namespace.group]
-        if let replica, pending.scope == .replica || replica.status.servesRequests,
+        if let replica, pending.scope == .replica || canServe(pending.request, replica),
             pending.relayedTo ?? namespace.group == namespace.group
         {
             return serve(pending, by: replica)
         }
         guard pending.relayedTo == nil else {
             return reject(
-                pending, Problem(.namespaceUnavailable, "the replica has left \(configuration.name)"))
+                pending,
+                Problem(.namespaceUnavailable, "the replica on \(configuration.name) has stopped serving"))
         }
         guard namespace.servesClients else { return waitForCreation(of: namespace, pending) }
         return serveElsewhere(pending, namespace)
+    }
+
+    private func canServe(_ request: Request, _ replica: OpenReplica) -> Bool {
+        replica.status.servesRequests
+            && !(replica.status.isLeftBehind && root.responder.api.needsCurrentReplica(request))
     }
 
     private func serve(_ pending: NamespaceRequest, by replica: OpenReplica) -> Bool {
@@ -236,7 +246,7 @@ final class NamespaceRouter: EnvironmentAccess {
             if namespace.replicas.count == 1 { return expire(pending, "has no running replica yet") }
         }
         if pending.scope == .replica || root.responder.api.prefersRedirect(pending.request) {
-            let nodes = relay.client.candidates(of: namespace).filter { $0 != memberList.localID }
+            let nodes = relay.client.selector.candidates(of: namespace).filter { $0 != memberList.localID }
             let urls = nodes.compactMap { memberList.member($0)?.baseURL(of: namespace.name) }
             // A probe concerns this node's replica, if it is to have one.
             guard !urls.isEmpty, pending.scope != .replica || host.directory(of: namespace) == nil else {

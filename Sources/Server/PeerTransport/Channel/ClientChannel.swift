@@ -28,7 +28,7 @@ final class ClientChannel {
     private var acknowledgedBytes: Int = 0
     private var acknowledgedAt: Instant
     /// The first timeout since the last input.
-    private var silentSince: Instant?
+    private(set) var silentSince: Instant?
 
     init(_ stream: CurlStream?, address: String?, queue: ReportQueue, at now: Instant) {
         self.stream = stream
