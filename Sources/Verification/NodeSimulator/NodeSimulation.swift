@@ -4,10 +4,10 @@ import Platform
 package import Primitives
 package import Simulator
 
-/// The profiles `node`, `lifecycle` and `placement`: unmodified `parley` processes in virtual time.
+/// The profiles that run unmodified `parley` processes in virtual time.
 package enum NodeSimulation {
     package enum Profile: String {
-        case node, lifecycle, placement
+        case node, lifecycle, placement, fleet
     }
 
     private enum LifecycleScenario: CaseIterable {
@@ -71,6 +71,8 @@ package enum NodeSimulation {
         case .node: return try await runWorkloads(on: cluster, procedures: procedures)
         case .placement:
             try await PlacementScenarios(cluster).perform(select(PlacementScenarios.Kind.allCases))
+        case .fleet:
+            try await FleetScenarios(cluster, procedures).perform(select(FleetScenarios.Kind.allCases))
         case .lifecycle:
             switch select(LifecycleScenario.allCases) {
             case .recovery: try await procedures.perform(.recovery)

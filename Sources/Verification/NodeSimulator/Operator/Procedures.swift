@@ -39,7 +39,7 @@ final class Procedures {
         cluster.appToken = try await admin.require("POST /auth/tokens", #"{"user":"app"}"#).json["token"]?
             .string
         try await admin.require("PUT /auth?enabled=true")
-        try await addHost()
+        try await addHosts(1)
         try await admin.require("PUT /ns/orders")
         try await admin.require("PUT /ns/carts", #"{"shards":\#(scheduler.plan.number(in: 2...3))}"#)
         try await awaitPlacement()
@@ -134,16 +134,17 @@ final class Procedures {
         }
     }
 
-    private func addHost() async throws {
-        let host: Machine = try cluster.addMachine()
-        try cluster.start(host)
-        try await awaitReady(host)
-        cluster.members.append(host)
+    /// Starts the hosts together.
+    func addHosts(_ count: Int) async throws {
+        let hosts: [Machine] = try (0..<count).map { _ in try cluster.addMachine() }
+        for host in hosts { try cluster.start(host) }
+        for host in hosts { try await awaitReady(host) }
+        cluster.members += hosts
     }
 
     private func replaceHost() async throws {
         let old: Machine = cluster.members[cluster.members.count - 1]
-        try await addHost()
+        try await addHosts(1)
         try await admin.retry(Request("DELETE /members/\(old.name)")) {
             $0.json["status"]?.string == "committed" || $0.status == 404
         }
