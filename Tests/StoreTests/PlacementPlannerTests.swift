@@ -53,6 +53,15 @@ import Testing
         #expect(reasons.isEmpty)
     }
 
+    @Test mutating func `dead machines without replicas do not suspend repairs`() {
+        for node: UInt64 in 1...6 {
+            catalogue.add("n\(node + 6)")
+            silence[NodeID(node)] = .seconds(3_600)
+            _ = settle()
+            #expect(load(node) == 0)
+        }
+    }
+
     @Test mutating func `a move to a machine that can't start replicas is undone`() {
         catalogue.add("n7")
         let reasons = plan()
