@@ -93,7 +93,9 @@ package final class PeerSender: EnvironmentAccess {
 
     /// Sends an empty message batch, so that the peer receives this node's headers. Each new peer gets one,
     /// because followers rarely contact each other otherwise.
-    package func greet(_ peer: NodeID) { post(core.node.envelope([], 0, to: peer)) }
+    package func greet(_ peer: NodeID) {
+        if peer != memberList.localID { post(core.node.envelope([], 0, to: peer)) }
+    }
 
     /// Updates the status (lagging nodes and resource shortages) that is sent to peers. Only requests carry
     /// it, but many peer messages travel in responses, so this also sends extra requests.
