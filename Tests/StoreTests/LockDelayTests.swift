@@ -142,7 +142,30 @@ extension LockFixture {
         #expect(scene.lockWithKey(lease) == [delayed, delayed])
         #expect(Outcome.rejected(delayed).isProvisional)
         scene.apply(.act(BreakLock(LockID(.lock, "k"))))
+        #expect(scene.lockWithKey(lease) == [delayed, delayed])
+        scene.apply(.transaction(Transaction(then: [.delete(key: lockKey, returnPrevious: false)])))
         #expect(scene.lockWithKey(lease) == [nil, nil])
+    }
+
+    @Test func `many keys with a long time to live displace no lock, also in a second restore`() {
+        var live = scene
+        let lease = LeaseChoice.dedicated(milliseconds: 600_000)
+        for number in 0..<400 {
+            live.apply(
+                .leasedPut(
+                    key: Array("seen/\(number)".utf8), value: [], guard: .absent, returnPrevious: false,
+                    lease: .dedicated(milliseconds: 86_400_000)))
+        }
+        live.apply(.leasedPut(key: lockKey, value: [], guard: .absent, returnPrevious: false, lease: lease))
+        live.lock(AcquireLock(LockRequest(LockID(.lock, "x"), timeToLive: 3_600_000)))
+        for _ in 0..<2 {
+            var restored = scene
+            restored.restore(over: live)
+            live = restored
+            #expect(restored.lock("a", .write, "other") == "has it")
+            #expect(restored.lock("a", wait: 60_000) == "waits at 1")
+            #expect(!restored.lockWithKey(lease).contains(nil))
+        }
     }
 
     @Test mutating func `a client can't take back the etcd lock that it held in the backup`() {

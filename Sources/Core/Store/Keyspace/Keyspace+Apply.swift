@@ -176,10 +176,10 @@ extension Keyspace {
         if let condition, let rejection = unsafe rejection(of: condition, for: key) {
             return .rejected(rejection)
         }
-        guard unsafe current.find(SearchKey(key)) != nil else {
-            return mustExist
-                ? .rejected(.keyNotFound) : .deleted(count: 0, revision: revision, previous: nil)
-        }
+        let exists: Bool = unsafe current.find(SearchKey(key)) != nil
+        guard exists || !mustExist else { return .rejected(.keyNotFound) }
+        endDelays(ofKey: unsafe Array(key))
+        guard exists else { return .deleted(count: 0, revision: revision, previous: nil) }
         revision = revision.next
         let old = unsafe erase(key)
         return unsafe .deleted(count: 1, revision: revision, previous: returnPrevious ? Row(old).item : nil)

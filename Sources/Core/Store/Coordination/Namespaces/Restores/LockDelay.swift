@@ -9,7 +9,8 @@ package struct LockDelay: FieldCodable, Equatable {
     fileprivate struct Holder: FieldCodable, Equatable {
         /// A hash of the lock's name.
         var lock: UInt64 = 0
-        /// The lease, and `#` with the fencing token if there is one, separated by a space.
+        /// The lease, and `#` with the fencing token if there is one, separated by a space. Empty for a
+        /// key with a time to live of its own, whose client knows neither.
         var proof: String = ""
         var milliseconds: Int64 = 0
 
@@ -36,6 +37,9 @@ package struct LockDelay: FieldCodable, Equatable {
     /// The delay of all locks.
     fileprivate var milliseconds: Int64 = 0
     fileprivate var holders: [Holder] = []
+    /// The keys with a time to live of their own, the shortest first. Most of a large number are data,
+    /// such as deduplication keys, so they neither displace a holder nor delay other locks.
+    fileprivate var keys: [Holder] = []
     package init() {}
 
     /// Covers only the short leases, which needs no search and rarely changes.
@@ -68,7 +72,9 @@ package struct LockDelay: FieldCodable, Equatable {
                 let name: ArraySlice<UInt8> = lockName(of: key, lease: lease.id)
                 guard keys.count <= Self.maxLockKeys || name.count < key.count || state.hasSession(lease.id)
                 else { continue }
-                add(Holder(lock: fnv1a(name), proof: lease.id, milliseconds: lease.delay))
+                add(
+                    Holder(
+                        lock: fnv1a(name), proof: lease.isPrivate ? "" : lease.id, milliseconds: lease.delay))
             }
         }
     }
@@ -76,15 +82,24 @@ package struct LockDelay: FieldCodable, Equatable {
     package mutating func formUnion(_ other: LockDelay) {
         milliseconds = max(milliseconds, other.milliseconds)
         for holder in other.holders where !holders.contains(holder) { add(holder) }
+        for key in other.keys where !keys.contains(key) { add(key) }
     }
 
     private mutating func add(_ holder: Holder) {
+        if holder.proof.isEmpty { return add(key: holder) }
         if holders.count < Self.maxHolders { holders.append(holder) } else { milliseconds = Self.longLease }
+    }
+
+    private mutating func add(key: Holder) {
+        let predecessor: Int? = keys.lastIndex { $0.milliseconds <= key.milliseconds }
+        keys.insert(key, at: predecessor.map { $0 + 1 } ?? 0)
+        if keys.count > Self.maxHolders { keys.removeLast() }
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&milliseconds)
         try f.hidden(&holders)
+        try f.hidden(&keys)
     }
 }
 
@@ -171,7 +186,7 @@ extension Keyspace {
         // A second restore must wait as long.
         recordLockLease(milliseconds: delay.milliseconds)
         startDelay(in: Self.allLocks, milliseconds: max(delay.milliseconds, longestLease))
-        for holder in delay.holders {
+        for holder in delay.holders + delay.keys {
             startDelay(
                 in: RowKey(.restoreDelay, names: ["\(holder.lock)", holder.proof]),
                 milliseconds: holder.milliseconds)
@@ -203,11 +218,8 @@ extension Keyspace {
     mutating func endDelays(of lock: LockID? = nil, proof: @autoclosure () -> String? = nil) -> Bool {
         guard hasRestoreDelay else { return false }
         let proof: String? = proof()
-        // A lock's name also stands for the key of that name.
-        let prefixes: [RowKey] =
-            lock.map { [$0.delayHash, fnv1a($0.name.utf8)].map { RowKey(.restoreDelay, "\($0)") } }
-            ?? [RowKey(.restoreDelay)]
-        let rows: [RowKey] = prefixes.flatMap { coordination.keys($0) }.filter {
+        let prefix: RowKey = lock.map { RowKey(.restoreDelay, "\($0.delayHash)") } ?? RowKey(.restoreDelay)
+        let rows: [RowKey] = coordination.keys(prefix).filter {
             $0 != Self.allLocks
                 && (proof == nil || $0.lastName.split(separator: " ").contains { String($0) == proof })
         }
@@ -215,13 +227,23 @@ extension Keyspace {
         return !rows.isEmpty
     }
 
-    mutating func endDelay(in row: RowKey) {
+    /// Deleting a key releases it, whether or not the restored state has it.
+    mutating func endDelays(ofKey key: @autoclosure () -> [UInt8]) {
+        guard hasRestoreDelay else { return }
+        for row in coordination.keys(RowKey(.restoreDelay, "\(fnv1a(key()))")) { removeDelay(in: row) }
+    }
+
+    private mutating func removeDelay(in row: RowKey) {
         if let timer: UInt64 = coordination.value(row) { coordination.disarm(timer) }
         coordination.remove(row)
+    }
+
+    mutating func endDelay(in row: RowKey) {
+        removeDelay(in: row)
         for lock in coordination.keys(RowKey(.lock)) { coordination.markDirty(LockID(of: lock)) }
     }
 
-    /// A conditional put with a lease or a time to live can acquire a lock, so it must wait for the delay too.
+    /// A conditional put with a lease or a time to live can acquire a lock, so it waits for the delay too.
     func checkLockDelay(ofConditionalPut key: @autoclosure () -> [UInt8], lease: LeaseChoice)
         throws(Rejection)
     {
