@@ -19,6 +19,8 @@ import WAL
 package final class NamespaceReplica: EnvironmentAccess {
     /// The longest time between turns. Some components do periodic work without a deadline.
     private static let maxSleep = Instant.TimeAmount.milliseconds(500)
+    /// A failing disk completes a write now and then, and takes a while to count as stalled again.
+    private static let diskRecoveryTime: Instant.TimeAmount = .seconds(5)
     private static let openingPhases = TurnPhase.allCases.prefix { $0 != .timers }
     private static let closingPhases = TurnPhase.allCases.drop { $0 != .timers }
 
@@ -46,6 +48,7 @@ package final class NamespaceReplica: EnvironmentAccess {
     package private(set) var isWaking = false
     /// Whether the group made progress without this replica in its last turn.
     package private(set) var isLeftBehind: Bool = false
+    private var avoidedUntil: Instant = .zero
     /// The requests that may become holds, by connection slot. A hold that outlives this replica needs its
     /// credentials.
     private var holdRequests: [UInt32: Request] = [:]
@@ -277,7 +280,10 @@ package final class NamespaceReplica: EnvironmentAccess {
     }
 
     private func updateProgress() {
-        let wasLeftBehind: Bool = exchange(&isLeftBehind, with: core.node.isLeftBehind(at: now))
+        let hasEvidence: Bool = core.node.isLeftBehind(at: now)
+        if hasEvidence, core.raft.leader != nil { avoidedUntil = now + Self.diskRecoveryTime }
+        let isAvoided: Bool = now < avoidedUntil && core.raft.leader != nil && !core.isLeader
+        let wasLeftBehind: Bool = exchange(&isLeftBehind, with: hasEvidence || isAvoided)
         guard isLeftBehind, !wasLeftBehind, servesRequests else { return }
         let cause: String = core.raft.leader == nil ? "reaches no leader" : "waits for its disk"
         report(.notice("this node's replica \(cause), so its requests go to the other replicas"))

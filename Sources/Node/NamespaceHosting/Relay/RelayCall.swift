@@ -40,7 +40,7 @@ final class RelayCall {
     private var handler: ((Event) -> Void)?
     /// Whether the response's head may wait for an event, and whether the call may last indefinitely.
     private let waits: Bool, isLongLived: Bool
-    /// Any other replica would forward a write once more.
+    /// Any other replica would forward a write once more. A snapshot is created where it will be read.
     private let prefersLeader: Bool
     private let startedAt: Instant, deadline: Instant
     private var retryUntil: Instant
@@ -66,7 +66,7 @@ final class RelayCall {
         content = .init(
             request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
             hold: hold)
-        prefersLeader = !request.method.isSafe && !api.addressesReplica(request)
+        prefersLeader = !request.method.isSafe && !request.hasPathPrefix("/snapshots")
         let timeout = api.timeout(of: request)
         retryUntil = startedAt + min(Self.retryDuration, timeout - .milliseconds(200))
         let wait = api.longestWait(of: request)

@@ -203,8 +203,10 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     private func canServe(_ request: Request, _ replica: OpenReplica) -> Bool {
-        replica.status.servesRequests
-            && !(replica.status.isLeftBehind && root.responder.api.needsCurrentReplica(request))
+        let status: ReplicaSummary = replica.status
+        guard status.servesRequests, status.isLeftBehind else { return status.servesRequests }
+        return !root.responder.api.needsCurrentReplica(request)
+            && status.isReady(accessVersion: root.accessVersion)
     }
 
     private func serve(_ pending: NamespaceRequest, by replica: OpenReplica) -> Bool {

@@ -79,16 +79,10 @@ extension HTTPAPI {
         return ["", "true", "1"].contains(value)
     }
 
-    /// Whether a request concerns the replica that serves it, rather than the data of its group.
-    package func addressesReplica(_ request: HTTP.Request) -> Bool {
-        request.hasPathPrefix("/snapshots") || request.hasPathPrefix("/raft")
-            || request.hasPathPrefix("/cluster")
-            || request.hasPathPrefix("/transitions") || request.hasPathPrefix("/metrics")
-    }
-
     /// Whether a request needs a replica that keeps up with its leader.
     package func needsCurrentReplica(_ request: HTTP.Request) -> Bool {
-        if addressesReplica(request) { return false }
+        let diagnostics: [StaticString] = ["/raft", "/cluster", "/transitions", "/metrics"]
+        if diagnostics.contains(where: request.hasPathPrefix) { return false }
         guard request.method.isSafe, let query = try? Query(parsing: request.query) else { return true }
         return query["consistency"]?.text != "stale" || query["max_lag"] != nil
             || query["min_revision"] != nil
