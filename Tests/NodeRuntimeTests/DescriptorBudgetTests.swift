@@ -15,7 +15,7 @@ import Testing
 
     @Test func `idle peer connections use only the descriptors that clients and files leave`() {
         #expect(DescriptorBudget.sparePeerConnections(clients: 12_000, descriptors: 4_096) == 0)
-        #expect(DescriptorBudget.sparePeerConnections(clients: 12_000, descriptors: 21_280) == 4_000)
+        #expect(DescriptorBudget.sparePeerConnections(clients: 12_000, descriptors: 21_264) == 4_000)
     }
 
     @Test func `replicas keep their connections to earlier releases without spare descriptors`() {
