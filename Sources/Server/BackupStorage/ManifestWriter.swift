@@ -54,8 +54,14 @@ package final class ManifestWriter: Sendable {
     }
 
     package func flush(to destination: any BackupDestination) throws {
-        if let delay = state.withLock({ $0.unexamined.take() }).map({ LockDelay(after: $0) }) {
-            state.withLock { $0.current?.lockDelay = delay }
+        if let keyspace = state.withLock({ $0.unexamined.take() }) {
+            let delay: LockDelay = LockDelay(after: keyspace)
+            state.withLock { state in
+                guard let old = state.current, old.lockDelay != delay else { return }
+                state.current?.lockDelay = delay
+                // Otherwise the manifest of a replica that has stopped could count as the newest.
+                state.current?.index = max(old.index, keyspace.appliedIndex)
+            }
         }
         // This write may have replaced a newer one of another thread.
         for _ in 0..<Self.maxWrites {

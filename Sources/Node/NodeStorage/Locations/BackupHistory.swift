@@ -26,6 +26,8 @@ struct BackupHistory {
     private(set) var hasServed: Bool = true
     /// Whether a replica has closed after the last entry, as all do when their namespace is deleted.
     var isClosed: Bool = false
+    /// The locks of the histories that have replaced this one.
+    private(set) var successorLocks: LockDelay = LockDelay()
     /// When the first file was written, rounded down to seconds.
     private(set) var start: WallTime = WallTime(milliseconds: .max)
     /// The last sign of activity.
@@ -51,6 +53,12 @@ struct BackupHistory {
             try histories[index].describe(with: contents.manifests, markers, in: location)
         }
         histories += try untagged(files.filter { $0.name.tag == nil }, in: location)
+        for successor in HistoryChoice.newest(of: histories) {
+            guard let delay = successor.manifest?.lockDelay else { continue }
+            for index in histories.indices where successor.replaces(histories[index]) {
+                histories[index].successorLocks.formUnion(delay)
+            }
+        }
         return histories.sorted { ($0.start, $0.end, $0.id) < ($1.start, $1.end, $1.id) }
     }
 

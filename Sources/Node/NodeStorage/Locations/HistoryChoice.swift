@@ -82,7 +82,7 @@ extension BackupHistory {
         end.milliseconds < other.start.milliseconds + Self.nameResolution
     }
 
-    fileprivate func replaces(_ old: BackupHistory) -> Bool {
+    func replaces(_ old: BackupHistory) -> Bool {
         guard id != old.id else { return false }
         if clusterHistory == old.clusterHistory, let group = manifest?.store.settings?.group,
             let oldGroup = old.manifest?.store.settings?.group

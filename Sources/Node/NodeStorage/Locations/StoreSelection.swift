@@ -72,6 +72,7 @@ struct StoreSelection {
             onCatalogue(backup.keyspace)
             try replay(onto: &backup, skipped: &skipped, progress, onCatalogue)
             if time != .latest { backup.laterLocks = history.manifest?.lockDelay ?? LockDelay() }
+            backup.laterLocks.formUnion(history.successorLocks)
             backup.updateSummary()
             backup.summary.warnings += skipped.map { "\($0); other files were used instead" }
             return backup
