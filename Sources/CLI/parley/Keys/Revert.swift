@@ -65,10 +65,24 @@ struct Revert: ParsableCommand, AcceptsRawBytes {
             }
             // With another namespace's file, a revert would delete every key.
             try plan.checkOrigin(of: from) { () throws(CommandFailure) in try options.liveGroups() }
+            try checkSharding(of: namespace, in: plan)
             var found: Keys = []
             for store in plan.stores { found += try read(store, at: time, from: repository) }
             return found
         }
+    }
+
+    /// A shard of another layout has other keys, so the current ones would be deleted.
+    private func checkSharding(of name: String, in plan: NamespacePlan) throws(CommandFailure) {
+        let (namespace, shard) = Namespace.split(name)
+        guard shard != nil, let old = plan.settings?.sharding else { return }
+        guard let live = options.sharding(of: namespace) else {
+            return Terminal.write(
+                "parley: warning: cannot check that '\(namespace)' has the backup's shards\n",
+                to: STDERR_FILENO)
+        }
+        guard live != (old.count, old.depth) else { return }
+        throw .usage("the backup divides its keys differently: revert all shards, with --ns \(namespace)")
     }
 
     private func read(

@@ -1,5 +1,6 @@
 package import ArgumentParser
 package import CLISupport
+import JSON
 import ParleyClient
 
 /// The options and steps of `parley revert`, except for reading a backup, which needs a node's code.
@@ -32,6 +33,15 @@ package struct RevertOptions: ParsableArguments {
 
     package func liveGroups() throws(CommandFailure) -> LiveGroups {
         try LiveGroups(from: try connection.client())
+    }
+
+    /// Returns how a running namespace divides its keys; nil if the user may not see that.
+    package func sharding(of namespace: String) -> (count: Int, depth: Int)? {
+        guard var client = try? connection.client().with(namespace: nil),
+            let json = try? client.sendChecked(ParleyRequest("GET", ParleyRequest.path("/ns", namespace)))
+                .json()
+        else { return nil }
+        return (Int(clamping: json.number("shards") ?? 1), Int(clamping: json.number("depth") ?? 0))
     }
 
     /// Asks the nodes to back up a namespace now. Returns whether they have agreed.
