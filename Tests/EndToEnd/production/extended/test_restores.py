@@ -53,6 +53,6 @@ def test_shard_is_not_reverted_from_another_layout(cluster, layout):
     before = create_and_back_up(cluster, **layout)
     cluster.delete_namespace("lost")
     cluster.create_namespace("lost", shards=2)
-    with pytest.raises(Exception, match="divides its keys differently"):
+    with pytest.raises(ChildProcessError, match="divides its keys differently"):
         run(cluster, "revert", "--ns=lost.1", "--all", f"--from={cluster.backup_directory}", f"--to={before}", "--yes")
     cluster.delete_namespace("lost")
