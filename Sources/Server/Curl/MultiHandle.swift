@@ -143,7 +143,8 @@ public struct MultiHandle: ~Copyable {
 
     /// Returns how far a transfer has come. Without ``ClientFiles/hooks``, a handshake counts as connecting.
     package func phase(of slot: Int) -> Phase {
-        slots[slot].tls?.isHandshaking == true ? .handshake : slots[slot].easy.hasSent ? .request : .connect
+        if slots[slot].tls?.isHandshaking == true { return .handshake }
+        return slots[slot].sink?.hasStarted == true ? .request : .connect
     }
 
     /// Returns a counter that changes while a transfer makes progress: the bytes that the server has

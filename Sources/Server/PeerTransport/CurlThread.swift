@@ -51,6 +51,7 @@ final class CurlThread {
 private struct CurlLoop: ~Copyable {
     private struct Running {
         let number: UInt64
+        let address: String?
         let timeout: Instant.TimeAmount?
         let startedAt: Instant
         var progressAt: Instant
@@ -67,6 +68,7 @@ private struct CurlLoop: ~Copyable {
     private var multi: MultiHandle
     private var sockets: CurlSockets = CurlSockets()
     private var handshakes: [ChannelHandshake] = []
+    private var queues: [String?: TransferQueue] = [:]
     private var slots: [UInt64: Int] = [:]
     private var running: [Int: Running] = [:]
     private var output: [CurlThread.Report] = []
@@ -112,6 +114,7 @@ private struct CurlLoop: ~Copyable {
             while let finished = multi.takeFinished() { report(finished) }
             while let (slot, part) = multi.takePart() { report(part, in: slot, at: now) }
             if nextCheck <= now { failStalled(at: now) }
+            startWaiting(at: now)
             sockets.update(poller, from: &multi)
             advanceHandshakes(at: now)
             _ = reports.post(contentsOf: output)
@@ -126,21 +129,48 @@ private struct CurlLoop: ~Copyable {
             let stream: CurlStream = CurlStream(url: url, via: address, files: files)
             handshakes.append(ChannelHandshake(number: number, stream: stream, request: request, at: now))
         case .start(let number, let transfer):
-            let slot: Int = multi.start(
-                transfer.url, via: transfer.address, headers: transfer.headers, body: transfer.body, at: now)
-            slots[number] = slot
-            running[slot] = Running(
-                number: number, timeout: transfer.timeout, startedAt: now, progressAt: now)
+            let deadline: Instant = now + (transfer.timeout ?? limits.handshakeTimeout)
+            queues[transfer.address, default: TransferQueue()].waiting.append(
+                TransferQueue.Entry(number: number, transfer: transfer, deadline: deadline))
             nextCheck = min(nextCheck, now + limits.checkInterval)
         case .acknowledge(let number, let count):
             if let slot = slots[number] { multi.acknowledge(count, in: slot, at: now) }
         case .cancel(let number):
-            guard let slot = slots.removeValue(forKey: number) else { break }
+            guard let slot = slots.removeValue(forKey: number) else {
+                for address in Array(queues.keys) {
+                    queues[address]?.waiting.removeAll { $0.number == number }
+                }
+                break
+            }
             running[slot] = nil
             _ = multi.cancel(slot)
         case .stop: return false
         }
         return true
+    }
+
+    private mutating func startWaiting(at now: Instant) {
+        for address in queues.keys.sorted(by: { $0 ?? "" < $1 ?? "" }) {
+            guard var queue = queues.removeValue(forKey: address) else { continue }
+            queue.connecting.removeAll { slots[$0].map { multi.phase(of: $0) == .request } ?? true }
+            while let entry = queue.takeNext() { start(entry.transfer, as: entry.number, at: now) }
+            if !queue.isUnused { queues[address] = queue }
+        }
+    }
+
+    private mutating func start(_ transfer: CurlThread.Transfer, as number: UInt64, at now: Instant) {
+        let slot: Int = multi.start(
+            transfer.url, via: transfer.address, headers: transfer.headers, body: transfer.body, at: now)
+        slots[number] = slot
+        running[slot] = Running(
+            number: number, address: transfer.address, timeout: transfer.timeout, startedAt: now,
+            progressAt: now)
+    }
+
+    private mutating func fail(_ entry: TransferQueue.Entry, _ reason: String) {
+        var report: CallReport = CallReport()
+        report.end = .failure(.init(reason: reason, reached: false))
+        output.append(.transfer(entry.number, report))
     }
 
     private mutating func advanceHandshakes(at now: Instant) {
@@ -155,6 +185,10 @@ private struct CurlLoop: ~Copyable {
 
     private mutating func failStalled(at now: Instant) {
         nextCheck = .never
+        for (address, queue) in queues where !queue.waiting.isEmpty {
+            nextCheck = now + limits.checkInterval
+            for entry in queues[address]?.takeExpired(at: now) ?? [] { fail(entry, PeerCall.timeoutReason) }
+        }
         for (slot, transfer) in running {
             let timeout: Instant.TimeAmount? =
                 switch multi.phase(of: slot) {
@@ -176,12 +210,19 @@ private struct CurlLoop: ~Copyable {
     }
 
     private mutating func report(_ finished: MultiHandle.Finished) {
-        guard let number = running.removeValue(forKey: finished.slot)?.number else { return }
-        slots[number] = nil
+        guard let transfer = running.removeValue(forKey: finished.slot) else { return }
+        slots[transfer.number] = nil
         var report: CallReport = CallReport(
             head: finished.lastPart?.head, body: finished.lastPart?.body ?? [])
         report.end = finished.outcome.map { _ in }.mapError { .init(reason: $0.reason, reached: $0.reached) }
-        output.append(.transfer(number, report))
+        output.append(.transfer(transfer.number, report))
+        switch finished.outcome {
+        case .success: queues[transfer.address, default: TransferQueue()].idleConnections += 1
+        case .failure(let error) where !error.reached:
+            queues[transfer.address]?.idleConnections = 0
+            for entry in queues[transfer.address]?.takeExpired(at: .never) ?? [] { fail(entry, error.reason) }
+        case .failure: break
+        }
     }
 
     private mutating func report(_ part: MultiHandle.Part, in slot: Int, at now: Instant) {
