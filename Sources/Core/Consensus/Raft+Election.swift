@@ -64,7 +64,11 @@ extension Raft {
         predecessor = isTransfer ? leader : nil
         enter(.candidate, term.next, nil, because: reason, at: now, into: &effects)
         vote = id
-        electionDeadline = now + generator.next(in: options.campaignTimeout) + syncLatency.allowance * 2
+        // Votes take as long as the heartbeats for which an operator has raised the election timeout.
+        let increase: Instant.TimeAmount = max(
+            .zero, options.electionTimeout.lowerBound - options.campaignTimeout.upperBound)
+        electionDeadline =
+            now + generator.next(in: options.campaignTimeout) + increase + syncLatency.allowance * 2
         candidacy = Candidacy(isPreVote: false)
         requestVotes(isPreVote: false, isTransfer: isTransfer, into: &effects)
     }
