@@ -168,6 +168,27 @@ extension LockFixture {
         }
     }
 
+    @Test(arguments: [10, 1_000])
+    func `long locks beyond the limits delay all locks, until an operator ends that`(searched: Int) {
+        var live = scene
+        for number in 0..<300 {
+            live.lock(AcquireLock(LockRequest(LockID(.lock, "lock\(number)"), timeToLive: 3_600_000)))
+        }
+        for _ in 0..<2 {
+            var restored = scene
+            restored.restore()
+            restored.apply(
+                .act(DelayLocks { $0.delay = LockDelay(after: live.keyspace, searching: searched) }))
+            live = restored
+            #expect(restored.delays.count { $0 < 3_600_000 } == 1)
+            restored.keyspace.endDelay(in: RowKey(.restoreDelay, ""))
+            #expect((0..<300).allSatisfy { restored.keyspace.isDelayed(LockID(.lock, "lock\($0)")) })
+            #expect(restored.lock("a", wait: 60_000) == "waits at 1")
+            restored.apply(.act(BreakLock(LockID(.lock, "restore-delay"))))
+            #expect(restored.takeNotifications() == "a has it")
+        }
+    }
+
     @Test mutating func `a client can't take back the etcd lock that it held in the backup`() {
         #expect(scene.lockWithEtcd("job", lease: 1) == true)
         scene.restore()

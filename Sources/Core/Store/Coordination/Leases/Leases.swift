@@ -130,7 +130,10 @@ extension Keyspace {
             if let shard: UInt64 = coordination.value(RowKey(.shardIndex)) { generated += ".\(shard)" }
             if !coordination.contains(RowKey(.lease, generated)) { id = generated }
         }
-        if !isPrivate || hasLockKey { recordLockLease(milliseconds: settings.timeToLive) }
+        // Most keys with a long time to live of their own are data.
+        if !isPrivate || (hasLockKey && settings.timeToLive < LockDelay.longLease) {
+            recordLockLease(milliseconds: settings.timeToLive)
+        }
         let name = id ?? ""
         let lease = Lease(
             id: name, settings: settings,

@@ -28,14 +28,17 @@ package struct LockDelay: FieldCodable, Equatable {
     static let unlimitedSession: Int64 = 60_000
     /// Lets the restored leases end before the delay does.
     static let margin: Int64 = 1_000
-    /// These limit a catalogue entry's size, and the search. Beyond them, all locks wait for ``longLease``.
+    /// These limit a catalogue entry's size, and the search. Beyond them, all locks wait.
     private static let maxHolders: Int = 256
     private static let maxSearched: Int = 100_000
     /// A long lease with more keys than this only expires data, unless they are named like locks.
     private static let maxLockKeys: Int = 2
+    /// Stands for the long locks beyond those limits. Breaking it ends their delay.
+    fileprivate static let omittedLocks: UInt64 = LockID(.lock, "restore-delay").delayHash
 
     /// The delay of all locks.
     fileprivate var milliseconds: Int64 = 0
+    /// The longest first, so that those beyond the limit delay all locks as briefly as possible.
     fileprivate var holders: [Holder] = []
     /// The keys with a time to live of their own, the shortest first. Most of a large number are data,
     /// such as deduplication keys, so they neither displace a holder nor delay other locks.
@@ -46,16 +49,22 @@ package struct LockDelay: FieldCodable, Equatable {
     package init(ofShortLeasesIn state: Keyspace) { milliseconds = state.longestLease }
 
     /// Examines the leases of a state that is about to be replaced.
-    package init(after state: Keyspace) {
-        let leases: [Lease] = state.leases(limit: Self.maxSearched)
-        milliseconds = leases.count < Self.maxSearched ? state.longestLease : Self.longLease
+    package init(after state: Keyspace) { self.init(after: state, searching: Self.maxSearched) }
+
+    init(after state: Keyspace, searching limit: Int) {
+        let leases: [Lease] = state.leases(limit: limit)
+        milliseconds = leases.count < limit ? state.longestLease : state.longestOfAllLeases
         for row in state.coordination.keys(RowKey(.restoreDelay)) {
             guard
                 let lock = UInt64(String(decoding: row.bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self)),
                 let number: UInt64 = state.coordination.value(row),
                 let timer: TimerRow = state.coordination.value(RowKey(.timer, number))
             else { continue }
-            add(Holder(lock: lock, proof: row.lastName, milliseconds: timer.remaining))
+            if lock == Self.omittedLocks {
+                omit(milliseconds: timer.remaining)
+            } else {
+                add(Holder(lock: lock, proof: row.lastName, milliseconds: timer.remaining))
+            }
         }
         for lease in leases where lease.delay >= Self.longLease {
             for row in state.holds(ofLease: lease.id, limit: Self.maxHolders + 1)
@@ -87,7 +96,13 @@ package struct LockDelay: FieldCodable, Equatable {
 
     private mutating func add(_ holder: Holder) {
         if holder.proof.isEmpty { return add(key: holder) }
-        if holders.count < Self.maxHolders { holders.append(holder) } else { milliseconds = Self.longLease }
+        let predecessor: Int? = holders.lastIndex { $0.milliseconds >= holder.milliseconds }
+        holders.insert(holder, at: predecessor.map { $0 + 1 } ?? 0)
+        if holders.count > Self.maxHolders { omit(milliseconds: holders.removeLast().milliseconds) }
+    }
+
+    private mutating func omit(milliseconds omitted: Int64) {
+        milliseconds = max(milliseconds, omitted, Self.longLease)
     }
 
     private mutating func add(key: Holder) {
@@ -145,15 +160,18 @@ extension Lease {
 
 extension Keyspace {
     private static let allLocks: RowKey = RowKey(.restoreDelay, "")
+    private static let omittedLocks: RowKey = RowKey(.restoreDelay, names: ["\(LockDelay.omittedLocks)", ""])
+    private static let longestLongLease: RowKey = RowKey(.longestLease, "long")
 
     /// It never decreases, because a backup may have been taken between two uses of a lock.
     fileprivate var longestLease: Int64 { coordination.value(RowKey(.longestLease)) ?? 0 }
+    fileprivate var longestOfAllLeases: Int64 { coordination.value(Self.longestLongLease) ?? longestLease }
 
     /// Records the time to live of a lease under which a lock can be held.
     mutating func recordLockLease(milliseconds: Int64) {
-        guard agreedLevel >= .safeRestore, milliseconds < LockDelay.longLease, milliseconds > longestLease
-        else { return }
-        coordination.set(RowKey(.longestLease), milliseconds)
+        guard agreedLevel >= .safeRestore else { return }
+        let row: RowKey = milliseconds < LockDelay.longLease ? RowKey(.longestLease) : Self.longestLongLease
+        if milliseconds > coordination.value(row) ?? 0 { coordination.set(row, milliseconds) }
     }
 
     mutating func recordLongestLease() {
@@ -185,7 +203,11 @@ extension Keyspace {
         guard agreedLevel >= .safeRestore else { return }
         // A second restore must wait as long.
         recordLockLease(milliseconds: delay.milliseconds)
-        startDelay(in: Self.allLocks, milliseconds: max(delay.milliseconds, longestLease))
+        let shortDelay: Int64 = min(delay.milliseconds, LockDelay.longLease)
+        startDelay(in: Self.allLocks, milliseconds: max(shortDelay, longestLease))
+        if delay.milliseconds > shortDelay {
+            startDelay(in: Self.omittedLocks, milliseconds: delay.milliseconds)
+        }
         for holder in delay.holders + delay.keys {
             startDelay(
                 in: RowKey(.restoreDelay, names: ["\(holder.lock)", holder.proof]),
@@ -210,7 +232,8 @@ extension Keyspace {
     }
 
     private func isDelayed(hash: UInt64) -> Bool {
-        coordination.contains(Self.allLocks) || coordination.first(RowKey(.restoreDelay, "\(hash)")) != nil
+        coordination.contains(Self.allLocks) || coordination.contains(Self.omittedLocks)
+            || coordination.first(RowKey(.restoreDelay, "\(hash)")) != nil
     }
 
     /// Ends the delays for the long leases of a lock, or of a holder. Returns whether there were any.
