@@ -62,6 +62,19 @@ import Testing
         #expect(solo.turn(.read(token: 8)).contains(.readReady(token: 8, index: LogIndex(3))))
     }
 
+    @Test func `a candidate waits longer for votes if the election timeout was raised`() {
+        var solo = Solo(tune: { $0.electionTimeout = .seconds(3) ..< .seconds(6) })
+        solo.now = solo.raft.deadline
+        solo.turn(.timeout)
+        #expect(solo.raft.deadline < solo.now + .seconds(1))
+        _ = solo.receive(2, 1, vote(true, isPreVote: true))
+        solo.sync()
+        solo.now = solo.now + .seconds(2)
+        solo.turn(.timeout)
+        _ = solo.receive(2, 1, vote(true))
+        #expect(solo.raft.role == .leader)
+    }
+
     @Test func `a demoted voter still campaigns until its demotion is committed`() {
         let (one, two) = (NodeID(1), NodeID(2))
         let joint = IndexedConfiguration(

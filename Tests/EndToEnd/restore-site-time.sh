@@ -11,5 +11,6 @@ install_release "$PREVIOUS_RELEASE" "$WORK/old-parley"
 start_seaweed
 python3 "$(dirname "$0")/production/site_restore.py" "$WORK" $((PORT + 20)) "$PARLEY_BIN" "$WORK/old-parley" >"$WORK/figures.json"
 say "$(<"$WORK/figures.json")"
+check "the site serves" json_holds .new.serves <"$WORK/figures.json"
 check "every process stays within the memory limit" json_holds '.new.peak_mib < 1024' <"$WORK/figures.json"
 check "the site serves in a third of the previous release's time" json_holds '.new.seconds * 3 <= .old.seconds' <"$WORK/figures.json"

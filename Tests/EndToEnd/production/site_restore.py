@@ -25,6 +25,8 @@ VALUE_BYTES = 100_000
 INCREMENTAL_FILES = 30
 DELAY_SECONDS = 0.05
 TIMEOUT_SECONDS = 900
+TARGET_RATIO = 3
+COUNT_PATH = f"/ns/{SHARDED}/kv?prefix=data/&count"
 BUCKET = "s3://backups/site"
 
 
@@ -111,25 +113,35 @@ def restore_voter(cluster, node):
     return usage.ru_maxrss >> 10
 
 
-def restore(cluster, name, binary):
+def start_site(cluster, deadline):
+    """Returns whether all shards serve before the deadline."""
+    try:
+        for nodes in cluster.voters, *([host] for host in cluster.hosts):
+            cluster.availability_timeout = deadline - time.monotonic()
+            cluster.start_nodes(*nodes)
+        client = cluster.client()
+        wait_until("all shards serve", lambda: client.is_available(COUNT_PATH), deadline - time.monotonic())
+    except TimeoutError:
+        return False
+    return True
+
+
+def restore(cluster, name, binary, timeout):
     cluster.binary = binary
-    cluster.availability_timeout = TIMEOUT_SECONDS
     cluster.extra_options = [f"--cluster-name={name}", f"--backup-to={BUCKET}-{name}"]
     start = time.monotonic()
     with ThreadPoolExecutor() as pool:
         peaks = list(pool.map(lambda node: restore_voter(cluster, node), cluster.voters))
     command_seconds = time.monotonic() - start
-    cluster.start_nodes(*cluster.voters)
-    for host in cluster.hosts:
-        cluster.start_nodes(host)
-    client = cluster.client()
-    path = f"/ns/{SHARDED}/kv?prefix=data/&count"
-    wait_until("all shards serve", lambda: client.is_available(path), TIMEOUT_SECONDS)
+    serves = start_site(cluster, start + timeout)
     seconds = time.monotonic() - start
-    assert client.get(f"{path}&timeout=50s").json()["count"] == KEYS
-    peaks += [peak_mib(node) for node in cluster.nodes]
+    if serves:
+        assert cluster.client().get(f"{COUNT_PATH}&timeout=50s").json()["count"] == KEYS
+    peaks += [peak_mib(node) for node in cluster.nodes if node.is_running]
     cluster.stop()
-    return {"command_seconds": round(command_seconds, 1), "seconds": round(seconds, 1), "peak_mib": max(peaks)}
+    figures = {"command_seconds": command_seconds, "seconds": seconds, "serves": serves, "peak_mib": max(peaks)}
+    print(name, figures, file=sys.stderr)
+    return figures
 
 
 def main(directory, port, new, old):
@@ -138,7 +150,8 @@ def main(directory, port, new, old):
     cluster = Cluster(Settings(shards=SHARDS, backups=False), new, Path(directory), int(port))
     try:
         fill(cluster)
-        print(json.dumps({"new": restore(cluster, "new", new), "old": restore(cluster, "old", old)}))
+        figures = restore(cluster, "new", new, TIMEOUT_SECONDS)
+        print(json.dumps({"new": figures, "old": restore(cluster, "old", old, figures["seconds"] * TARGET_RATIO)}))
     finally:
         cluster.stop()
 

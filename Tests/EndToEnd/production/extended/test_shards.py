@@ -20,6 +20,15 @@ def test_peer_connections_do_not_grow_with_shards(cluster, checks):
         checks.expect(count <= CONNECTIONS_PER_PEER, f"connections per peer: {node.name} has {count}")
 
 
+@pytest.mark.cluster(max_level=4, shards=48, backups=False)
+def test_shards_start_without_channels(cluster):
+    for node in cluster.nodes:
+        assert cluster.client(node).get(f"/ns/{SHARDED}/kv?count").json()["count"] == 0
+    # Each concurrent call needs a connection here, so the final limit on connections does not apply.
+    for node in cluster.nodes:
+        cluster.kill(node)
+
+
 @pytest.mark.cluster(voters=1, hosts=0)
 def test_local_shards_need_no_connections(cluster, checks):
     node = cluster.nodes[0]
