@@ -20,6 +20,7 @@ final class RelayClient: EnvironmentAccess {
     private static let transferBytes: Int = 128 << 10
     private static let minTransfers: Int = 512
     private static let heartbeatInterval: Instant.TimeAmount = .seconds(1)
+    private static let cancellationTimeout: Instant.TimeAmount = .seconds(10)
 
     let environment: NodeEnvironment
     let root: RootReplica
@@ -35,6 +36,8 @@ final class RelayClient: EnvironmentAccess {
     private var calls: [UInt64: RelayCall] = [:]
     /// The calls whose responses have not begun. The others need a check only when a node's state changes.
     private var waiting: [UInt64: RelayCall] = [:]
+    /// Without a channel, a cancellation can overtake its call. So it is repeated until the call has ended.
+    private var cancellations: [(number: UInt64, attempt: RelayCall.Attempt, deadline: Instant)] = []
     private var callsByNode: [NodeID: Int] = [:]
     private var nodeStates: [NodeID: MemberState] = [:]
     private var shares: RelayShares = RelayShares()
@@ -77,7 +80,7 @@ final class RelayClient: EnvironmentAccess {
 
     // MARK: Event loop
 
-    var isIdle: Bool { calls.isEmpty }
+    var isIdle: Bool { calls.isEmpty && cancellations.isEmpty }
 
     /// Checks the timeouts, and returns whether any call has one that is due soon.
     func checkTimeouts() -> Bool {
@@ -87,7 +90,10 @@ final class RelayClient: EnvironmentAccess {
             if nodeStates.updateValue(state, forKey: node) != state { hasChanged = true }
         }
         for call in Array((hasChanged ? calls : waiting).values) { call.checkTimeouts() }
-        if nextHeartbeat <= now { sendHeartbeats() }
+        if nextHeartbeat <= now {
+            sendHeartbeats()
+            repeatCancellations()
+        }
         return waiting.values.contains { $0.isUrgent }
     }
 
@@ -96,6 +102,14 @@ final class RelayClient: EnvironmentAccess {
         nextHeartbeat = now + Self.heartbeatInterval
         for node in callsByNode.keys where !selector.isPartitioned(from: node) {
             _ = send(nil, to: node, as: RelayMessage.heartbeatNumber, .control) { _ in }
+        }
+    }
+
+    private func repeatCancellations() {
+        for (_, attempt, deadline) in cancellations where deadline <= now { peers.cancel(attempt.call) }
+        cancellations.removeAll { !peers.isTransfer($0.attempt.call) }
+        for (number, attempt, _) in cancellations {
+            _ = send(nil, to: attempt.node, as: number, .control) { _ in }
         }
     }
 
@@ -152,6 +166,7 @@ final class RelayClient: EnvironmentAccess {
         guard clientClosed, peers.isTransfer(call) else {
             return peers.cancel(call, clientClosed: clientClosed)
         }
-        _ = send(nil, to: node, as: number, .control) { [peers] _ in peers.cancel(call) }
+        _ = send(nil, to: node, as: number, .control) { _ in }
+        cancellations.append((number, (node, call), now + Self.cancellationTimeout))
     }
 }

@@ -6,12 +6,14 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from fixture.checks import CONNECTIONS_PER_PEER
 from fixture.client import lines
-from fixture.cluster import SHARDED
+from fixture.cluster import ADMIN, SHARDED
 from fixture.resources import measure
+from fixture.waiting import wait_until
 
 MAX_DELAY_SECONDS = 0.1
 READ_INTERVAL_SECONDS = 0.02
 RELAYED_CALLS = 60
+CLOSE_STEP_SECONDS = 0.0003
 
 
 def test_peer_connections_do_not_grow_with_shards(cluster, checks):
@@ -27,6 +29,18 @@ def test_shards_start_without_channels(cluster):
     # Each concurrent call needs a connection here, so the final limit on connections does not apply.
     for node in cluster.nodes:
         cluster.kill(node)
+
+
+@pytest.mark.cluster(max_level=4, hosts=1, shards=1)
+def test_closed_holds_are_released_without_channels(cluster):
+    relay = next(node for node, usage in measure(cluster.nodes).items() if usage.replicas == 0)
+    client = cluster.client(relay, ADMIN)
+    for number in range(RELAYED_CALLS):
+        client.send("POST", f"/ns/{SHARDED}/locks/lock{number}/acquire?ttl=200s&hold")
+        time.sleep(number * CLOSE_STEP_SECONDS)
+        client.close()
+    wait_until("no lock is held", lambda: not client.get(f"/ns/{SHARDED}/locks").json()["items"])
+    cluster.kill(relay)
 
 
 @pytest.mark.cluster(voters=1, hosts=0)
