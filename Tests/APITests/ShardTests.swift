@@ -35,6 +35,14 @@ private func makeMerger(_ request: HTTP.Request) -> (any ShardMerger)? {
         }
     }
 
+    @Test(arguments: 0..<3) func `each shard's restore delay can be ended`(shard: Int) {
+        let result = route(request(.delete, "/locks/restore-delay"), in: "s.\(shard)")
+        guard case .shard(shard, _) = result else {
+            Issue.record("\(result)")
+            return
+        }
+    }
+
     @Test func `a shard rejects the keys of another`() {
         let other = (sharding.shard(of: Array("a".utf8)) + 1) % 3
         guard case .rejected(let problem) = route(request(.put, "/kv/a/x", body: "v"), in: "s.\(other)")

@@ -189,6 +189,31 @@ extension LockFixture {
         }
     }
 
+    @Test mutating func `a lock counts once in repeated restores`() {
+        for number in 0..<140 {
+            scene.lock(AcquireLock(LockRequest(LockID(.lock, "lock\(number)"), timeToLive: 3_600_000)))
+        }
+        var first = scene
+        first.restore(over: scene)
+        scene.restore(over: first)
+        #expect(scene.delays.count == 140)
+        #expect(scene.lock("a") == "has it")
+    }
+
+    @Test mutating func `a lock is found among many other keys of its lease`() {
+        var live = scene
+        #expect(live.lockWithEtcd("job", lease: 1, ttl: 600_000) == true)
+        for number in 0..<300 {
+            live.apply(
+                .leasedPut(
+                    key: Array("data\(number)".utf8), value: [], guard: nil, returnPrevious: false,
+                    lease: .existing(LeaseNumber.id(of: 1))))
+        }
+        scene.restore(over: live)
+        #expect(scene.delays == [601_000])
+        #expect(scene.lockWithEtcd("job", lease: 2) == false)
+    }
+
     @Test mutating func `a client can't take back the etcd lock that it held in the backup`() {
         #expect(scene.lockWithEtcd("job", lease: 1) == true)
         scene.restore()

@@ -113,13 +113,17 @@ final class RestoreSupervisor: EnvironmentAccess {
             return
         }
         installing = nil
-        var action: InstallRestore = InstallRestore()
-        action.base = base
-        for replica in nodes.sorted(by: { $0.key < $1.key }).compactMap(\.value.report).flatMap(\.details)
-        where job.replaced.contains(replica.group) {
-            action.delay.formUnion(replica.lockDelay)
+        var delays: [GroupID: LockDelay] = [:]
+        for replica in nodes.sorted(by: { $0.key < $1.key }).compactMap(\.value.report).flatMap(\.details) {
+            delays[replica.group, default: LockDelay()].formUnion(replica.lockDelay)
         }
-        root.submit(action)
+        let shards: [Namespace] = root.core.keyspace.shards(of: job.name).filter {
+            job.replaced.contains($0.group)
+        }
+        root.submit(
+            InstallRestore(
+                base, delays: shards.map { delays[$0.group] ?? LockDelay() },
+                hasSameLayout: shards.map(\.sharding) == job.shards.map(\.entry.sharding)))
     }
 
     private func step(ofCopying job: RestoreJob) -> AdvanceRestore? {

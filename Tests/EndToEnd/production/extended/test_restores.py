@@ -1,5 +1,6 @@
 """What a restore must learn from the backups alone."""
 
+import contextlib
 import datetime
 import time
 
@@ -46,6 +47,22 @@ def test_later_lock_is_not_granted_again(cluster, event):
         admin.post(ACQUIRE.replace("lost", "copy"))
     for name in ("lost", "copy"):
         cluster.delete_namespace(name)
+
+
+def test_lock_delays_only_its_shard(cluster):
+    admin = cluster.client(user=ADMIN)
+    before = create_and_back_up(cluster, shards=3)
+    admin.post(ACQUIRE)
+    run(cluster, "ns", "restore", "lost", f"--at={before}", "--confirm=lost")
+    with pytest.raises(StatusError, match="lock_held"):
+        admin.post(ACQUIRE)
+    granted = 0
+    for number in range(12):
+        with contextlib.suppress(StatusError):
+            admin.post(f"/ns/lost/locks/other{number}/acquire")
+            granted += 1
+    assert 0 < granted < 12
+    cluster.delete_namespace("lost")
 
 
 @pytest.mark.parametrize("layout", [{"shards": 3}, {"shards": 2, "depth": 1}])

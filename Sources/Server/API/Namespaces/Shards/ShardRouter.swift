@@ -108,6 +108,10 @@ package struct ShardRouter {
             }
             return .merged(BroadcastMerger(.delete, context(request, write.traits)))
         }
+        // Each shard has its own delay.
+        if let addressed, (operation.action as? BreakLock)?.lock == LockDelay.omittedLocks {
+            return route(request, to: [addressed] + fences)
+        }
         if addressed == nil, entry.id == .changeCompaction || entry.pattern.hasPrefix("/auth/quotas") {
             return .merged(BroadcastMerger(.setting, context(request, write.traits)))
         }

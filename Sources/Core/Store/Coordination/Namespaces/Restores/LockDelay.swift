@@ -19,6 +19,16 @@ package struct LockDelay: FieldCodable, Equatable {
             try f.hidden(&proof)
             try f.hidden(&milliseconds)
         }
+
+        /// Replicas, backups and an earlier delay name the same holder, of which the longest time counts.
+        func insert(into list: inout [Holder], orderedBy isOrdered: (Int64, Int64) -> Bool) {
+            if let known = list.firstIndex(where: { $0.lock == lock && $0.proof == proof }) {
+                guard list[known].milliseconds < milliseconds else { return }
+                list.remove(at: known)
+            }
+            let predecessor: Int? = list.lastIndex { isOrdered($0.milliseconds, milliseconds) }
+            list.insert(self, at: predecessor.map { $0 + 1 } ?? 0)
+        }
     }
 
     // Changing one of these three would make replicas diverge.
@@ -34,7 +44,7 @@ package struct LockDelay: FieldCodable, Equatable {
     /// A long lease with more keys than this only expires data, unless they are named like locks.
     private static let maxLockKeys: Int = 2
     /// Stands for the long locks beyond those limits. Breaking it ends their delay.
-    fileprivate static let omittedLocks: UInt64 = LockID(.lock, "restore-delay").delayHash
+    package static let omittedLocks: LockID = LockID(.lock, "restore-delay")
 
     /// The delay of all locks.
     fileprivate var milliseconds: Int64 = 0
@@ -60,15 +70,14 @@ package struct LockDelay: FieldCodable, Equatable {
                 let number: UInt64 = state.coordination.value(row),
                 let timer: TimerRow = state.coordination.value(RowKey(.timer, number))
             else { continue }
-            if lock == Self.omittedLocks {
+            if lock == Self.omittedLocks.delayHash {
                 omit(milliseconds: timer.remaining)
             } else {
                 add(Holder(lock: lock, proof: row.lastName, milliseconds: timer.remaining))
             }
         }
         for lease in leases where lease.delay >= Self.longLease {
-            for row in state.holds(ofLease: lease.id, limit: Self.maxHolders + 1)
-            where row.kind == .lockHolder {
+            for row in state.holds(ofLease: lease.id) where row.kind == .lockHolder {
                 add(
                     Holder(
                         lock: LockID(of: row).delayHash, proof: "\(lease.id) #\(row.lastNumber)",
@@ -76,39 +85,41 @@ package struct LockDelay: FieldCodable, Equatable {
                     ))
             }
             guard !lease.isPrivate || lease.hasLockKey else { continue }
-            let keys: [[UInt8]] = state.keys(ofLease: lease.id, limit: Self.maxHolders + 1)
-            for key in keys {
-                let name: ArraySlice<UInt8> = lockName(of: key, lease: lease.id)
-                guard keys.count <= Self.maxLockKeys || name.count < key.count || state.hasSession(lease.id)
-                else { continue }
+            let hasOnlyLocks: Bool =
+                state.keys(ofLease: lease.id, limit: Self.maxLockKeys + 1).count <= Self.maxLockKeys
+                || state.hasSession(lease.id)
+            let suffixes: [[UInt8]] = contenderSuffixes(ofLease: lease.id)
+            state.forEachKey(ofLease: lease.id) { row in
+                let key: [UInt8] = row.key
+                let name: ArraySlice<UInt8> = lockName(of: key, suffixes: suffixes)
+                guard hasOnlyLocks || name.count < key.count else { return true }
                 add(
                     Holder(
                         lock: fnv1a(name), proof: lease.isPrivate ? "" : lease.id, milliseconds: lease.delay))
+                return true
             }
         }
     }
 
+    var count: Int { holders.count + keys.count }
+
     package mutating func formUnion(_ other: LockDelay) {
         milliseconds = max(milliseconds, other.milliseconds)
-        for holder in other.holders where !holders.contains(holder) { add(holder) }
-        for key in other.keys where !keys.contains(key) { add(key) }
+        for holder in other.holders + other.keys { add(holder) }
     }
 
     private mutating func add(_ holder: Holder) {
-        if holder.proof.isEmpty { return add(key: holder) }
-        let predecessor: Int? = holders.lastIndex { $0.milliseconds >= holder.milliseconds }
-        holders.insert(holder, at: predecessor.map { $0 + 1 } ?? 0)
-        if holders.count > Self.maxHolders { omit(milliseconds: holders.removeLast().milliseconds) }
+        if holder.proof.isEmpty {
+            holder.insert(into: &keys, orderedBy: <=)
+            if keys.count > Self.maxHolders { keys.removeLast() }
+        } else {
+            holder.insert(into: &holders, orderedBy: >=)
+            if holders.count > Self.maxHolders { omit(milliseconds: holders.removeLast().milliseconds) }
+        }
     }
 
     private mutating func omit(milliseconds omitted: Int64) {
         milliseconds = max(milliseconds, omitted, Self.longLease)
-    }
-
-    private mutating func add(key: Holder) {
-        let predecessor: Int? = keys.lastIndex { $0.milliseconds <= key.milliseconds }
-        keys.insert(key, at: predecessor.map { $0 + 1 } ?? 0)
-        if keys.count > Self.maxHolders { keys.removeLast() }
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -142,11 +153,12 @@ package struct DelayLocks: Action {
 }
 
 /// The contenders of an etcd lock or a Consul semaphore write `NAME/LEASE`. Any other key is its own lock.
-private func lockName(of key: [UInt8], lease: String) -> ArraySlice<UInt8> {
-    guard let slash = key.lastIndex(of: UInt8(ascii: "/")) else { return key[...] }
-    let last: String = String(decoding: key[(slash + 1)...], as: UTF8.self)
-    return last == lease || last == String(LeaseNumber.number(of: lease), radix: 16)
-        ? key[..<slash] : key[...]
+private func contenderSuffixes(ofLease lease: String) -> [[UInt8]] {
+    [lease, String(LeaseNumber.number(of: lease), radix: 16)].map { Array("/\($0)".utf8) }
+}
+
+private func lockName(of key: [UInt8], suffixes: [[UInt8]]) -> ArraySlice<UInt8> {
+    key.dropLast(suffixes.first { key.suffix($0.count) == $0[...] }?.count ?? 0)
 }
 
 extension LockID {
@@ -160,7 +172,8 @@ extension Lease {
 
 extension Keyspace {
     private static let allLocks: RowKey = RowKey(.restoreDelay, "")
-    private static let omittedLocks: RowKey = RowKey(.restoreDelay, names: ["\(LockDelay.omittedLocks)", ""])
+    private static let omittedLocks: RowKey = RowKey(
+        .restoreDelay, names: ["\(LockDelay.omittedLocks.delayHash)", ""])
     private static let longestLongLease: RowKey = RowKey(.longestLease, "long")
 
     /// It never decreases, because a backup may have been taken between two uses of a lock.
@@ -228,7 +241,8 @@ extension Keyspace {
     func isDelayed(_ lock: LockID) -> Bool { hasRestoreDelay && isDelayed(hash: lock.delayHash) }
 
     func isDelayed(key: [UInt8], lease: String) -> Bool {
-        hasRestoreDelay && isDelayed(hash: fnv1a(lockName(of: key, lease: lease)))
+        hasRestoreDelay
+            && isDelayed(hash: fnv1a(lockName(of: key, suffixes: contenderSuffixes(ofLease: lease))))
     }
 
     private func isDelayed(hash: UInt64) -> Bool {

@@ -192,13 +192,24 @@ package struct AdvanceRestore: Action, Equatable {
 package struct InstallRestore: Action {
     package static let code: ActionCode = ActionCode(121, 15)
     package static let minLevel: FormatLevel = .safeRestore
-    package var base: AdvanceRestore = AdvanceRestore()
-    package var delay: LockDelay = LockDelay()
+    /// Limits the log entry's size.
+    private static let maxListedLocks: Int = 8_192
+
+    private var base: AdvanceRestore = AdvanceRestore()
+    /// One for each new group in shard order, or one for all.
+    private var delays: [LockDelay] = []
     package init() {}
+
+    /// `delays` are those of the replaced groups. With another layout, a lock may belong to any new shard.
+    package init(_ base: AdvanceRestore, delays: [LockDelay], hasSameLayout: Bool) {
+        self.base = base
+        let isSeparate: Bool = hasSameLayout && delays.reduce(0) { $0 + $1.count } <= Self.maxListedLocks
+        self.delays = isSeparate ? delays : [delays.reduce(into: LockDelay()) { $0.formUnion($1) }]
+    }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&base)
-        try f.hidden(&delay)
+        try f.hidden(&delays)
     }
 
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
@@ -209,8 +220,9 @@ package struct InstallRestore: Action {
     {
         let old: [GroupID] = state.shards(of: base.name).map(\.group)
         let change: NamespaceChange = try base.apply(in: &state, for: request)
-        for var entry in state.shards(of: base.name) where !old.contains(entry.group) {
-            entry.restored.lockDelay = delay
+        let new: [Namespace] = state.shards(of: base.name).filter { !old.contains($0.group) }
+        for (index, var entry) in new.enumerated() {
+            entry.restored.lockDelay = delays.prefix(index + 1).last ?? LockDelay()
             state.set(entry)
         }
         return change
