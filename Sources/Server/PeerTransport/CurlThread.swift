@@ -187,7 +187,9 @@ private struct CurlLoop: ~Copyable {
         nextCheck = .never
         for (address, queue) in queues where !queue.waiting.isEmpty {
             nextCheck = now + limits.checkInterval
-            for entry in queues[address]?.takeExpired(at: now) ?? [] { fail(entry, PeerCall.timeoutReason) }
+            for entry in queues[address]?.takeExpired(at: now) ?? [] {
+                fail(entry, TransferQueue.timeoutReason)
+            }
         }
         for (slot, transfer) in running {
             let timeout: Instant.TimeAmount? =

@@ -22,8 +22,7 @@ package final class PeerClient {
     private let queue: ReportQueue = ReportQueue()
     private let reports: Mailbox<CurlThread.Report>
     private let thread: CurlThread
-    /// Relayed requests have connections of their own, because closing one would alarm the peer's groups.
-    private var relayThread: CurlThread?
+    private var transferThreads: [String: CurlThread] = [:]
     private let local: ClientChannel
     private var poller: Poller
     private var ready: [Poller.Ready] = []
@@ -370,11 +369,20 @@ package final class PeerClient {
 
     // MARK: Peers without channels
 
-    private func startTransfer(_ call: PeerCall, in slot: ChannelSlot) {
-        if call.timeout == nil, relayThread == nil {
-            relayThread = try? CurlThread(named: "relay", limits: limits, files: files, reports: reports)
+    /// Relayed requests have connections of their own, because closing one would alarm the peer's groups. So
+    /// do the namespaces, whose many handshakes must not delay the root group.
+    private func transferThread(for call: PeerCall) -> CurlThread {
+        guard !call.template.isOfRootGroup else { return thread }
+        let name: String = call.timeout == nil ? "relay" : "namespaces"
+        if transferThreads[name] == nil {
+            transferThreads[name] = try? CurlThread(
+                named: name, limits: limits, files: files, reports: reports)
         }
-        let thread: CurlThread = call.timeout == nil ? relayThread ?? thread : thread
+        return transferThreads[name] ?? thread
+    }
+
+    private func startTransfer(_ call: PeerCall, in slot: ChannelSlot) {
+        let thread: CurlThread = transferThread(for: call)
         let transfer: CurlThread.Transfer = CurlThread.Transfer(
             url: slot.route.origin + call.template.target, address: slot.route.address,
             headers: call.template.headers,
@@ -394,7 +402,9 @@ package final class PeerClient {
                 guard let (call, slot, _) = transfers[number] else { continue }
                 queue.reports.append((call, report))
                 if report.end != nil { transfers[number] = nil }
-                guard case .failure(let failure)? = report.end, !failure.reached else { continue }
+                guard case .failure(let failure)? = report.end, !failure.reached,
+                    failure.reason != TransferQueue.timeoutReason
+                else { continue }
                 slot.route.recordFailure(limits, at: now)
                 // The peer may return with a later release.
                 slot.usesTransfers = false

@@ -6,6 +6,7 @@ package final class RequestTemplate: Sendable {
     package static let keyCount: UInt64 = 1_024
 
     let key: UInt64
+    let isOfRootGroup: Bool
     /// The scheme and the authority.
     let origin: String
     package let target: String
@@ -17,6 +18,7 @@ package final class RequestTemplate: Sendable {
         let authority: Substring = url.drop { $0 != "/" }.dropFirst("//".count)
         let path: String.Index = url.hasPrefix("/") ? url.startIndex : authority.prefix { $0 != "/" }.endIndex
         self.key = key % Self.keyCount
+        isOfRootGroup = key == GroupID.first.rawValue
         self.headers = headers
         self.isGet = isGet
         origin = String(url[..<path])
