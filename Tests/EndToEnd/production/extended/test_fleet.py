@@ -7,7 +7,8 @@ from fixture.waiting import wait_until
 KEPT_SNAPSHOTS = 2
 
 
-@pytest.mark.cluster(hosts=1, shards=4)
+# With fewer shards, the new replica may start an event loop, whose descriptors stay open.
+@pytest.mark.cluster(hosts=1, shards=12)
 def test_relayed_writes_follow_the_leader(cluster):
     cluster.create_namespace("led", nodes=[node.name for node in cluster.voters])
     relay = cluster.client(cluster.hosts[0], ADMIN)
