@@ -4,6 +4,8 @@
 . "$(dirname "$0")/lib.sh"
 
 votes() { curl -fs -m 2 "$(url "$1")/readyz/vote" >/dev/null; }
+# copy_running NODE TARGET: fails if the node renames a temporary file meanwhile
+copy_running() { rm -rf "$2" && cp -a "$WORK/n$1" "$2"; }
 
 start 1; start 2
 sleep 2
@@ -49,7 +51,7 @@ for i in 1 2 3; do same "and so is the one that was cut off on n3, on n$i" paid 
 back() {
     local third=$((6 - $1 - $2)) old=$WORK/old-$1
     curl -fsS -m 15 -X POST "$(url "$1")/leader/transfer?to=n$([ "$3" = leader ] && echo "$1" || echo "$third")" >/dev/null
-    rm -rf "$old"; cp -a "$WORK/n$1" "$old"
+    within 10 copy_running "$1" "$old"
     end KILL "$2"
     same "written with n$1 as $3" 201 "$(status -X PUT "$(url "$third")/kv/copy-$1-$3" -d paid)"
     end KILL "$1"
@@ -64,7 +66,7 @@ back 3 1 leader
 
 # Who has an older copy says so. Nobody leads meanwhile: a leader could send what is missing before the node has asked.
 curl -fsS -m 15 -X POST "$(url 1)/leader/transfer?to=n1" >/dev/null
-cp -a "$WORK/n2" "$WORK/older"
+within 10 copy_running 2 "$WORK/older"
 end KILL 3
 same "written without n3 again" 201 "$(status -X PUT "$(url 1)/kv/told" -d paid)"
 end KILL 2
