@@ -167,9 +167,9 @@ private struct CurlLoop: ~Copyable {
             progressAt: now)
     }
 
-    private mutating func fail(_ entry: TransferQueue.Entry, _ reason: String) {
+    private mutating func fail(_ entry: TransferQueue.Entry, _ reason: String, wasQueued: Bool = false) {
         var report: CallReport = CallReport()
-        report.end = .failure(.init(reason: reason, reached: false))
+        report.end = .failure(.init(reason: reason, reached: false, wasQueued: wasQueued))
         output.append(.transfer(entry.number, report))
     }
 
@@ -188,7 +188,7 @@ private struct CurlLoop: ~Copyable {
         for (address, queue) in queues where !queue.waiting.isEmpty {
             nextCheck = now + limits.checkInterval
             for entry in queues[address]?.takeExpired(at: now) ?? [] {
-                fail(entry, TransferQueue.timeoutReason)
+                fail(entry, "timed out waiting for a connection to the peer", wasQueued: true)
             }
         }
         for (slot, transfer) in running {

@@ -16,6 +16,8 @@ package struct CallReport: Sendable {
         package let reason: String
         /// Whether any part of the request may have been sent.
         package let reached: Bool
+        /// Whether the request never left this node's queue, which says nothing about the peer.
+        var wasQueued: Bool = false
     }
 
     /// The status and the field lines, in the first report only.

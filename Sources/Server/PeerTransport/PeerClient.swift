@@ -402,9 +402,9 @@ package final class PeerClient {
                 guard let (call, slot, _) = transfers[number] else { continue }
                 queue.reports.append((call, report))
                 if report.end != nil { transfers[number] = nil }
-                guard case .failure(let failure)? = report.end, !failure.reached,
-                    failure.reason != TransferQueue.timeoutReason
-                else { continue }
+                guard case .failure(let failure)? = report.end, !failure.reached, !failure.wasQueued else {
+                    continue
+                }
                 slot.route.recordFailure(limits, at: now)
                 // The peer may return with a later release.
                 slot.usesTransfers = false

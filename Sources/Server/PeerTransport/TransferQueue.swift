@@ -9,8 +9,6 @@ struct TransferQueue {
         let deadline: Instant
     }
 
-    /// This failure does not mean that the peer is unreachable.
-    static let timeoutReason: String = "timed out waiting for a connection to the peer"
     private static let maxConnecting: Int = 8
 
     /// The started transfers that have no connection yet.

@@ -39,6 +39,9 @@ def test_closed_holds_are_released_without_channels(cluster):
         client.send("POST", f"/ns/{SHARDED}/locks/lock{number}/acquire?ttl=200s&hold")
         time.sleep(number * CLOSE_STEP_SECONDS)
         client.close()
+    # A later call through the same relay shows that the earlier ones have arrived.
+    last = client.post(f"/ns/{SHARDED}/locks/last/acquire").json()
+    client.post(f"/ns/{SHARDED}/locks/last/release?token={last['token']}")
     wait_until("no lock is held", lambda: not client.get(f"/ns/{SHARDED}/locks").json()["items"])
     cluster.kill(relay)
 
