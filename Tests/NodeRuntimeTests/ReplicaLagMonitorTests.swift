@@ -47,17 +47,19 @@ import Testing
         #expect(watch.lagging.isEmpty, "who does not lead does not know")
     }
 
-    @Test func `a lag report is parsed alongside other peer status and later expires`() {
-        var watch = ReplicaLagMonitor()
+    @Test func `a lag report is parsed alongside other peer status and later expires`() throws {
+        var behind = ReportedNodes(parameter: "behind")
         let pressure = ResourcePressure(kind: .disk, node: "n2", current: 1, threshold: 2)
-        let query = Array("\(pressure.query)&\(ReplicaLagMonitor.queryParameter(for: [third, second]))".utf8)
+        let list = try #require(behind.query(for: [third, second]))
+        let query = Array("\(pressure.query)&stalled=9&\(list)".utf8)
         #expect(ResourcePressure(query: query) == pressure)
-        watch.recordReport(query, from: second, at: .zero)
-        #expect(watch.reportedLagging(at: .zero + .seconds(1)) == [second, third])
-        #expect(watch.reportedLagging(at: .zero + .seconds(3)).isEmpty)
-        watch.recordReport(Array("behind=x,,4294967296000000000000,3".utf8), from: second, at: .zero)
-        #expect(watch.reportedLagging(at: .zero) == [third])
-        watch.recordReport([], from: second, at: .zero)
-        #expect(watch.reportedLagging(at: .zero).isEmpty)
+        behind.record(query, from: second, at: .zero)
+        #expect(behind.all(at: .zero + .seconds(1)) == [second, third])
+        #expect(behind.selfReported(at: .zero + .seconds(1)) == [second])
+        #expect(behind.all(at: .zero + .seconds(3)).isEmpty)
+        behind.record(Array("behind=x,,4294967296000000000000,3".utf8), from: second, at: .zero)
+        #expect(behind.all(at: .zero) == [third] && behind.selfReported(at: .zero).isEmpty)
+        behind.record([], from: second, at: .zero)
+        #expect(behind.all(at: .zero).isEmpty)
     }
 }

@@ -254,7 +254,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "APISocket.swift",
             "AuditFile.swift", "ConnectionAdmission.swift", "DiskReserve.swift", "InjectedDiskDelay.swift",
             "ProcessView.swift", "RelayOrigins.swift", "ResourceLedger.swift", "SharedMemoryGauge.swift",
-            "SlotQueue.swift", "VerifiedPasswords.swift",
+            "SlotQueue.swift", "SyncDurations.swift", "VerifiedPasswords.swift",
         ],
         "Curl": ["ProbeProtocols.swift", "ProbeThread.swift", "SharedServices.swift"],
     ],

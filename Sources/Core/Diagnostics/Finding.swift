@@ -47,6 +47,7 @@ package struct Finding: Sendable, Equatable {
         case linkSlow = "link_slow"
         case nodeBehind = "node_behind"
         case nodePaused = "node_paused"
+        case nodeStarved = "node_starved"
         case leaderChanges = "leader_changes"
         case clockWrong = "clock_wrong"
         case memoryLow = "memory_low"

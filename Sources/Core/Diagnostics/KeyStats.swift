@@ -5,6 +5,8 @@ package struct KeyStats: DiagnosticCheck {
     /// The size from which a value counts as large, in bytes.
     package static let largeValueBytes = 256 << 10
 
+    /// Set for a key outside `default`. It is not named, because the reader may lack access to its namespace.
+    package var namespace: String?
     private let key: String
     private let writes, total, bytes: Int
     private let span: Instant.TimeAmount
@@ -16,18 +18,19 @@ package struct KeyStats: DiagnosticCheck {
     }
 
     package func findings(by reporter: ReportingNode) -> [Finding] {
+        let subject: String = namespace.map { "A key in the namespace '\($0)'" } ?? "The key '\(key)'"
         let evidence = [
-            Evidence("key", key), Evidence("writes", writes), Evidence("of", total),
-            Evidence("span_ms", span),
-            Evidence("bytes", bytes),
+            namespace.map { Evidence("namespace", $0) } ?? Evidence("key", key), Evidence("writes", writes),
+            Evidence("of", total), Evidence("span_ms", span), Evidence("bytes", bytes),
         ]
-        let next = "parley watch \(shellQuoted(key)) --endpoints \(reporter.url)"
+        let watched: String = namespace.map { "--prefix '' --ns \(shellQuoted($0))" } ?? shellQuoted(key)
+        let next = "parley watch \(watched) --endpoints \(reporter.url)"
         var found: [Finding] = []
         if writes >= 1_000, writes * 2 >= total, span <= .seconds(60) {
             found.append(
                 Finding(
                     .hotKey, .notice,
-                    "The key '\(key)' was written \(writes) times within \(formatDuration(span)), at "
+                    "\(subject) was written \(writes) times within \(formatDuration(span)), at "
                         + "least as often as all other keys combined.",
                     evidence,
                     effect:
@@ -41,7 +44,7 @@ package struct KeyStats: DiagnosticCheck {
             found.append(
                 Finding(
                     .bigValues, .notice,
-                    "The key '\(key)' was written \(writes) times within \(formatDuration(span)), "
+                    "\(subject) was written \(writes) times within \(formatDuration(span)), "
                         + "with values up to \(formatBytes(bytes)).", evidence,
                     effect:
                         """

@@ -1,6 +1,7 @@
 import Diagnostics
 import NamespaceRuntime
 import NodeCore
+import NodeServices
 import NodeSettings
 import NodeStorage
 import Primitives
@@ -54,12 +55,16 @@ final class NamespaceMonitor: EnvironmentAccess {
         // Each node reports on the groups that it hosts, and the leader on all, because a group may have no
         // node left that could.
         let isLeader = root.core.isLeader
-        let entries = host.catalogue.values.filter { isLeader || $0.replica(on: memberList.localID) != nil }
+        // While its disk hangs, a follower's catalogue may list replicas that have been moved.
+        let isCurrent: Bool = !account.ledger.isDiskStalled
+        let entries = host.catalogue.values.filter {
+            isLeader || isCurrent && $0.replica(on: memberList.localID) != nil
+        }
         let checks: [any DiagnosticCheck] =
             entries.map { stats(of: $0, live: live) }
             + (isLeader && !entries.isEmpty ? [placementStats(live: live)] : [])
             + replicas.flatMap(\.checks) + host.finalBackups.failures + ports.checks
-        return checks + sizeLimits.checks
+        return checks + sizeLimits.checks + replicas.flatMap { $0.busyKeys.checks(at: now) }
     }
 
     private func placementStats(live: Set<NodeID>) -> PlacementStats {

@@ -48,6 +48,7 @@ package final class NamespaceReplica: EnvironmentAccess {
     package private(set) var isWaking = false
     /// Whether the group made progress without this replica in its last turn.
     package private(set) var isLeftBehind: Bool = false
+    var busyKeys: BusyKeys = BusyKeys()
     private var avoidedUntil: Instant = .zero
     /// The requests that may become holds, by connection slot. A hold that outlives this replica needs its
     /// credentials.

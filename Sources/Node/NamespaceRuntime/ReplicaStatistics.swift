@@ -28,6 +28,7 @@ package struct ReplicaStatistics: Sendable {
     package var backupLag: Instant.TimeAmount = .zero
     package var hasFailedBackup: Bool = false
     package var checks: [any DiagnosticCheck] = []
+    package var busyKeys: BusyKeys = BusyKeys()
     package var failure: String?
     package var isLeaderless: Bool = false
     package var missingVote: String?
@@ -57,6 +58,8 @@ package struct ReplicaStatistics: Sendable {
             stats.namespace = replica.namespace.name
             checks.append(stats)
         }
+        replica.busyKeys.update(from: core)
+        busyKeys = replica.busyKeys
         failure =
             core.outOfService?.reason
             ?? (core.node.consistency.undecided == nil ? nil : "its state differs from another replica's")

@@ -95,7 +95,9 @@ final class PlacementController: EnvironmentAccess {
     }
 
     private func observe() -> (silence: [NodeID: Instant.TimeAmount], warmingUp: Set<NodeID>) {
-        let unreachable = root.services.quorum.unreachableMembers
+        // A node whose disk hangs still responds, but its replicas make no progress.
+        let unreachable: Set<NodeID> = root.services.quorum.unreachableMembers.union(
+            root.services.lagTracker.stalledNodes)
         var (silence, warmingUp): ([NodeID: Instant.TimeAmount], Set<NodeID>) = ([:], [])
         let previous = observations
         observations = [:]

@@ -20,6 +20,7 @@ package final class ResourceLedger: Sendable {
     package let checkpoints: SlotQueue = SlotQueue(capacity: ResourceLedger.concurrentCheckpoints)
     package let fetches: SlotQueue = SlotQueue(capacity: ResourceLedger.concurrentFetches)
     package let reserve: DiskReserve
+    package let syncs: SyncDurations = SyncDurations()
     private let totals: Mutex<Totals> = Mutex(Totals())
     // These are used for each request.
     private let accepted: Atomic<Int> = Atomic(0)
@@ -54,9 +55,13 @@ package final class ResourceLedger: Sendable {
     package var namespaceCount: Int { totals.withLock { $0.namespaces.count } }
     /// The most that ``total`` has ever had of state.
     package var peakState: Int { totals.withLock { $0.peakState } }
-    /// The conditions of the replicas that are low on memory or disk space.
+    /// The conditions of the replicas that are low on memory or disk space, or wait for the disk.
     package var conditions: [ResourceCondition] { totals.withLock { Array($0.conditions.values) } }
     package var hasConditions: Bool { totals.withLock { !$0.conditions.isEmpty } }
+
+    package var isDiskStalled: Bool {
+        totals.withLock { $0.conditions.values.contains(where: \.isDiskStalled) }
+    }
 
     /// The worst level that any replica has found.
     package var diskLevel: DiskBudget.Level {
@@ -127,6 +132,7 @@ package struct ResourceCondition: Equatable, Sendable {
     package var diskShortage: ResourcePressure?
     /// Whether full disks make the replica's group reject writes.
     package var areDisksFull: Bool = false
+    package var isDiskStalled: Bool = false
 }
 
 /// One replica's entry in the ``ResourceLedger``.

@@ -102,11 +102,14 @@ package final class QuorumMonitor: EnvironmentAccess {
         }
     }
 
-    /// The members that gossip suspects, or to which the last request failed.
+    /// The members that gossip suspects, to which the last request failed, or whose disks have stalled.
     package var doubtfulMembers: [NodeID] {
         let live = Set(node.gossip.membership.view(at: now).members.filter { $0.state == .alive }.map(\.id))
         let failing = Set(core.node.links.filter(\.isFailing).map(\.id))
-        return memberList.peers.map(\.id).filter { !live.contains($0) || failing.contains($0) }
+        let silent: [NodeID] = memberList.peers.map(\.id).filter {
+            !live.contains($0) || failing.contains($0)
+        }
+        return lagTracker.stalledNodes.union(silent).sorted()
     }
 
     /// Returns why a membership change would lose the quorum, as far as this node can tell; nil if it would

@@ -247,7 +247,7 @@ package final class NodeMetrics {
         timed = nil
     }
 
-    func recordSync(_ span: Instant.TimeAmount) { metrics.observe(span.seconds, in: syncs) }
+    package func recordSync(_ span: Instant.TimeAmount) { metrics.observe(span.seconds, in: syncs) }
 
     /// Records an event loop delay.
     package func recordDelay(by span: Instant.TimeAmount) { metrics.add(span.seconds, to: loopDelay) }

@@ -41,6 +41,7 @@ package final class Doctor {
     private var refusedConnections: UInt64 = 0
     private var growth: [String: QueueGrowth] = [:]
     private var syncs = SlidingWindow(SyncTotals())
+    private var delays: SlidingWindow<(count: Int, total: Instant.TimeAmount)> = SlidingWindow((0, .zero))
     private var rejections = SlidingWindow([String: Int]())
     private var auditLosses: SlidingWindow<Int> = SlidingWindow(0)
     private var totalAuditLosses: UInt64 = 0
@@ -51,7 +52,7 @@ package final class Doctor {
     }
 
     /// Records a log sync and its duration.
-    func recordSync(_ duration: Instant.TimeAmount, at now: Instant) {
+    package func recordSync(_ duration: Instant.TimeAmount, at now: Instant) {
         syncs.add(at: now) { sums in
             sums.count += 1
             if duration >= DiskStats.slow { sums.slow += 1 }
@@ -80,11 +81,17 @@ package final class Doctor {
         lastTerm = term
     }
 
-    /// Records an event loop delay, keeping only the longest of the last minute. Otherwise a busy machine's
-    /// frequent short delays would overwrite a long one.
+    /// Records an event loop delay. ``pause`` is the longest of the last minute.
     package func recordDelay(by length: Instant.TimeAmount, at now: Instant) {
+        delays.add(at: now) { $0 = ($0.count + 1, $0.total + length) }
         if let pause, now - pause.ended <= .seconds(60), pause.length >= length { return }
         pause = (length, now)
+    }
+
+    package func recentDelays(at now: Instant) -> StarvationStats {
+        let sums: [(count: Int, total: Instant.TimeAmount)] = delays.sums(at: now)
+        return StarvationStats(
+            delays: sums.reduce(0) { $0 + $1.count }, total: sums.reduce(.zero) { $0 + $1.total })
     }
 
     /// Records the round-trip time of each member's last probe.

@@ -1,13 +1,16 @@
 import Consensus
 import NodeCore
+import NodeServices
 import NodeSettings
-import Primitives
+package import Primitives
 
-/// Tracks which members are behind, from the leader's own view and from what peers report.
+/// Tracks which members are behind or have a stalled disk, as the leader sees or peers report it.
 package final class ReplicaLagTracker: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private var copies = ReplicaLagMonitor()
+    private var behind: ReportedNodes = ReportedNodes(parameter: "behind")
+    private var stalled: ReportedNodes = ReportedNodes(parameter: "stalled")
 
     init(environment: NodeEnvironment, core: ReplicaCore) {
         self.environment = environment
@@ -21,9 +24,28 @@ package final class ReplicaLagTracker: EnvironmentAccess {
         return copies
     }
 
-    func recordStatus(_ query: [UInt8], from peer: NodeID) { copies.recordReport(query, from: peer, at: now) }
+    func recordStatus(_ query: [UInt8], from peer: NodeID) {
+        behind.record(query, from: peer, at: now)
+        stalled.record(query, from: peer, at: now)
+    }
 
-    var reportedByPeers: Set<NodeID> { copies.reportedLagging(at: now) }
+    /// Returns this node's part of the status in its peer requests. It relays only what a node has reported
+    /// about itself, and only as the leader, because reports would otherwise circulate forever.
+    func status() -> [String] {
+        let lagging: Set<NodeID> = refresh().lagging.union(core.eligibility.bootstrap == nil ? [] : [localID])
+        let relayed: Set<NodeID> = core.isLeader ? stalled.selfReported(at: now) : []
+        return [behind.query(for: lagging), stalled.query(for: relayed.union(ownStall))].compactMap { $0 }
+    }
+
+    var reportedByPeers: Set<NodeID> { behind.all(at: now) }
+
+    /// The members whose disks do not respond. Only the root replica knows them.
+    package var stalledNodes: Set<NodeID> { stalled.all(at: now).union(ownStall) }
+
+    private var localID: NodeID { memberList.localID }
+    private var ownStall: Set<NodeID> {
+        configuration.namespace == nil && account.ledger.isDiskStalled ? [localID] : []
+    }
 
     /// The nodes that are lagging or have no vote, as far as this node knows.
     var laggingNodes: Set<NodeID> {

@@ -102,18 +102,11 @@ package final class PeerSender: EnvironmentAccess {
     func publishStatus(clusterShortage: ResourcePressure?, ownShortage: ResourcePressure?) {
         let raft = core.raft
         let isLeader = raft.role == .leader
-        let copies = lagTracker.refresh()
         // The leader reports why it rejects writes. Other nodes report their own resource pressure.
         let shortage = isLeader ? clusterShortage : ownShortage
-        // Report only this node's own observations. If nodes relayed each other's reports, those would
-        // circulate forever.
         let hasVote = core.eligibility.bootstrap == nil
-        let lagging = hasVote ? copies.lagging : copies.lagging.union([memberList.localID])
         let previous = statusQuery
-        statusQuery = [
-            shortage?.query, lagging.isEmpty ? nil : ReplicaLagMonitor.queryParameter(for: lagging),
-        ]
-        .compactMap { $0 }.joined(separator: "&")
+        statusQuery = ([shortage?.query].compactMap { $0 } + lagTracker.status()).joined(separator: "&")
         // When there is no longer anything to report, the empty status is sent once.
         guard statusQuery.isEmpty ? !previous.isEmpty : previous.isEmpty || now >= nextStatusAt else {
             return

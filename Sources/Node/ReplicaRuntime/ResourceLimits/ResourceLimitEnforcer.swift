@@ -116,7 +116,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
         disk.shortage = shortage.map { ($0.current, $0.threshold) } ?? diskSpace.reserveUse
         disk.hasReserve = shortage == nil && diskSpace.reserveUse != nil
         disk.rejectsWrites = conditions.contains(where: \.areDisksFull)
-        disk.isStalled = core.node.replica.isStalled
+        disk.isStalled = core.node.replica.isStalled || ledger.isDiskStalled
         let syncs = doctor.recentSyncs(at: now)
         (disk.syncs, disk.slowSyncs, disk.totalSyncTime) = (syncs.count, syncs.slow, syncs.duration)
         var memory = MemoryStats(
@@ -178,6 +178,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
         }
         usage.clusterPressure = shortage
         account.condition.areDisksFull = shortage?.kind == .disk
+        account.condition.isDiskStalled = core.node.replica.isStalled
         let own: Int = usage.localAllowance(state: ledger.total.state)
         let shared: Int = clusterAllowance
         var bytes: Int = shortage == nil ? min(own, shared) : 0

@@ -1,6 +1,7 @@
 import Admission
 import Consensus
 import NodeCore
+import NodeServices
 import NodeSettings
 import Platform
 import Primitives
@@ -77,6 +78,7 @@ package final class InputRouter: EnvironmentAccess {
             metrics.recordSync(took)
             writes.syncTime = took
             doctor.recordSync(took, at: now)
+            if configuration.namespace != nil { account.ledger.syncs.record(took) }
             explainer.recordDurable(sequence)
         case .inspected(IncrementalScheduler.token, let entries): backups.appendEntries(entries)
         case .inspected(let token, let entries): queries.finishLogRead(token, entries)

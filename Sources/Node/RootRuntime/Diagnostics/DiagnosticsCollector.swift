@@ -16,6 +16,7 @@ package final class DiagnosticsCollector: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let doctor: Doctor
+    private let metrics: NodeMetrics
     private let trail: TransitionLog
     private let datagrams: DatagramTransport
     private let faultControl: FaultControl?
@@ -40,6 +41,7 @@ package final class DiagnosticsCollector: LoopComponent {
         environment = services.environment
         core = services.core
         doctor = services.doctor
+        metrics = services.metrics
         trail = services.trail
         datagrams = services.datagrams
         faultControl = services.shared.mainLoop.faultControl
@@ -161,6 +163,7 @@ package final class DiagnosticsCollector: LoopComponent {
         // An overloaded node is late because it is busy, not because it was paused.
         if let pause = doctor.pause, calls.load.overload == nil {
             stats.append(PauseStats(length: pause.length, ended: now - pause.ended))
+            stats.append(doctor.recentDelays(at: now))
         }
         for member in view.members {
             guard let peer = memberList.member(member.id) else { continue }
@@ -214,6 +217,10 @@ package final class DiagnosticsCollector: LoopComponent {
 
     /// Samples the conditions that only become visible over time.
     private func sample() {
+        for duration in account.ledger.syncs.take() {
+            metrics.recordSync(duration)
+            doctor.recordSync(duration, at: now)
+        }
         doctor.record(datagrams.membership.view(at: now))
         if let auditFile { doctor.recordAuditLosses(total: auditFile.lost, at: now) }
         doctor.sample(

@@ -2,6 +2,7 @@
 import API
 import Diagnostics
 import Primitives
+import ReplicaRuntime
 import Store
 
 /// Inspects a bounded part of the replicated state.
@@ -10,8 +11,6 @@ struct ReplicatedStateChecks {
 
     /// The maximum number of resources of each kind that are inspected.
     private static let maxResources = 1_000
-    /// The maximum number of changes that are inspected, and their maximum age in milliseconds.
-    private static let maxChanges = 4_096, maxChangeAge: Int64 = 60_000
 
     let keyspace: Keyspace
     let time: WallTime
@@ -95,34 +94,9 @@ struct ReplicatedStateChecks {
         }
     }
 
-    /// The most frequently written key of the last minute, and the most frequently written key with large
-    /// values.
     private func keys() -> [ScopedCheck] {
-        guard keyspace.isHistoryComplete,
-            case .success(let descriptors) = keyspace.changeIndices(from: keyspace.compactRevision.next)
-        else { return [] }
-        var keys: [[UInt8]: (writes: Int, bytes: Int)] = [:]
-        var (count, oldest) = (0, time)
-        for index in descriptors.suffix(Self.maxChanges).reversed() {
-            let change = keyspace.change(at: index)
-            guard let changedAt = change.time, time.milliseconds - changedAt.milliseconds < Self.maxChangeAge
-            else {
-                break
-            }
-            (count, oldest) = (count + 1, changedAt)
-            let known = keys[change.key] ?? (0, 0)
-            keys[change.key] = (known.writes + 1, max(known.bytes, change.row.valueCount))
-        }
-        let busiest = keys.max { $0.value.writes < $1.value.writes }
-        let large = keys.filter { $0.value.bytes >= KeyStats.largeValueBytes }.max {
-            $0.value.writes < $1.value.writes
-        }
-        let chosen = [busiest, large?.key == busiest?.key ? nil : large].compactMap { $0 }
-        return chosen.map { key, use in
-            let stats = KeyStats(
-                key: String(decoding: key, as: UTF8.self), writes: use.writes, total: count, bytes: use.bytes,
-                span: span(since: oldest))
-            return (RequiredPermission(.read, .kv, .name(key)), stats)
+        BusyKeys.find(in: keyspace, at: time).map { key, stats in
+            (RequiredPermission(.read, .kv, .name(key)), stats)
         }
     }
 }

@@ -5,7 +5,7 @@ import Simulator
 /// Grows the cluster, and injects a fault that leaves a namespace with a healthy quorum.
 struct FleetScenarios {
     enum Kind: String, CaseIterable {
-        case hungFollowerDisk, hungLeaderDisk, cutReplicaLink, cutRelayLink, lostHosts
+        case hungFollowerDisk, hungLeaderDisk, cutReplicaLink, cutRelayLink, lostHosts, hungHost
     }
 
     private static let path: String = "/ns/ledger"
@@ -37,6 +37,7 @@ struct FleetScenarios {
         try await admin.require("PUT \(Self.path)", #"{"nodes":\#(replicas.map(\.name))}"#)
         try await procedures.awaitHealth()
         if kind == .lostHosts { return try await loseHosts() }
+        if kind == .hungHost { return try await hang(scheduler.pickForPlan(replicas)) }
 
         let workload: AvailabilityWorkload = AvailabilityWorkload(cluster, path: Self.path)
         workload.start()
@@ -60,6 +61,20 @@ struct FleetScenarios {
         victim.unreachable = []
         victim.syncLatency = latency
         try await workload.finish()
+    }
+
+    /// A node whose disk hangs must lose its replica, and get none of a new namespace.
+    private func hang(_ victim: Machine) async throws {
+        try await cluster.runUntilSuccess(["placement", "set", "--repair-after", "3s"])
+        let latency: Instant.TimeAmount = exchange(&victim.syncLatency, with: Self.hungLatency)
+        func isReadyElsewhere(_ response: Response) -> Bool {
+            response.json["state"]?.string == "ready" && !response.json.strings("nodes").contains(victim.name)
+        }
+        try await admin.retry(Request("PUT \(Self.path)/kv/key", "value"))
+        try await admin.retry(Request("GET \(Self.path)"), until: isReadyElsewhere)
+        try await admin.retry(Request("PUT /ns/later", #"{"shards":4}"#))
+        try await admin.retry(Request("GET /ns/later"), until: isReadyElsewhere)
+        victim.syncLatency = latency
     }
 
     /// An autoscaler replaces hosts without warning, until over a third of the members are dead.

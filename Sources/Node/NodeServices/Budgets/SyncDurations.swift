@@ -1,0 +1,16 @@
+package import Primitives
+import Synchronization
+
+/// Passes the durations of the namespaces' log syncs from their event loops to the node's doctor and metrics.
+package final class SyncDurations: Sendable {
+    /// They are taken every second.
+    private static let maxPending: Int = 32_768
+
+    private let pending: Mutex<[Instant.TimeAmount]> = Mutex([])
+
+    package func record(_ duration: Instant.TimeAmount) {
+        pending.withLock { if $0.count < Self.maxPending { $0.append(duration) } }
+    }
+
+    package func take() -> [Instant.TimeAmount] { pending.withLock { exchange(&$0, with: []) } }
+}
