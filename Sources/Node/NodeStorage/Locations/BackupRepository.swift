@@ -51,6 +51,8 @@ package struct NamespacePlan: Sendable {
     package let settings: Namespace?
     /// The stores in shard order.
     package let stores: [StorePlan]
+    /// The last activity of each history of this name that has no final backup, whether or not it was chosen.
+    var openHistories: [WallTime] = []
 }
 
 /// Reads namespaces from a directory, a bucket or a single file. Its calls block, and it writes nothing.

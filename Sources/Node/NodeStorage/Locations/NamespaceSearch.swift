@@ -15,7 +15,8 @@ struct NamespaceSearch {
         }
         let histories: [BackupHistory] =
             name == Namespace.defaultName ? index.roots : try index.histories(of: [name, "\(name).0"])
-        let plan: NamespacePlan = try plan(among: histories)
+        var plan: NamespacePlan = try plan(among: histories)
+        plan.openHistories = histories.filter { !$0.isClosed }.map(\.end)
         let used: [HistoryID] = plan.stores.flatMap { [$0.history, $0.clusterHistory] }.compactMap(\.self)
         let isKnown: Bool = plan.stores.allSatisfy { $0.clusterHistory != nil }
         for id in index.choice.required

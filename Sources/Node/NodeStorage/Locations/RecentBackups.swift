@@ -29,11 +29,13 @@ package struct RecentBackups: Sendable {
     func tryPlan(in repository: BackupRepository) throws(BackupReadError) -> NamespacePlan? {
         let elapsed: Int64 = Clock.wallTime().milliseconds - start
         let awaitsFlush: Bool = isFlushing && !isDeleted && elapsed < Self.flushMilliseconds
+        // Until it closes, a restored replica's manifest may still say that it has never served.
+        let awaitsClose: Bool = isDeleted && time == .latest && elapsed < Self.closingMilliseconds
         let plan: NamespacePlan
         do throws(BackupReadError) { plan = try repository.plan(namespace: name, at: time) } catch {
             // The first backups of a new or restored namespace may be on their way.
             if awaitsFlush, error.kind == .notFound { return nil }
-            guard error.isAfterEnd, awaitsFlush || isRecent(time.limit) else { throw error }
+            guard error.isAfterEnd, awaitsFlush || awaitsClose || isRecent(time.limit) else { throw error }
             return nil
         }
         guard time == .latest else { return plan }
@@ -41,7 +43,7 @@ package struct RecentBackups: Sendable {
         if awaitsFlush, plan.stores.compactMap(\.activeUntil).contains(where: { $0.milliseconds < start }) {
             return nil
         }
-        return isDeleted && elapsed < Self.closingMilliseconds && open.contains(where: isRecent) ? nil : plan
+        return awaitsClose && (open + plan.openHistories).contains(where: isRecent) ? nil : plan
     }
 
     /// Blocks until the expected files exist. `onWait` is called once if they don't yet.
