@@ -35,6 +35,14 @@ private func makeMerger(_ request: HTTP.Request) -> (any ShardMerger)? {
         }
     }
 
+    @Test func `ending the restore delay needs a shard`() {
+        let result = route(request(.delete, "/locks/restore-delay"), in: "s")
+        guard case .rejected = result else {
+            Issue.record("\(result)")
+            return
+        }
+    }
+
     @Test(arguments: 0..<3) func `each shard's restore delay can be ended`(shard: Int) {
         let result = route(request(.delete, "/locks/restore-delay"), in: "s.\(shard)")
         guard case .shard(shard, _) = result else {

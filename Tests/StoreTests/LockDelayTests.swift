@@ -5,6 +5,11 @@ import Testing
 
 private let lockKey = Array("k".utf8)
 
+private func delayedKey(_ scope: RestoreDelay.Scope, _ milliseconds: Int64) -> Rejection {
+    let delay = RestoreDelay { ($0.scope, $0.milliseconds) = (scope, milliseconds) }
+    return .coordination(.lock(.delayedKey(lockKey, delay)))
+}
+
 extension LockFixture {
     /// Restores this state, in place of `live` if there is one.
     fileprivate mutating func restore(over live: LockFixture? = nil) {
@@ -108,7 +113,7 @@ extension LockFixture {
         scene.grantLease("old")
         scene.restore()
         scene.grantLease("new")
-        let delayed = Rejection.coordination(.lock(.delayedKey(lockKey)))
+        let delayed = delayedKey(.allLocks, 6_000)
         #expect(scene.lockWithKey(lease) == [delayed, delayed])
         scene.apply(.leasedPut(key: [3], value: [], guard: nil, returnPrevious: false, lease: lease))
         #expect(scene.keyspace.count == 1)
@@ -138,13 +143,56 @@ extension LockFixture {
         scene.restore(over: live)
         #expect(scene.delays == [601_000])
         #expect(scene.lock("a") == "has it")
-        let delayed = Rejection.coordination(.lock(.delayedKey(lockKey)))
+        let delayed = delayedKey(.thisLock, 601_000)
         #expect(scene.lockWithKey(lease) == [delayed, delayed])
         #expect(Outcome.rejected(delayed).isProvisional)
         scene.apply(.act(BreakLock(LockID(.lock, "k"))))
         #expect(scene.lockWithKey(lease) == [delayed, delayed])
         scene.apply(.transaction(Transaction(then: [.delete(key: lockKey, returnPrevious: false)])))
         #expect(scene.lockWithKey(lease) == [nil, nil])
+    }
+
+    @Test mutating func `a key that is refreshed stays a lock, which no conditional deletion releases`() {
+        let lease = LeaseChoice.dedicated(milliseconds: 600_000)
+        scene.apply(.leasedPut(key: lockKey, value: [], guard: .absent, returnPrevious: false, lease: lease))
+        var live = scene
+        live.apply(.leasedPut(key: lockKey, value: [], guard: nil, returnPrevious: false, lease: lease))
+        scene.restore(over: live)
+        let stale = Transaction(
+            conditions: [.version(key: lockKey, .equal, 1)],
+            then: [.delete(key: lockKey, returnPrevious: false)])
+        scene.apply(.transaction(stale))
+        scene.apply(.act(ApplyKeyOperations([KeyOperation(.deleteCAS, lockKey)])))
+        #expect(scene.keyspace.count == 0 && scene.delays == [601_000])
+        scene.apply(.act(ApplyKeyOperations([KeyOperation(.delete, lockKey)])))
+        #expect(scene.delays.isEmpty)
+    }
+
+    @Test(arguments: [("job/2", 1), ("job/1", 0)])
+    func `an etcd holder ends its delay by deleting its own key`(key: String, delays: Int) {
+        var live = scene
+        var restored = scene
+        #expect(live.lockWithEtcd("job", lease: 1, ttl: 600_000) == true)
+        restored.restore(over: live)
+        let range = KeyRange.only(Array(key.utf8))
+        let resign = RangeTransaction(
+            if: [.init(range, .equal, .createRevision(2))], then: [.delete(range, returnsPrevious: false)])
+        restored.apply(.act(ApplyRangeTransaction(resign)))
+        #expect(restored.delays.count == delays)
+    }
+
+    @Test(arguments: [("other", 1), ("long", 0)])
+    func `a Consul holder ends its delay by releasing its key`(session: String, delays: Int) {
+        var live = scene
+        var restored = scene
+        let lease = LeaseChoice.existing("long")
+        live.apply(.act(GrantLease(LeaseSettings(id: "long", timeToLive: 600_000))))
+        live.apply(.leasedPut(key: lockKey, value: [], guard: nil, returnPrevious: false, lease: lease))
+        restored.restore(over: live)
+        var release = KeyOperation(.unlock, lockKey)
+        release.session = session
+        restored.apply(.act(ApplyKeyOperations([release])))
+        #expect(restored.delays.count == delays)
     }
 
     @Test func `many keys with a long time to live displace no lock, also in a second restore`() {
@@ -169,10 +217,36 @@ extension LockFixture {
     }
 
     @Test(arguments: [10, 1_000])
-    func `long locks beyond the limits delay all locks, until an operator ends that`(searched: Int) {
+    func `long locks beyond the limits are delayed, until an operator ends that`(searched: Int) {
         var live = scene
-        for number in 0..<300 {
-            live.lock(AcquireLock(LockRequest(LockID(.lock, "lock\(number)"), timeToLive: 3_600_000)))
+        let locks = (0..<300).map { LockID(.lock, "lock\($0)") } + [LockID(.lock, "x")]
+        for lock in locks { live.lock(AcquireLock(LockRequest(lock, timeToLive: 3_600_000))) }
+        for _ in 0..<2 {
+            var restored = scene
+            restored.restore()
+            restored.apply(
+                .act(DelayLocks { $0.delay = LockDelay(after: live.keyspace, searching: searched) }))
+            live = restored
+            restored.apply(.act(RevokeLease(id: "holders")))
+            let delays = locks.compactMap { restored.keyspace.restoreDelay(of: $0) }
+            #expect(delays.count == locks.count && delays.allSatisfy { $0.milliseconds > 3_600_000 })
+            let others = (0..<1_000).count {
+                restored.keyspace.restoreDelay(of: LockID(.lock, "\($0)")) != nil
+            }
+            #expect(others == (searched < locks.count ? 1_000 : 0))
+            restored.apply(.act(BreakLock(LockID(.lock, "restore-delay"))))
+            #expect(restored.delays.isEmpty)
+            #expect(restored.keyspace.coordination.count(RowKey(.omittedLocks)) == 0)
+        }
+    }
+
+    @Test(arguments: [10, 10_000])
+    func `every key with a long time to live is delayed, but no other lock`(searched: Int) {
+        var live = scene
+        let keys = (0..<600).map { Array("job/\($0)".utf8) }
+        for key in keys {
+            let lease = LeaseChoice.dedicated(milliseconds: 600_000)
+            live.apply(.leasedPut(key: key, value: [], guard: .absent, returnPrevious: false, lease: lease))
         }
         for _ in 0..<2 {
             var restored = scene
@@ -180,13 +254,22 @@ extension LockFixture {
             restored.apply(
                 .act(DelayLocks { $0.delay = LockDelay(after: live.keyspace, searching: searched) }))
             live = restored
-            #expect(restored.delays.count { $0 < 3_600_000 } == 1)
-            restored.keyspace.endDelay(in: RowKey(.restoreDelay, ""))
-            #expect((0..<300).allSatisfy { restored.keyspace.isDelayed(LockID(.lock, "lock\($0)")) })
-            #expect(restored.lock("a", wait: 60_000) == "waits at 1")
-            restored.apply(.act(BreakLock(LockID(.lock, "restore-delay"))))
-            #expect(restored.takeNotifications() == "a has it")
+            #expect(keys.allSatisfy { restored.keyspace.restoreDelay(ofKey: $0, lease: "") != nil })
+            #expect(restored.lock("a") == "has it")
+            #expect(restored.lockWithEtcd("other", lease: 1) == (searched > keys.count))
+            restored.endDelays()
+            #expect(keys.allSatisfy { restored.keyspace.restoreDelay(ofKey: $0, lease: "") == nil })
         }
+    }
+
+    @Test func `a filter of 10,000 locks has them all, and few others`() {
+        var halves = [BloomFilter(), BloomFilter()]
+        let hashes = (0..<20_000).map { fnv1a("lock\($0)".utf8) }
+        for (index, hash) in hashes.prefix(10_000).enumerated() { halves[index % 2].insert(hash) }
+        var filter = halves[0]
+        filter.formUnion(halves[1])
+        #expect(hashes.prefix(10_000).allSatisfy(filter.contains))
+        #expect(hashes.suffix(10_000).count(where: filter.contains) < 30)
     }
 
     @Test mutating func `a lock counts once in repeated restores`() {
@@ -200,7 +283,7 @@ extension LockFixture {
         #expect(scene.lock("a") == "has it")
     }
 
-    @Test mutating func `a lock is found among many other keys of its lease`() {
+    @Test mutating func `any of the many keys of a lease may be a lock`() {
         var live = scene
         #expect(live.lockWithEtcd("job", lease: 1, ttl: 600_000) == true)
         for number in 0..<300 {
@@ -210,8 +293,10 @@ extension LockFixture {
                     lease: .existing(LeaseNumber.id(of: 1))))
         }
         scene.restore(over: live)
-        #expect(scene.delays == [601_000])
         #expect(scene.lockWithEtcd("job", lease: 2) == false)
+        #expect(scene.lockWithEtcd("other", lease: 2) == true)
+        let keys = (0..<300).map { Array("data\($0)".utf8) }
+        #expect(keys.allSatisfy { scene.keyspace.restoreDelay(ofKey: $0, lease: "") != nil })
     }
 
     @Test mutating func `a client can't take back the etcd lock that it held in the backup`() {

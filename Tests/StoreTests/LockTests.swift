@@ -329,11 +329,13 @@ struct SeatCodingTests {
         _ = scene.lock("a")
         let grant = try #require(scene.keyspace.holders(of: LockID(.lock, "x"), limit: 1).first)
         let block = LockConflict(lock: Self.lock, holder: grant, position: 4, available: 2)
+        let delay = RestoreDelay { ($0.scope, $0.milliseconds) = (.omittedLocks, 9) }
         let refusals: [LockRejection] = [
             .held(block), .held(LockConflict(lock: Self.lock, holder: nil, position: 1, available: 0)),
             .notHolder(Self.lock, token: 7), .notFound(Self.lock), .tooManyWaiters(Self.lock),
             .tooManyPermits(Self.lock, requested: 4, permits: 2), .leaseEnded(Self.lock, lease: "l"),
-            .delayedKey([0xFF, 0]),
+            .delayedKey([0xFF, 0], delay),
+            .held(LockConflict(lock: Self.lock, holder: nil, position: 1, available: 0, restoreDelay: delay)),
         ]
         let outcomes: [LockOutcome] =
             [

@@ -57,6 +57,82 @@ import Testing
         #expect(catalogue.run(begin) == nil)
     }
 
+    /// Reports one long lock for the first awaited group, and none for the others.
+    private mutating func reportLocks() -> LockDelay {
+        var live = LockFixture()
+        live.apply(.coordinate(.agree(.safeRestore)))
+        live.lock(AcquireLock(LockRequest(LockID(.lock, "x"), timeToLive: 3_600_000)))
+        let delay = LockDelay(after: live.keyspace)
+        for (index, record) in keyspace.deletedLocks().enumerated() {
+            for node in record.awaitedNodes {
+                let report = ReportDeletedLocks(index == 0 ? delay : LockDelay(), for: record, from: node)
+                #expect(catalogue.run(report) == nil)
+            }
+        }
+        return delay
+    }
+
+    private mutating func inheritLocks() throws -> NamespaceRejection? {
+        let group = try #require(keyspace.namespaces().map(\.group).max())
+        return catalogue.run(InheritLocks(namespace: "orders", group: group))
+    }
+
+    private mutating func restore(shards: Int) throws {
+        #expect(catalogue.run(action("orders", shards: shards)) == nil)
+        try load()
+        #expect(try install() == nil)
+        #expect(keyspace.namespaces().map(\.restored.awaitsLocks) == Array(repeating: true, count: shards))
+    }
+
+    @Test(arguments: [false, true])
+    func `each shard inherits the locks of a deleted or replaced layout`(isDeleted: Bool) throws {
+        var test = self
+        _ = test.catalogue.store.apply(.coordinate(.agree(.safeRestore)))
+        if isDeleted { #expect(test.catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil) }
+        try test.restore(shards: 2)
+        #expect(test.keyspace.deletedLocks().map(\.awaitedNodes) == [[3, 4, 5].map { NodeID($0) }])
+        let delay = test.reportLocks()
+        // The second restore replaces groups that have never started, and do not report.
+        for warnings in 0..<2 {
+            #expect(try test.inheritLocks() == nil)
+            #expect(try test.job().warnings.count == warnings)
+            let expected = RestoredGroup { $0.lockDelay = delay }
+            #expect(test.keyspace.namespaces().map(\.restored) == [expected, expected])
+            #expect(test.keyspace.deletedLocks().isEmpty && test.keyspace.coordination.timerCount == 0)
+            try test.restore(shards: 2)
+        }
+    }
+
+    @Test mutating func `with the same layout, a shard inherits only its own locks`() throws {
+        #expect(catalogue.run(action("orders", shards: 2)) == nil)
+        try load()
+        try install()
+        #expect(keyspace.deletedLocks().isEmpty && catalogue["orders.0"]?.restored == RestoredGroup())
+        _ = catalogue.store.apply(.coordinate(.agree(.safeRestore)))
+        try restore(shards: 2)
+        let delay = reportLocks()
+        #expect(try inheritLocks() == nil)
+        #expect(keyspace.namespaces().map(\.restored.lockDelay) == [delay, LockDelay()])
+    }
+
+    @Test mutating func `deleted locks await the last group of their name, and expire`() throws {
+        _ = catalogue.store.apply(.coordinate(.agree(.safeRestore)))
+        #expect(catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
+        let first = try #require(keyspace.deletedLocks().first)
+        catalogue.create("orders", on: ["n1", "n2", "n3"])
+        #expect(catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
+        #expect(catalogue.run(ReportDeletedLocks(LockDelay(), for: first, from: NodeID(3))) == nil)
+        #expect(keyspace.deletedLocks().map(\.awaitedNodes.count) == [5])
+        _ = reportLocks()
+        var durations: [Int64] = []
+        keyspace.coordination.forEachTimer { _, duration, _ in durations.append(duration) }
+        #expect(durations == [3_601_000])
+        var root = LockFixture()
+        root.keyspace = keyspace
+        root.fire { if case .deletedLocks = $0 { true } else { false } }
+        #expect(root.keyspace.deletedLocks().isEmpty)
+    }
+
     @Test mutating func `a live namespace is replaced only after a confirmation and when all seeds exist`()
         throws
     {

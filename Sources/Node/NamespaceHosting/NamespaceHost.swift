@@ -66,6 +66,8 @@ package final class NamespaceHost: EnvironmentAccess {
     private var untrimmed: Set<GroupID> = []
     /// Called when the catalogue has been read again.
     var onCatalogueChanged: () -> Void = {}
+    /// Called with the locks of a closed replica whose group is no longer in the catalogue.
+    var onGroupEnded: (_ name: String, LockDelay) -> Void = { _, _ in }
 
     init(root: RootReplica, peerSlots: PeerSlots) {
         environment = root.environment
@@ -104,6 +106,15 @@ package final class NamespaceHost: EnvironmentAccess {
     func isRunning(_ group: GroupID) -> Bool {
         loops[group] != nil || loader.isLoading(group) || loops.closing.contains { $0.id.group == group }
             || directories.changing.contains { $0.group == group }
+    }
+
+    func directories(of group: GroupID) -> [ReplicaDirectory] {
+        directories.statuses.filter { $0.key.group == group && $0.value.isInitialized }.map(\.key)
+    }
+
+    func locksWereReported() {
+        hasClosed = true
+        nextReconcile = .zero
     }
 
     func catalogueChanged() { isCatalogueStale = true }
@@ -161,7 +172,9 @@ package final class NamespaceHost: EnvironmentAccess {
     }
 
     func recordClose(of closed: ClosedReplica) {
-        guard let directory = loops.remove(closed.id)?.directory else { return }
+        guard let replica = loops.remove(closed.id) else { return }
+        let directory: ReplicaDirectory = replica.directory
+        if byGroup[directory.group] == nil { onGroupEnded(replica.namespace.name, closed.locks) }
         hasClosed = true
         needsTrim = true
         nextReconcile = .zero
@@ -289,10 +302,10 @@ package final class NamespaceHost: EnvironmentAccess {
                     report(.notice("namespace \(replica.name): this node's replica has been rebuilt"))
                 }
             } else {
-                // A new replica of the same group can open only after this one has closed.
-                let isReplaced: Bool =
-                    byGroup[replica.id.group].flatMap(directory(of:)).map { assigned[$0] != nil } == true
-                replica.loop.send(.drain(replica.id, awaitsDownloads: !isReplaced))
+                // A restored group, or a new replica of this one, can open only after this one has closed.
+                let entry: Namespace? = byGroup[replica.id.group]
+                let isReplaced: Bool = entry.flatMap(directory(of:)).map { assigned[$0] != nil } == true
+                replica.loop.send(.drain(replica.id, awaitsDownloads: entry != nil && !isReplaced))
             }
             guard replica.status.isDrained else { continue }
             untrimmed.remove(replica.id.group)
@@ -328,7 +341,7 @@ package final class NamespaceHost: EnvironmentAccess {
 
     /// A deferred seed is loaded only to be passed on to its hosts, as far as the memory allows.
     private func mayLoadSeed(of namespace: Namespace) -> Bool {
-        guard namespace.isDeferred else { return true }
+        guard namespace.isDeferred else { return !namespace.restored.awaitsLocks }
         let isPassingOn: Bool = (loops.all + loops.closing).contains {
             $0.namespace.isDeferred && $0.namespace.isSeeded(on: $0.directory.replica)
         }
@@ -350,13 +363,15 @@ package final class NamespaceHost: EnvironmentAccess {
 
     private func deleteObsoleteDirectories() {
         let lastGroup = root.core.keyspace.lastGroupID
+        let unreported: [DeletedLocks] = root.core.keyspace.deletedLocks(awaiting: memberList.localID)
+        let needed: Set<GroupID> = account.ledger.diskLevel == .critical ? [] : Set(unreported.map(\.group))
         for (directory, status) in directories.statuses where assigned[directory] == nil {
             let namespace: Namespace? = byGroup[directory.group]
             guard directory.isObsolete(in: namespace.map { [$0] } ?? [], lastGroup: lastGroup),
                 !isInUse(directory), !isReplacedByUnfinishedRestore(directory.group)
             else { continue }
             finalBackups.request(directory, status, of: namespace)
-            guard !finalBackups.isHolding(directory) else { continue }
+            guard !finalBackups.isHolding(directory), !needed.contains(directory.group) else { continue }
             delete(directory) { [unowned self] failure in
                 if let failure {
                     report(.warning("can't delete \(directory.path), which is no longer used: \(failure)"))

@@ -4,6 +4,7 @@ import NodeSettings
 import Platform
 import ReplicaRuntime
 import RootRuntime
+import Store
 
 /// Creates the event sources that the node's configuration asks for.
 struct NodeFeatures {
@@ -37,7 +38,8 @@ struct NodeFeatures {
 
     /// Copies the last writes to the scheduled backups.
     func finishShutdown(isInterrupted: () -> Bool) {
+        let locks: LockDelay = LockDelay(after: namespaces.root.core.keyspace)
         namespaces.host.finalBackups.finish(
-            root: namespaces.root.backups.source, isInterrupted: isInterrupted)
+            root: namespaces.root.backups.source(with: locks), isInterrupted: isInterrupted)
     }
 }

@@ -87,17 +87,15 @@ package struct ReplicaPosition: FieldCodable, Equatable {
     }
 }
 
-/// What a restore or a recovery must know about a replica that it replaces.
+/// What a recovery must know about a replica that it replaces.
 package struct ReplicaDetails: FieldCodable, Equatable {
     package var group: GroupID = .first
     package var history: HistoryID?
-    package var lockDelay: LockDelay = LockDelay()
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&group)
         try f.hidden(&history)
-        try f.hidden(&lockDelay)
     }
 }
 

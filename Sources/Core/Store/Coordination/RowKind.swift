@@ -50,8 +50,10 @@ public enum RowKind: UInt8, Sendable {
     case restoreOrigin = 46
     /// The timer of a lock delay after a restore, keyed by the lock's hash and its holder; from level 5.
     case restoreDelay = 45
-    /// The longest time to live that the lock delay after a restore covers; a single row, from level 5.
+    /// The longest time to live that the lock delay after a restore covers, by kind; from level 5.
     case longestLease = 6
+    /// The filter of the delayed locks that have no `restoreDelay` row of their own, by kind; from level 5.
+    case omittedLocks = 7
     /// The outcome of a request with an idempotency key, keyed by principal and key.
     case outcome = 40
     /// A request that was cancelled before it was applied, keyed by id.
@@ -185,6 +187,8 @@ public enum RowKind: UInt8, Sendable {
     case sizeLimit = 129
     /// The last restore or recovery of a namespace, keyed by its name.
     case restoreJob = 134
+    /// The locks of a deleted or replaced group, keyed by its namespace and its own name; from level 5.
+    case deletedLocks = 135
 
     /// The indexes and counts of the service registry; a single row.
     case serviceRegistry = 160

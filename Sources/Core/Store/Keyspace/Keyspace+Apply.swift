@@ -99,6 +99,7 @@ extension Keyspace {
         case .put(let put, let condition, let returnPrevious):
             return unsafe self.put(put, condition, returnPrevious: returnPrevious)
         case .delete(let key, let condition, let returnPrevious, let mustExist):
+            if condition == nil { endDelays(ofKey: unsafe Array(key), isConditional: false) }
             return unsafe delete(key, condition, returnPrevious: returnPrevious, mustExist: mustExist)
         case .deleteRange(let start, let end):
             return unsafe deleteRange(start, end)
@@ -178,7 +179,6 @@ extension Keyspace {
         }
         let exists: Bool = unsafe current.find(SearchKey(key)) != nil
         guard exists || !mustExist else { return .rejected(.keyNotFound) }
-        endDelays(ofKey: unsafe Array(key))
         guard exists else { return .deleted(count: 0, revision: revision, previous: nil) }
         revision = revision.next
         let old = unsafe erase(key)

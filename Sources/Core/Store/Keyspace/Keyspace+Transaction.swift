@@ -72,6 +72,7 @@ extension Keyspace {
             return .rejected(.transaction(.readLimitExceeded))
         }
         write(steps, into: &results)
+        for case .delete(let key, _) in steps { endDelays(ofKey: key, isConditional: choice.isConditional) }
         return .transaction(
             TransactionOutcome(
                 succeeded: succeeded, results: nodes.compactMap { Self.result($0, results) }, failed: failed),

@@ -177,6 +177,7 @@ package struct ApplyRangeTransaction: Action {
         let before = state.revision
         state.write(state.resolveLeases(of: writes), into: &outcomes)
         if writes.count > 1, state.revision > before { state.recordWriteOrder(writes.compactMap(\.written)) }
+        state.endDelays(after: transaction)
         result.revision = state.revision
         return result
     }

@@ -139,6 +139,7 @@ package struct ApplyKeyOperations: Action {
         var overlay = KeyOverlay()
         let results = try overlay.run(operations, on: state)
         if results.failures.isEmpty { try overlay.commit(to: &state) }
+        state.endDelays(after: operations)
         return results
     }
 

@@ -45,7 +45,9 @@ struct KeyOverlay {
                 throw .invalidSession
             }
             guard isHolder || session == nil else { throw .held }
-            guard !state.isInLockDelay(step.key), !state.isDelayed(key: step.key, lease: step.session) else {
+            guard !state.isInLockDelay(step.key),
+                state.restoreDelay(ofKey: step.key, lease: step.session) == nil
+            else {
                 throw .lockDelay
             }
             session = step.session

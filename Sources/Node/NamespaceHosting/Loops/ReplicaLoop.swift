@@ -28,6 +28,8 @@ final class ReplicaLoop {
         var appliedIndex: LogIndex = .zero
         /// The pacer's review for which the replica was last counted as active.
         var countedIn: Int = 0
+        /// Searches a closed replica for its locks, which takes too long for an event loop.
+        var lockSearch: BackgroundTask<LockDelay>?
 
         init(_ replica: NamespaceReplica, id: ReplicaID, statistics: Published<ReplicaStatistics>) {
             self.replica = replica
@@ -111,6 +113,9 @@ final class ReplicaLoop {
         guard let index = entries.firstIndex(where: { $0.id == id }) else { return }
         let entry: Entry = entries.remove(at: index)
         entry.replica.close()
+        entry.lockSearch = BackgroundTask(on: shared.workers.checkpoints) {
+            [state = entry.replica.core.keyspace] _ in LockDelay(after: state)
+        }
         closing.append(entry)
         reindex()
     }
@@ -128,9 +133,10 @@ final class ReplicaLoop {
     private func finishClosing(_ entry: Entry) {
         let replica: NamespaceReplica = entry.replica
         replica.join()
+        let locks: LockDelay = entry.lockSearch?.result ?? LockDelay(after: replica.core.keyspace)
         let closed: ClosedReplica = ClosedReplica(
-            id: entry.id, backupSource: replica.backups.source, hasFailed: replica.environment.failure != nil,
-            isJoining: replica.isJoining)
+            id: entry.id, backupSource: replica.backups.source(with: locks), locks: locks,
+            hasFailed: replica.environment.failure != nil, isJoining: replica.isJoining)
         report(.closed(closed))
     }
 
@@ -144,7 +150,8 @@ final class ReplicaLoop {
         for entry in exchange(&closing, with: []) {
             // A worker that copies a backup may keep the mailbox open for much longer.
             poller.remove(entry.replica.mailbox.wakeup.descriptor)
-            if entry.replica.hasClosed() { finishClosing(entry) } else { closing.append(entry) }
+            let hasClosed: Bool = entry.replica.hasClosed() && entry.lockSearch?.result != nil
+            if hasClosed { finishClosing(entry) } else { closing.append(entry) }
         }
     }
 

@@ -18,7 +18,7 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     static let startupPath: String = path + "/startup"
     /// The same query before a restore, followed by the namespace. It also flushes that one's backups.
     private static let restorePath: String = path + "/restore/"
-    /// Only flushes. A restore repeats this while it waits, so it must not search the leases.
+    /// Only flushes. A restore repeats this while it waits, so it must not wait for the replicas.
     private static let flushPath: String = path + "/flush/"
     /// The request numbers of these queries, below those of ``DiagnosticsEndpoint``.
     private static let queryNumbers: Range<UInt64> = (1 << 60)..<(1 << 61)
@@ -156,7 +156,6 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
                 ReplicaDetails {
                     $0.group = replica.directory.group
                     $0.history = replica.core.keyspace.historyID
-                    $0.lockDelay = LockDelay(after: replica.core.keyspace)
                 }
             } completion: { details in
                 results.append(details)

@@ -6,22 +6,27 @@ final class RestoreComponents {
     private let builder: SeedBuilder
     private let uploads: UploadReceiver
     private let supervisor: RestoreSupervisor
+    private let deletedLocks: DeletedLockReporter
 
     init(root: RootReplica, host: NamespaceHost, survey: ReplicaSurvey, relay: RelayService) {
         builder = SeedBuilder(root: root, host: host)
         uploads = UploadReceiver(root: root, host: host, builder: builder)
-        supervisor = RestoreSupervisor(root: root, host: host, survey: survey)
+        supervisor = RestoreSupervisor(root: root, host: host)
+        deletedLocks = DeletedLockReporter(root: root, host: host)
         handler = RestoreHandler(root: root, survey: survey, relay: relay, builder: builder, uploads: uploads)
     }
 
     var deadline: Instant {
-        min(min(handler.deadline, builder.deadline), min(uploads.deadline, supervisor.deadline))
+        let jobs: Instant = min(
+            min(handler.deadline, builder.deadline), min(uploads.deadline, supervisor.deadline))
+        return min(jobs, deletedLocks.deadline)
     }
 
     func catalogueChanged() {
         builder.catalogueChanged()
         uploads.catalogueChanged()
         supervisor.catalogueChanged()
+        deletedLocks.catalogueChanged()
     }
 
     func advance() {
@@ -29,5 +34,6 @@ final class RestoreComponents {
         builder.advance()
         handler.advance()
         supervisor.advance()
+        deletedLocks.advance()
     }
 }

@@ -1,5 +1,4 @@
 import API
-import NodeCore
 import NodeSettings
 import NodeStorage
 import Primitives
@@ -9,26 +8,26 @@ import Store
 /// On the root group's leader, installs the seeds of restore jobs, and keeps dead nodes from blocking a job.
 final class RestoreSupervisor: EnvironmentAccess {
     private static let interval: Instant.TimeAmount = .seconds(1)
-    private static let surveyInterval: Instant.TimeAmount = .milliseconds(20)
+    private static let reportInterval: Instant.TimeAmount = .milliseconds(50)
     /// For how long a job waits for the node of a seed, and for that of a further replica.
     private static let seedTimeout: Instant.TimeAmount = .seconds(30)
     private static let replicaTimeout: Instant.TimeAmount = .seconds(10)
+    /// For how long restored groups wait for the locks of their predecessors.
+    private static let reportTimeout: Instant.TimeAmount = .seconds(30)
 
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
-    private let survey: ReplicaSurvey
-    /// The job whose replaced replicas are being asked for their locks.
-    private var installing: (job: GroupID, since: Instant)?
+    /// Those waits by the namespace's newest group, and when each may be ended again.
+    private var lockWaits: [GroupID: (since: Instant, retryAt: Instant)] = [:]
     private var unreachableSince: [NodeID: Instant] = [:]
     private var knownStates: [GroupID: RestoreJob.State] = [:]
     @exclusivity(unchecked) private(set) var deadline: Instant = .never
 
-    init(root: RootReplica, host: NamespaceHost, survey: ReplicaSurvey) {
+    init(root: RootReplica, host: NamespaceHost) {
         environment = root.environment
         self.root = root
         self.host = host
-        self.survey = survey
     }
 
     func catalogueChanged() {
@@ -43,16 +42,23 @@ final class RestoreSupervisor: EnvironmentAccess {
         guard deadline <= now else { return }
         // A job that has failed with its groups in the catalogue continues if the cause goes away.
         let jobs: [RestoreJob] = host.restoreJobs.filter { $0.isActive || !restoringEntries(of: $0).isEmpty }
-        deadline = jobs.isEmpty ? .never : now + Self.interval
-        guard !jobs.isEmpty, root.core.isReady, !environment.isStopping else {
+        // These outlive a job that another has replaced.
+        let waiting: [String: GroupID] = Dictionary(
+            host.catalogue.values.filter(\.restored.awaitsLocks).map { ($0.baseName, $0.group) },
+            uniquingKeysWith: max)
+        let isIdle: Bool = jobs.isEmpty && waiting.isEmpty
+        deadline = isIdle ? .never : now + Self.interval
+        guard !isIdle, root.core.isReady, !environment.isStopping else {
             unreachableSince = [:]
+            lockWaits = [:]
             return
         }
+        let unreachable: Set<NodeID> = root.services.quorum.unreachableMembers.union(
+            root.services.lagTracker.stalledNodes)
         unreachableSince = Dictionary(
-            uniqueKeysWithValues: root.services.quorum.unreachableMembers.map {
-                ($0, unreachableSince[$0] ?? now)
-            })
-        if let since = installing?.since, now - since > ReplicaSurvey.timeout * 3 { installing = nil }
+            uniqueKeysWithValues: unreachable.map { ($0, unreachableSince[$0] ?? now) })
+        lockWaits = lockWaits.filter { waiting.values.contains($0.key) }
+        for (name, group) in waiting.sorted(by: <) { awaitLocks(of: name, for: group) }
         for job in jobs {
             if let action = job.state == .loading ? step(ofLoading: job) : step(ofCopying: job) {
                 root.submit(action)
@@ -78,7 +84,9 @@ final class RestoreSupervisor: EnvironmentAccess {
         else {
             return nil
         }
-        let detail: String = "\(lost.nodeName), which loads the data, can't be reached: run the command again"
+        let detail: String =
+            "\(lost.nodeName), which loads the data, can't be reached or its disk hangs: "
+            + "run the command again"
         return AdvanceRestore(job, failure: RestoreJob.Failure(.namespaceUnavailable, detail))
     }
 
@@ -90,40 +98,30 @@ final class RestoreSupervisor: EnvironmentAccess {
         action.unreachable = unreachableSince.keys.sorted()
         do throws(Rejection) {
             _ = try root.core.keyspace.entries(installing: job, unreachable: action.unreachable)
-            guard root.level >= .safeRestore else { return action }
-            install(job, action)
-            return nil
+            return action
         } catch {
             let problem: Problem = HTTPAPI.problem(ofRestore: error)
             return AdvanceRestore(job, failure: RestoreJob.Failure(problem.code, problem.detail))
         }
     }
 
-    /// Installs the seeds once the replicas that they replace have reported their locks.
-    private func install(_ job: RestoreJob, _ base: AdvanceRestore) {
-        let current: (job: GroupID, since: Instant) = installing ?? (job.id, now)
-        installing = current
-        guard current.job == job.id else { return }
-        let replaced: [Namespace] = host.catalogue.values.filter { job.replaced.contains($0.group) }
-        let peers: Set<NodeID> = Set(replaced.flatMap(\.replicas).map(\.node)).subtracting(base.unreachable)
-        let nodes: [NodeID: NodeObservation] = survey.observe(
-            peers, since: current.since, restoring: job.name)
-        guard !nodes.values.contains(.silent) else {
-            deadline = now + Self.surveyInterval
+    /// Lets restored groups start once each predecessor has reported, and all of its reachable replicas.
+    private func awaitLocks(of name: String, for group: GroupID) {
+        let wait: (since: Instant, retryAt: Instant) = lockWaits[group] ?? (now, now)
+        lockWaits[group] = wait
+        guard wait.retryAt <= now else { return }
+        let isComplete: Bool = root.core.keyspace.deletedLocks(of: name).allSatisfy { record in
+            record.awaitedNodes.allSatisfy {
+                record.hasReport
+                    ? isUnreachable($0, for: .zero) : root.core.keyspace.memberList.hasRemoved($0)
+            }
+        }
+        guard isComplete || now - wait.since > Self.reportTimeout else {
+            deadline = now + Self.reportInterval
             return
         }
-        installing = nil
-        var delays: [GroupID: LockDelay] = [:]
-        for replica in nodes.sorted(by: { $0.key < $1.key }).compactMap(\.value.report).flatMap(\.details) {
-            delays[replica.group, default: LockDelay()].formUnion(replica.lockDelay)
-        }
-        let shards: [Namespace] = root.core.keyspace.shards(of: job.name).filter {
-            job.replaced.contains($0.group)
-        }
-        root.submit(
-            InstallRestore(
-                base, delays: shards.map { delays[$0.group] ?? LockDelay() },
-                hasSameLayout: shards.map(\.sharding) == job.shards.map(\.entry.sharding)))
+        lockWaits[group]?.retryAt = now + Self.interval
+        root.submit(InheritLocks(namespace: name, group: group))
     }
 
     private func step(ofCopying job: RestoreJob) -> AdvanceRestore? {

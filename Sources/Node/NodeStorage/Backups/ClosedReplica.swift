@@ -4,7 +4,7 @@ import DiskIO
 import NodeCore
 import Primitives
 package import Store
-import WAL
+package import WAL
 
 /// Reads the log and the newest checkpoint of a replica that is not running.
 final class ClosedReplica {
@@ -69,5 +69,17 @@ extension WAL.CheckpointReader {
         try reader.receive(try read(at: 0, count: 32 << 10))
         guard let header = reader.header else { throw CheckpointError.truncated }
         return header
+    }
+}
+
+extension LockDelay {
+    /// Loads a replica that is not running. Its last entries may have been acknowledged, so they count too.
+    package init(ofReplicaIn path: String, limits: WAL.Limits) throws {
+        guard let identity = try DataDirectory.owner(of: path, on: ReadOnlyDisk()) else {
+            throw BackupError("it has no data")
+        }
+        let replica: ClosedReplica = try ClosedReplica(
+            path, identity: identity, limits: limits, committed: LogIndex(.max))
+        self.init(after: try replica.loadState())
     }
 }

@@ -7,7 +7,7 @@ package import NodeStorage
 import Platform
 import Primitives
 import Replication
-import Store
+package import Store
 import Workers
 
 /// Schedules the node's own backups (`--backup-to`): a full one at each interval, and incremental files in
@@ -113,7 +113,7 @@ package final class BackupCoordinator: LoopComponent {
     }
 
     /// The input of the replica's final backup.
-    package var source: BackupSource {
+    package func source(with locks: LockDelay) -> BackupSource {
         let isIntact: Bool = schedule.map { $0.written != nil && !$0.isCopying && $0.failure == nil } ?? false
         var source: BackupSource = BackupSource(
             namespace: configuration.namespace, history: core.keyspace.historyID,
@@ -121,7 +121,7 @@ package final class BackupCoordinator: LoopComponent {
             completeUntil: currentAsOf ?? WallTime(milliseconds: 0),
             copied: isIntact ? incremental?.last : nil, lag: lag?.age)
         source.manifest = currentManifest
-        source.manifest?.lockDelay = LockDelay(after: core.keyspace)
+        source.manifest?.lockDelay = locks
         return source
     }
 

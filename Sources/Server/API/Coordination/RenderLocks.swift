@@ -79,28 +79,31 @@ extension HTTPAPI {
                 "errors",
                 .errors([.init(field: "permits", message: "exceeds the semaphore's total of \(permits)")]))
         case .leaseEnded(_, let lease): return Self.problem(.leaseNotFound(lease))
-        case .delayedKey(let key): return Self.problem(delayedKey: key)
+        case .delayedKey(let key, let delay): return Self.problem(delayedKey: key, delay)
         }
     }
 
-    static func problem(delayedKey key: [UInt8]) -> Problem {
+    static func problem(delayedKey key: [UInt8], _ delay: RestoreDelay) -> Problem {
         var problem: Problem = Problem(
             .lockHeld,
-            "after a restore, a conditional write of '\(readable(key))' with a lease or ttl must wait "
-                + "until the earlier leases have expired")
+            "a conditional write of '\(readable(key))' with a lease or ttl must wait; "
+                + delay.explanation(remedy: "deleting the key without a condition"))
         problem.retryAfter = 1
         return problem
     }
 
     private func problem(_ block: LockConflict, _ context: ResponseContext) -> Problem {
         let name = block.lock.name
-        let position = "a waiting request would be at position \(block.position) in the queue"
+        let delay: String? = block.restoreDelay.map {
+            $0.explanation(remedy: block.lock.kind == .lock ? "breaking the lock with DELETE" : nil) + "; "
+        }
+        let position = (delay ?? "") + "a waiting request would be at position \(block.position) in the queue"
         var problem: Problem
         switch block.lock.kind {
         case .lock:
             let holder = block.holder.map { $0.owner.isEmpty ? "an unnamed owner" : "'\($0.owner)'" }
-            let state =
-                holder.map { "is held by \($0)" } ?? "is in its lock delay after a lease expired or a restore"
+            let cause: String = block.restoreDelay == nil ? " after a lease expired" : ""
+            let state = holder.map { "is held by \($0)" } ?? "is in its lock delay\(cause)"
             problem = Problem(.lockHeld, "lock '\(name)' \(state); \(position)")
         case .election:
             let leader = block.holder.map { "'\($0.owner)' is the leader" } ?? "there is no leader yet"

@@ -24,7 +24,7 @@ extension HTTPAPI {
             Problem(.invalid, "min_revisions (\(minimum)) would be more than max_revisions (\(maximum))")
                 .with(
                     "errors", .errors([.init(field: "min_revisions", message: "is more than max_revisions")]))
-        case .lock(.delayedKey(let key)): problem(delayedKey: key)
+        case .lock(.delayedKey(let key, let delay)): problem(delayedKey: key, delay)
         case .lock:
             Problem(.internal, "the store returned an outcome that does not match the type of the request")
         case .outcomeEvicted:

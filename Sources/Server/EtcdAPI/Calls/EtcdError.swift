@@ -124,8 +124,7 @@ package struct EtcdError: Error, Sendable, Equatable {
                 "a request that writes may read at most \(RangeTransaction.maxVisitedKeys) keys and return "
                     + "\(RangeTransaction.maxReturnedBytes >> 20) MiB")
         case .coordination(.leaseNotFound): self = .leaseNotFound
-        case .coordination(.lock):
-            self.init(.unavailable, "after a restore, locks wait until the earlier leases have expired")
+        case .coordination(.lock(.delayedKey(_, let delay))): self.init(.unavailable, delay.explanation())
         case .coordination(.leaseExists): self = .leaseExists
         case .coordination(.full), .coordination(.namespace(.overLimit)): self = .noSpace
         case .coordination(.access(let rejection)): self.init(rejection)

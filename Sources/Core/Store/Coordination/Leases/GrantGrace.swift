@@ -59,7 +59,7 @@ extension Coordination {
             else { return false }
             return true
         case .sweep, .lockWait, .lockDelay, .keyLockDelay, .outcomes, .queue, .barrier, .task, .schedules,
-            .job, .message, .restoreDelay:
+            .job, .message, .restoreDelay, .deletedLocks:
             return false
         }
     }

@@ -23,9 +23,15 @@ extension Keyspace {
         case .dedicated(let milliseconds):
             grantLease(
                 LeaseSettings(timeToLive: milliseconds), isPrivate: true,
-                hasLockKey: isConditional && agreedLevel >= .safeRestore
+                hasLockKey: unsafe agreedLevel >= .safeRestore && (isConditional || isLockKey(key))
             ).id
         }
+    }
+
+    /// A holder may refresh its key with a plain put.
+    private func isLockKey(_ key: UnsafeRawBufferPointer) -> Bool {
+        let id: String? = unsafe current.find(SearchKey(key)).flatMap { unsafe Row($0).lease }
+        return id.flatMap(lease)?.hasLockKey == true
     }
 
     /// Replaces each put's lease choice with a lease id, creating new per-key leases in step order. All keys

@@ -130,10 +130,7 @@ extension Keyspace {
             if let shard: UInt64 = coordination.value(RowKey(.shardIndex)) { generated += ".\(shard)" }
             if !coordination.contains(RowKey(.lease, generated)) { id = generated }
         }
-        // Most keys with a long time to live of their own are data.
-        if !isPrivate || (hasLockKey && settings.timeToLive < LockDelay.longLease) {
-            recordLockLease(milliseconds: settings.timeToLive)
-        }
+        if !isPrivate || hasLockKey { recordLockLease(milliseconds: settings.timeToLive, ofKey: hasLockKey) }
         let name = id ?? ""
         let lease = Lease(
             id: name, settings: settings,
@@ -152,7 +149,7 @@ extension Keyspace {
         coordination.disarm(lease.timer)
         if let timeToLive, timeToLive != lease.settings.timeToLive {
             lease.settings.timeToLive = timeToLive
-            if canHoldLock(lease) { recordLockLease(milliseconds: timeToLive) }
+            if canHoldLock(lease) { recordLockLease(milliseconds: timeToLive, ofKey: lease.hasLockKey) }
             // Notify any keep-alive connection that the time to live has changed.
             coordination.notifications.append(.changed(RowKey(.lease, id)))
         }

@@ -22,6 +22,8 @@ enum TimerTarget: Equatable, Sendable {
     case keyLockDelay(RowKey)
     /// The lock delay after a restore in this row has ended.
     case restoreDelay(RowKey)
+    /// The locks of the deleted group in this row have expired.
+    case deletedLocks(RowKey)
     /// An hour has passed, so old stored outcomes of idempotent requests may expire.
     case outcomes
     /// A queue timer.
@@ -64,6 +66,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case 11: target = .lockDelay(RowKey(bytes: [UInt8](try reader.sized())))
         case 170: target = .keyLockDelay(RowKey(bytes: [UInt8](try reader.sized())))
         case 45: target = .restoreDelay(RowKey(bytes: [UInt8](try reader.sized())))
+        case 135: target = .deletedLocks(RowKey(bytes: [UInt8](try reader.sized())))
         case 40: target = .outcomes
         case 20...29: target = .queue(try QueueTimer(code, reading: &reader))
         case 30...39: target = .barrier(try BarrierTimer(code, reading: &reader))
@@ -86,6 +89,7 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
         case .lockDelay(let row): writer.tagged(11, row.bytes)
         case .keyLockDelay(let row): writer.tagged(170, row.bytes)
         case .restoreDelay(let row): writer.tagged(45, row.bytes)
+        case .deletedLocks(let row): writer.tagged(135, row.bytes)
         case .outcomes: writer.byte(40)
         case .queue(let timer): timer.encode(into: &writer)
         case .barrier(let timer): timer.encode(into: &writer)
@@ -139,6 +143,11 @@ extension Coordination {
     mutating func disarm(_ number: UInt64) {
         guard remove(RowKey(.timer, number)) else { return }
         notifications.append(.disarmed(number))
+    }
+
+    /// Returns a timer's recorded remaining time in milliseconds, or 0 if it is not running.
+    func remaining(ofTimer number: UInt64) -> Int64 {
+        value(RowKey(.timer, number), as: TimerRow.self)?.remaining ?? 0
     }
 
     /// Removes an expired timer and returns the action that it triggers, or nil if the timer was already

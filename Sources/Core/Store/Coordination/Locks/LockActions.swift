@@ -54,7 +54,9 @@ package struct AcquireLock: LockAction {
         let (row, user, time) = (stored ?? LockRow(), state.sender?.principal.user, state.lastTime)
         var isFirst = row.waiters == 0
         if isPlanted(.readerOvertakes), request.mode == .read { isFirst = true }
-        if isFirst, row.admits(lock.kind, request.mode, permits: request.permits), !state.isDelayed(lock) {
+        if isFirst, row.admits(lock.kind, request.mode, permits: request.permits),
+            state.restoreDelay(of: lock) == nil
+        {
             return .granted(state.grant(lock, LockWaiterRow(request, id, at: time), .granted, user: user))
         }
         let last = Int(row.waiters) + 1

@@ -220,13 +220,18 @@ extension LockOutcome: BinaryCodable {
 extension LockRejection: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .held(let block): writer.tagged(1, block)
+        case .held(let block):
+            if let delay = block.restoreDelay {
+                writer.tagged(8, block, delay)
+            } else {
+                writer.tagged(1, block)
+            }
         case .notHolder(let lock, let token): writer.tagged(2, lock, token)
         case .notFound(let lock): writer.tagged(3, lock)
         case .tooManyWaiters(let lock): writer.tagged(4, lock)
         case .tooManyPermits(let lock, let wanted, let permits): writer.tagged(5, lock, wanted, permits)
         case .leaseEnded(let lock, let lease): writer.tagged(6, lock, lease)
-        case .delayedKey(let key): writer.tagged(7, key)
+        case .delayedKey(let key, let delay): writer.tagged(7, key, delay)
         }
     }
 
@@ -240,7 +245,11 @@ extension LockRejection: BinaryCodable {
             self = .tooManyPermits(
                 try LockID(reading: &reader), requested: try reader.varint(), permits: try reader.varint())
         case 6: self = .leaseEnded(try LockID(reading: &reader), lease: try reader.string())
-        case 7: self = .delayedKey([UInt8](try reader.sized()))
+        case 7: self = .delayedKey([UInt8](try reader.sized()), try RestoreDelay(reading: &reader))
+        case 8:
+            var conflict: LockConflict = try LockConflict(reading: &reader)
+            conflict.restoreDelay = try RestoreDelay(reading: &reader)
+            self = .held(conflict)
         default: throw .malformed
         }
     }

@@ -78,7 +78,8 @@ extension Keyspace {
                     row, .tooManyPermits(lock, requested: waiter.permits, permits: state.permits))
                 continue
             }
-            guard state.admits(lock.kind, waiter.mode, permits: waiter.permits), !isDelayed(lock) else {
+            guard state.admits(lock.kind, waiter.mode, permits: waiter.permits), restoreDelay(of: lock) == nil
+            else {
                 return
             }
             let user = coordination.owner(ofWaiter: row)

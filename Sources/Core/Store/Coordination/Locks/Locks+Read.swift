@@ -123,7 +123,7 @@ extension Keyspace {
     func conflict(_ lock: LockID, position: Int) -> LockConflict {
         LockConflict(
             lock: lock, holder: holders(of: lock, limit: 1).first, position: position,
-            available: coordination.lock(lock)?.available ?? 0)
+            available: coordination.lock(lock)?.available ?? 0, restoreDelay: restoreDelay(of: lock))
     }
 }
 

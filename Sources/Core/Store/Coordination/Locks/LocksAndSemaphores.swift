@@ -135,7 +135,7 @@ public enum LockRejection: Sendable, Equatable {
     /// The request's lease ended while it was waiting.
     case leaseEnded(LockID, lease: String)
     /// After a restore, an earlier client may still believe that it holds this key as a lock.
-    case delayedKey([UInt8])
+    case delayedKey([UInt8], RestoreDelay)
 }
 
 /// Describes why a lock could not be acquired.
@@ -147,6 +147,7 @@ public struct LockConflict: Sendable, Equatable {
     public let position: Int
     /// The number of free permits of the semaphore.
     public let available: UInt64
+    package var restoreDelay: RestoreDelay?
 }
 
 // MARK: - Rows

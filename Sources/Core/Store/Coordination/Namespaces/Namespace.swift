@@ -27,12 +27,15 @@ package struct ReplicaAssignment: FieldCodable, Equatable {
 
 /// What a restored group needs until it serves clients.
 package struct RestoredGroup: FieldCodable, Equatable {
+    /// Whether the group must not start, because ``lockDelay`` lacks the locks of its predecessors.
+    package var awaitsLocks: Bool = false
     package var lockDelay: LockDelay = LockDelay()
     /// The size of a seed for which no node had room, so that it is only on a disk; otherwise 0.
     package var deferredBytes: Int = 0
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&awaitsLocks)
         try f.hidden(&lockDelay)
         try f.hidden(&deferredBytes)
     }

@@ -6,8 +6,8 @@ enum NamespaceActions {
     static let all: [any Action.Type] = [
         PutNamespace.self, DeleteNamespace.self, SettleNamespace.self, SetReplicas.self, MirrorAccess.self,
         ChangePlacement.self, DrainNode.self, ReportNode.self, MoveReplica.self, ReportCapacity.self,
-        SetSizeLimit.self, BeginRestore.self, CancelRestore.self, AdvanceRestore.self, InstallRestore.self,
-        DelayLocks.self,
+        SetSizeLimit.self, BeginRestore.self, CancelRestore.self, AdvanceRestore.self, InheritLocks.self,
+        DelayLocks.self, ReportDeletedLocks.self,
     ]
 }
 
@@ -154,6 +154,7 @@ package struct DeleteNamespace: NamespaceAction, AuthorizedAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
         guard state.shards(of: name).first?.baseName == name else { throw .namespace(.notFound(name)) }
+        for shard in state.shards(of: name) { state.awaitLocks(of: shard) }
         state.removeNamespace(name)
         // The result may be stored under an idempotency key, so its format depends on the level.
         guard state.agreedLevel >= .namespaceLimits else { return NamespaceChange() }

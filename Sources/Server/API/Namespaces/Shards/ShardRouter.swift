@@ -109,7 +109,8 @@ package struct ShardRouter {
             return .merged(BroadcastMerger(.delete, context(request, write.traits)))
         }
         // Each shard has its own delay.
-        if let addressed, (operation.action as? BreakLock)?.lock == LockDelay.omittedLocks {
+        if (operation.action as? BreakLock)?.lock == LockDelay.longLocks {
+            guard let addressed else { return needsShard(request, "the lock delay of a restore") }
             return route(request, to: [addressed] + fences)
         }
         if addressed == nil, entry.id == .changeCompaction || entry.pattern.hasPrefix("/auth/quotas") {

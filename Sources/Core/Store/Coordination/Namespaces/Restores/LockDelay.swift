@@ -5,31 +5,7 @@ package import Primitives
 
 /// For how long the clients of a replaced state may believe that they hold locks.
 package struct LockDelay: FieldCodable, Equatable {
-    /// A holder whose lease is too long to delay all locks.
-    fileprivate struct Holder: FieldCodable, Equatable {
-        /// A hash of the lock's name.
-        var lock: UInt64 = 0
-        /// The lease, and `#` with the fencing token if there is one, separated by a space. Empty for a
-        /// key with a time to live of its own, whose client knows neither.
-        var proof: String = ""
-        var milliseconds: Int64 = 0
-
-        mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
-            try f.hidden(&lock)
-            try f.hidden(&proof)
-            try f.hidden(&milliseconds)
-        }
-
-        /// Replicas, backups and an earlier delay name the same holder, of which the longest time counts.
-        func insert(into list: inout [Holder], orderedBy isOrdered: (Int64, Int64) -> Bool) {
-            if let known = list.firstIndex(where: { $0.lock == lock && $0.proof == proof }) {
-                guard list[known].milliseconds < milliseconds else { return }
-                list.remove(at: known)
-            }
-            let predecessor: Int? = list.lastIndex { isOrdered($0.milliseconds, milliseconds) }
-            list.insert(self, at: predecessor.map { $0 + 1 } ?? 0)
-        }
-    }
+    private typealias Holder = LongHolders.Holder
 
     // Changing one of these three would make replicas diverge.
     /// A lease with this time to live or more delays only the locks that it holds.
@@ -38,21 +14,19 @@ package struct LockDelay: FieldCodable, Equatable {
     static let unlimitedSession: Int64 = 60_000
     /// Lets the restored leases end before the delay does.
     static let margin: Int64 = 1_000
-    /// These limit a catalogue entry's size, and the search. Beyond them, all locks wait.
-    private static let maxHolders: Int = 256
+    /// Limits the search. With more leases, all locks count as omitted.
     private static let maxSearched: Int = 100_000
-    /// A long lease with more keys than this only expires data, unless they are named like locks.
+    /// More keys than this under a long lease are probably data, unless they are named like locks.
     private static let maxLockKeys: Int = 2
-    /// Stands for the long locks beyond those limits. Breaking it ends their delay.
-    package static let omittedLocks: LockID = LockID(.lock, "restore-delay")
+    /// Stands for all long locks. Breaking it ends their delays.
+    package static let longLocks: LockID = LockID(.lock, "restore-delay")
 
     /// The delay of all locks.
     fileprivate var milliseconds: Int64 = 0
-    /// The longest first, so that those beyond the limit delay all locks as briefly as possible.
-    fileprivate var holders: [Holder] = []
-    /// The keys with a time to live of their own, the shortest first. Most of a large number are data,
-    /// such as deduplication keys, so they neither displace a holder nor delay other locks.
-    fileprivate var keys: [Holder] = []
+    fileprivate var holders: LongHolders = LongHolders()
+    /// The keys that may be locks, but are probably data, such as those with a time to live of their own.
+    /// They must not displace the holders.
+    fileprivate var keys: LongHolders = LongHolders()
     package init() {}
 
     /// Covers only the short leases, which needs no search and rarely changes.
@@ -63,18 +37,16 @@ package struct LockDelay: FieldCodable, Equatable {
 
     init(after state: Keyspace, searching limit: Int) {
         let leases: [Lease] = state.leases(limit: limit)
-        milliseconds = leases.count < limit ? state.longestLease : state.longestOfAllLeases
+        milliseconds = state.longestLease
+        if leases.count == limit {
+            holders.omit(.full, milliseconds: state.longestLongLease(of: .holders))
+            keys.omit(.full, milliseconds: state.longestLongLease(of: .keys))
+        }
+        holders.formUnion(state.omitted(.holders))
+        keys.formUnion(state.omitted(.keys))
         for row in state.coordination.keys(RowKey(.restoreDelay)) {
-            guard
-                let lock = UInt64(String(decoding: row.bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self)),
-                let number: UInt64 = state.coordination.value(row),
-                let timer: TimerRow = state.coordination.value(RowKey(.timer, number))
-            else { continue }
-            if lock == Self.omittedLocks.delayHash {
-                omit(milliseconds: timer.remaining)
-            } else {
-                add(Holder(lock: lock, proof: row.lastName, milliseconds: timer.remaining))
-            }
+            guard let lock = row.delayHash else { continue }
+            add(Holder(lock: lock, proof: row.lastName, milliseconds: state.remainingDelay(in: row)))
         }
         for lease in leases where lease.delay >= Self.longLease {
             for row in state.holds(ofLease: lease.id) where row.kind == .lockHolder {
@@ -92,34 +64,24 @@ package struct LockDelay: FieldCodable, Equatable {
             state.forEachKey(ofLease: lease.id) { row in
                 let key: [UInt8] = row.key
                 let name: ArraySlice<UInt8> = lockName(of: key, suffixes: suffixes)
-                guard hasOnlyLocks || name.count < key.count else { return true }
-                add(
-                    Holder(
-                        lock: fnv1a(name), proof: lease.isPrivate ? "" : lease.id, milliseconds: lease.delay))
+                let holder: Holder = Holder(
+                    lock: fnv1a(name), proof: lease.isPrivate ? "" : lease.id, milliseconds: lease.delay)
+                if hasOnlyLocks || name.count < key.count { add(holder) } else { keys.insert(holder) }
                 return true
             }
         }
     }
 
-    var count: Int { holders.count + keys.count }
+    var longest: Int64 { max(milliseconds, holders.longest, keys.longest) }
 
     package mutating func formUnion(_ other: LockDelay) {
         milliseconds = max(milliseconds, other.milliseconds)
-        for holder in other.holders + other.keys { add(holder) }
+        holders.formUnion(other.holders)
+        keys.formUnion(other.keys)
     }
 
     private mutating func add(_ holder: Holder) {
-        if holder.proof.isEmpty {
-            holder.insert(into: &keys, orderedBy: <=)
-            if keys.count > Self.maxHolders { keys.removeLast() }
-        } else {
-            holder.insert(into: &holders, orderedBy: >=)
-            if holders.count > Self.maxHolders { omit(milliseconds: holders.removeLast().milliseconds) }
-        }
-    }
-
-    private mutating func omit(milliseconds omitted: Int64) {
-        milliseconds = max(milliseconds, omitted, Self.longLease)
+        if holder.proof.isEmpty { keys.insert(holder) } else { holders.insert(holder) }
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -127,6 +89,47 @@ package struct LockDelay: FieldCodable, Equatable {
         try f.hidden(&holders)
         try f.hidden(&keys)
     }
+}
+
+/// Why a lock can't be acquired yet after a restore.
+public struct RestoreDelay: FieldCodable, Equatable, Sendable {
+    package enum Scope: UInt8, StringEnumValue {
+        case allLocks = 1
+        case thisLock
+        case omittedLocks
+    }
+
+    package var scope: Scope = .allLocks
+    /// The remaining time, as last recorded by a leader.
+    package var milliseconds: Int64 = 0
+    package var shard: UInt64?
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&scope)
+        try f.hidden(&milliseconds)
+        try f.hidden(&shard)
+    }
+
+    /// `remedy` ends the delay of this lock alone.
+    package func explanation(remedy: String? = nil) -> String {
+        let seconds: Int64 = (milliseconds + 999) / 1_000
+        let reason: String = "after a restore, an earlier client may rely on this lock for up to \(seconds) s"
+        guard scope != .allLocks else { return reason }
+        let store: String = shard.map { "shard \($0) (/ns/NAME.\($0)/locks/…)" } ?? "this namespace"
+        let step: String =
+            (scope == .thisLock ? remedy : nil) ?? "DELETE /locks/\(LockDelay.longLocks.name) in \(store)"
+        return "\(reason); once the earlier holders have stopped, \(step) ends this delay"
+    }
+}
+
+/// Names the rows that belong to ``LockDelay/holders`` and ``LockDelay/keys``.
+private enum HolderKind: String, CaseIterable {
+    case holders, keys
+
+    var delayRow: RowKey { RowKey(.restoreDelay, rawValue) }
+    var filterRow: RowKey { RowKey(.omittedLocks, rawValue) }
+    var longestLeaseRow: RowKey { RowKey(.longestLease, rawValue) }
 }
 
 /// Sets a restored group's first replicas, and starts the lock delay of the group that it replaces.
@@ -165,6 +168,13 @@ extension LockID {
     fileprivate var delayHash: UInt64 { fnv1a(row.bytes) }
 }
 
+extension RowKey {
+    /// Nil for a delay that several locks share.
+    fileprivate var delayHash: UInt64? {
+        UInt64(String(decoding: bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self))
+    }
+}
+
 extension Lease {
     /// For how long a client may rely on the lease after its last renewal.
     fileprivate var delay: Int64 { timer == Self.noTimer ? LockDelay.unlimitedSession : settings.timeToLive }
@@ -172,24 +182,25 @@ extension Lease {
 
 extension Keyspace {
     private static let allLocks: RowKey = RowKey(.restoreDelay, "")
-    private static let omittedLocks: RowKey = RowKey(
-        .restoreDelay, names: ["\(LockDelay.omittedLocks.delayHash)", ""])
-    private static let longestLongLease: RowKey = RowKey(.longestLease, "long")
 
     /// It never decreases, because a backup may have been taken between two uses of a lock.
     fileprivate var longestLease: Int64 { coordination.value(RowKey(.longestLease)) ?? 0 }
-    fileprivate var longestOfAllLeases: Int64 { coordination.value(Self.longestLongLease) ?? longestLease }
 
-    /// Records the time to live of a lease under which a lock can be held.
-    mutating func recordLockLease(milliseconds: Int64) {
+    fileprivate func longestLongLease(of kind: HolderKind) -> Int64 {
+        coordination.value(kind.longestLeaseRow) ?? 0
+    }
+
+    /// Records the time to live of a lease under which a lock can be held, or that is a key's own.
+    mutating func recordLockLease(milliseconds: Int64, ofKey isKey: Bool = false) {
         guard agreedLevel >= .safeRestore else { return }
-        let row: RowKey = milliseconds < LockDelay.longLease ? RowKey(.longestLease) : Self.longestLongLease
+        let kind: HolderKind = isKey ? .keys : .holders
+        let row: RowKey = milliseconds < LockDelay.longLease ? RowKey(.longestLease) : kind.longestLeaseRow
         if milliseconds > coordination.value(row) ?? 0 { coordination.set(row, milliseconds) }
     }
 
     mutating func recordLongestLease() {
         for lease in leases(limit: .max) where canHoldLock(lease) {
-            recordLockLease(milliseconds: lease.delay)
+            recordLockLease(milliseconds: lease.delay, ofKey: lease.hasLockKey)
         }
     }
 
@@ -216,15 +227,19 @@ extension Keyspace {
         guard agreedLevel >= .safeRestore else { return }
         // A second restore must wait as long.
         recordLockLease(milliseconds: delay.milliseconds)
-        let shortDelay: Int64 = min(delay.milliseconds, LockDelay.longLease)
-        startDelay(in: Self.allLocks, milliseconds: max(shortDelay, longestLease))
-        if delay.milliseconds > shortDelay {
-            startDelay(in: Self.omittedLocks, milliseconds: delay.milliseconds)
-        }
-        for holder in delay.holders + delay.keys {
-            startDelay(
-                in: RowKey(.restoreDelay, names: ["\(holder.lock)", holder.proof]),
-                milliseconds: holder.milliseconds)
+        startDelay(in: Self.allLocks, milliseconds: longestLease)
+        for (kind, holders) in [(HolderKind.holders, delay.holders), (.keys, delay.keys)] {
+            for holder in holders.listed {
+                startDelay(
+                    in: RowKey(.restoreDelay, names: ["\(holder.lock)", holder.proof]),
+                    milliseconds: holder.milliseconds)
+            }
+            guard holders.omittedMilliseconds > 0 else { continue }
+            // The backup itself may have been taken during such a delay.
+            var all: LongHolders = omitted(kind)
+            all.omit(holders.omitted, milliseconds: holders.omittedMilliseconds)
+            coordination.set(kind.filterRow, all.omitted)
+            startDelay(in: kind.delayRow, milliseconds: all.omittedMilliseconds)
         }
     }
 
@@ -236,18 +251,47 @@ extension Keyspace {
         coordination.set(row, timer)
     }
 
-    var hasRestoreDelay: Bool { history.origin != nil && coordination.first(RowKey(.restoreDelay)) != nil }
-
-    func isDelayed(_ lock: LockID) -> Bool { hasRestoreDelay && isDelayed(hash: lock.delayHash) }
-
-    func isDelayed(key: [UInt8], lease: String) -> Bool {
-        hasRestoreDelay
-            && isDelayed(hash: fnv1a(lockName(of: key, suffixes: contenderSuffixes(ofLease: lease))))
+    fileprivate func remainingDelay(in row: RowKey) -> Int64 {
+        coordination.value(row).map(coordination.remaining(ofTimer:)) ?? 0
     }
 
-    private func isDelayed(hash: UInt64) -> Bool {
-        coordination.contains(Self.allLocks) || coordination.contains(Self.omittedLocks)
-            || coordination.first(RowKey(.restoreDelay, "\(hash)")) != nil
+    fileprivate func omitted(_ kind: HolderKind) -> LongHolders {
+        var holders: LongHolders = LongHolders()
+        if let filter: BloomFilter = coordination.value(kind.filterRow) {
+            holders.omit(filter, milliseconds: remainingDelay(in: kind.delayRow))
+        }
+        return holders
+    }
+
+    var hasRestoreDelay: Bool { history.origin != nil && coordination.first(RowKey(.restoreDelay)) != nil }
+
+    func restoreDelay(of lock: LockID) -> RestoreDelay? {
+        hasRestoreDelay ? restoreDelay(ofHash: lock.delayHash, among: [.holders]) : nil
+    }
+
+    func restoreDelay(ofKey key: [UInt8], lease: String) -> RestoreDelay? {
+        guard hasRestoreDelay else { return nil }
+        let name: ArraySlice<UInt8> = lockName(of: key, suffixes: contenderSuffixes(ofLease: lease))
+        return restoreDelay(ofHash: fnv1a(name), among: HolderKind.allCases)
+    }
+
+    /// Returns the longest of the delays that apply.
+    private func restoreDelay(ofHash hash: UInt64, among kinds: [HolderKind]) -> RestoreDelay? {
+        var rows: [(row: RowKey, scope: RestoreDelay.Scope)] =
+            delayRows(ofHash: hash).map { ($0, .thisLock) }
+        if coordination.contains(Self.allLocks) { rows.append((Self.allLocks, .allLocks)) }
+        for kind in kinds
+        where coordination.value(kind.filterRow, as: BloomFilter.self)?.contains(hash) == true {
+            rows.append((kind.delayRow, .omittedLocks))
+        }
+        let delays: [RestoreDelay] = rows.map { row, scope in
+            RestoreDelay {
+                $0.scope = scope
+                $0.milliseconds = remainingDelay(in: row)
+                $0.shard = coordination.value(RowKey(.shardIndex))
+            }
+        }
+        return delays.max { $0.milliseconds < $1.milliseconds }
     }
 
     /// Ends the delays for the long leases of a lock, or of a holder. Returns whether there were any.
@@ -255,19 +299,54 @@ extension Keyspace {
     mutating func endDelays(of lock: LockID? = nil, proof: @autoclosure () -> String? = nil) -> Bool {
         guard hasRestoreDelay else { return false }
         let proof: String? = proof()
-        let prefix: RowKey = lock.map { RowKey(.restoreDelay, "\($0.delayHash)") } ?? RowKey(.restoreDelay)
-        let rows: [RowKey] = coordination.keys(prefix).filter {
-            $0 != Self.allLocks
-                && (proof == nil || $0.lastName.split(separator: " ").contains { String($0) == proof })
-        }
-        for row in rows { endDelay(in: row) }
+        let isAll: Bool = lock == LockDelay.longLocks && proof == nil
+        let rows: [RowKey] =
+            isAll
+            ? coordination.keys(RowKey(.restoreDelay)).filter { $0 != Self.allLocks }
+            : delayRows(ofHash: lock?.delayHash, proof: proof)
+        endDelays(in: rows)
         return !rows.isEmpty
     }
 
-    /// Deleting a key releases it, whether or not the restored state has it.
-    mutating func endDelays(ofKey key: @autoclosure () -> [UInt8]) {
+    /// A client asks to delete a key, whether or not the restored state has it. That releases the lock of a
+    /// contender whose lease is in the name. For other keys, a condition may match an outdated holder.
+    mutating func endDelays(ofKey key: @autoclosure () -> [UInt8], isConditional: Bool) {
         guard hasRestoreDelay else { return }
-        for row in coordination.keys(RowKey(.restoreDelay, "\(fnv1a(key()))")) { removeDelay(in: row) }
+        let key: [UInt8] = key()
+        if !isConditional { for row in delayRows(ofHash: fnv1a(key)) { removeDelay(in: row) } }
+        guard let slash = key.lastIndex(of: UInt8(ascii: "/")) else { return }
+        for row in delayRows(ofHash: fnv1a(key[..<slash]))
+        where contenderSuffixes(ofLease: row.lastName).contains(Array(key[slash...])) {
+            removeDelay(in: row)
+        }
+    }
+
+    mutating func endDelays(after operations: [KeyOperation]) {
+        guard hasRestoreDelay else { return }
+        let isConditional: Bool = operations.contains { $0.verb != .delete }
+        for operation in operations {
+            if operation.verb == .delete { endDelays(ofKey: operation.key, isConditional: isConditional) }
+            guard operation.verb == .unlock else { continue }
+            for row in delayRows(ofHash: fnv1a(operation.key), proof: operation.session) {
+                removeDelay(in: row)
+            }
+        }
+    }
+
+    mutating func endDelays(after transaction: RangeTransaction) {
+        guard hasRestoreDelay else { return }
+        transaction.forEachStep { step in
+            guard case .delete(let range, _) = step, let key = range.onlyKey else { return }
+            endDelays(ofKey: key, isConditional: transaction.isConditional)
+        }
+    }
+
+    /// Returns the rows of listed holders. Nil matches any lock, or any holder.
+    private func delayRows(ofHash hash: UInt64?, proof: String? = nil) -> [RowKey] {
+        coordination.keys(hash.map { RowKey(.restoreDelay, "\($0)") } ?? RowKey(.restoreDelay)).filter {
+            $0.delayHash != nil
+                && (proof == nil || $0.lastName.split(separator: " ").contains { String($0) == proof })
+        }
     }
 
     private mutating func removeDelay(in row: RowKey) {
@@ -275,8 +354,12 @@ extension Keyspace {
         coordination.remove(row)
     }
 
-    mutating func endDelay(in row: RowKey) {
-        removeDelay(in: row)
+    mutating func endDelays(in rows: [RowKey]) {
+        guard !rows.isEmpty else { return }
+        for row in rows { removeDelay(in: row) }
+        for kind in HolderKind.allCases where rows.contains(kind.delayRow) {
+            coordination.remove(kind.filterRow)
+        }
         for lock in coordination.keys(RowKey(.lock)) { coordination.markDirty(LockID(of: lock)) }
     }
 
@@ -287,18 +370,27 @@ extension Keyspace {
         guard history.origin != nil, lease != .current else { return }
         let id: String = if case .existing(let id) = lease { id } else { "" }
         if predatesRestore(lease: id) { throw .coordination(.leaseNotFound(id)) }
-        if isDelayed(key: key(), lease: id) { throw .coordination(.lock(.delayedKey(key()))) }
+        if let delay = restoreDelay(ofKey: key(), lease: id) {
+            throw .coordination(.lock(.delayedKey(key(), delay)))
+        }
     }
 
     func checkLockDelay(of transaction: RangeTransaction) throws(Rejection) {
-        guard history.origin != nil else { return }
-        var isConditional: Bool = !transaction.comparisons.isEmpty
+        guard history.origin != nil, transaction.isConditional else { return }
         var puts: [(key: [UInt8], lease: LeaseChoice)] = []
         transaction.forEachStep { step in
-            if case .transaction(let nested) = step, !nested.comparisons.isEmpty { isConditional = true }
             if case .put(let put) = step, let lease = put.lease { puts.append((put.key, lease)) }
         }
-        guard isConditional else { return }
         for put in puts { try checkLockDelay(ofConditionalPut: put.key, lease: put.lease) }
+    }
+}
+
+extension RangeTransaction {
+    fileprivate var isConditional: Bool {
+        var isConditional: Bool = !comparisons.isEmpty
+        forEachStep { step in
+            if case .transaction(let nested) = step, !nested.comparisons.isEmpty { isConditional = true }
+        }
+        return isConditional
     }
 }

@@ -168,7 +168,11 @@ package struct AdvanceRestore: Action, Equatable {
             job.state = .failed
             job.failure = failure
         case .install:
-            for entry in try state.entries(installing: job, unreachable: unreachable) { state.set(entry) }
+            let entries: [Namespace] = try state.entries(installing: job, unreachable: unreachable)
+            for old in state.shards(of: name) where job.replaced.contains(old.group) {
+                state.awaitLocks(of: old)
+            }
+            for entry in entries { state.set(entry) }
             // The old namespace may have had other shards than the new one.
             for old in state.namespaces() where job.replaced.contains(old.group) { state.remove(old) }
             job.state = .copying
@@ -185,47 +189,6 @@ package struct AdvanceRestore: Action, Equatable {
             .map(\.node)
         entry.assign(to: state.memberList.active.filter { kept.contains($0.id) }, because: .repair)
         state.set(entry)
-    }
-}
-
-/// Puts a job's groups into the catalogue, with the lock delay of those that they replace.
-package struct InstallRestore: Action {
-    package static let code: ActionCode = ActionCode(121, 15)
-    package static let minLevel: FormatLevel = .safeRestore
-    /// Limits the log entry's size.
-    private static let maxListedLocks: Int = 8_192
-
-    private var base: AdvanceRestore = AdvanceRestore()
-    /// One for each new group in shard order, or one for all.
-    private var delays: [LockDelay] = []
-    package init() {}
-
-    /// `delays` are those of the replaced groups. With another layout, a lock may belong to any new shard.
-    package init(_ base: AdvanceRestore, delays: [LockDelay], hasSameLayout: Bool) {
-        self.base = base
-        let isSeparate: Bool = hasSameLayout && delays.reduce(0) { $0 + $1.count } <= Self.maxListedLocks
-        self.delays = isSeparate ? delays : [delays.reduce(into: LockDelay()) { $0.formUnion($1) }]
-    }
-
-    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
-        try f.hidden(&base)
-        try f.hidden(&delays)
-    }
-
-    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
-        nil  // Only nodes propose this action.
-    }
-
-    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> NamespaceChange
-    {
-        let old: [GroupID] = state.shards(of: base.name).map(\.group)
-        let change: NamespaceChange = try base.apply(in: &state, for: request)
-        let new: [Namespace] = state.shards(of: base.name).filter { !old.contains($0.group) }
-        for (index, var entry) in new.enumerated() {
-            entry.restored.lockDelay = delays.prefix(index + 1).last ?? LockDelay()
-            state.set(entry)
-        }
-        return change
     }
 }
 
@@ -259,6 +222,7 @@ extension Keyspace {
             var entry: Namespace = shard.entry
             entry.isReady = true
             entry.isRestoring = true
+            entry.restored.awaitsLocks = agreedLevel >= .safeRestore
             entry.createdAt = lastTime
             entry.replicas[0].isVoter = true
             entry.assign(to: try placer.reachableNodes(of: shard), because: .request)

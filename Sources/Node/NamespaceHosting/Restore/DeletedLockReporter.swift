@@ -1,0 +1,81 @@
+import NodeSettings
+import NodeStorage
+import Primitives
+import ReplicaRuntime
+import Store
+import Workers
+
+/// Reports the locks of this node's deleted and replaced replicas to the root group.
+final class DeletedLockReporter: EnvironmentAccess {
+    private static let retryInterval: Instant.TimeAmount = .seconds(1)
+    private static let pollInterval: Instant.TimeAmount = .milliseconds(50)
+
+    let environment: NodeEnvironment
+    private let root: RootReplica
+    private let host: NamespaceHost
+    /// The locks of the closed replicas by name, until the root group has them.
+    private var locks: [String: LockDelay] = [:]
+    private var retryTimes: [String: Instant] = [:]
+    /// Reads a replica that was not open at its deletion. Each needs its memory, so they take turns.
+    private var load: (name: String, task: BackgroundTask<Result<LockDelay, any Error>>)?
+    @exclusivity(unchecked) private(set) var deadline: Instant = .zero
+
+    init(root: RootReplica, host: NamespaceHost) {
+        environment = root.environment
+        self.root = root
+        self.host = host
+        host.onGroupEnded = { [unowned self] in add($1, of: $0) }
+    }
+
+    func catalogueChanged() { deadline = min(deadline, now + Self.pollInterval) }
+
+    func advance() {
+        guard deadline <= now else { return }
+        finishLoad()
+        let records: [DeletedLocks] = root.core.keyspace.deletedLocks(awaiting: memberList.localID)
+        let names: Set<String> = Set(records.map(\.name))
+        if !locks.keys.allSatisfy(names.contains) { host.locksWereReported() }
+        locks = locks.filter { names.contains($0.key) }
+        retryTimes = retryTimes.filter { now < $0.value }
+        deadline = records.isEmpty && load == nil ? .never : now + Self.pollInterval
+        let ending: Set<String> = Set(
+            (host.loops.all + host.loops.closing).filter { host.catalogue[$0.name]?.group != $0.id.group }
+                .map(\.name))
+        for record in records where !ending.contains(record.name) && retryTimes[record.name] == nil {
+            guard let delay = locks[record.name] else {
+                if load == nil, !host.isRunning(record.group) { startLoad(of: record) }
+                continue
+            }
+            retryTimes[record.name] = now + Self.retryInterval
+            root.submit(ReportDeletedLocks(delay, for: record, from: memberList.localID))
+        }
+    }
+
+    private func add(_ delay: LockDelay, of name: String) {
+        locks[name, default: LockDelay()].formUnion(delay)
+        retryTimes[name] = nil
+        catalogueChanged()
+    }
+
+    private func startLoad(of record: DeletedLocks) {
+        guard let directory = host.directories(of: record.group).max(by: { $0.replica < $1.replica }) else {
+            return add(LockDelay(), of: record.name)
+        }
+        let settings: NodeConfiguration = configuration.forReplica(of: record.name, in: directory)
+        let task: BackgroundTask<Result<LockDelay, any Error>> = BackgroundTask(on: root.restoreWorkers) {
+            _ in
+            Result { try LockDelay(ofReplicaIn: settings.dataDirectory, limits: settings.logLimits) }
+        }
+        load = (record.name, task)
+    }
+
+    private func finishLoad() {
+        guard let (name, task) = load, let result = task.result else { return }
+        load = nil
+        if case .failure(let error) = result {
+            report(
+                .warning("namespace \(name): can't read the locks of this node's deleted replica: \(error)"))
+        }
+        add((try? result.get()) ?? LockDelay(), of: name)
+    }
+}
