@@ -74,7 +74,7 @@ check "and cannot resume their watch" grep -q compact_revision \
 for i in 4 5; do start_host $i; done
 NODES="4 5" wait_ready
 parley ns set app --nodes n1,n4,n5 >/dev/null
-has_moved() { get "$(url 1)/ns/app" | json_holds '.state == "ready" and .nodes == ["n1", "n4", "n5"]'; }
+has_moved() { get "$(url 1)/ns/app" | json_holds '.state == "ready" and (.nodes | sort) == ["n1", "n4", "n5"]'; }
 within 120 has_moved
 for i in 4 5; do end KILL $i; done
 check "a lost quorum is recovered" parley ns recover app --confirm app
