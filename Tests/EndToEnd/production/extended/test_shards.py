@@ -39,7 +39,7 @@ def test_closed_holds_are_released_without_channels(cluster):
         client.send("POST", f"/ns/{SHARDED}/locks/lock{number}/acquire?ttl=200s&hold")
         time.sleep(number * CLOSE_STEP_SECONDS)
         client.close()
-    # A later call through the same relay shows that the earlier ones have arrived.
+    # Calls without channels are not ordered, so these round trips only give the earlier ones time to arrive.
     last = client.post(f"/ns/{SHARDED}/locks/last/acquire").json()
     client.post(f"/ns/{SHARDED}/locks/last/release?token={last['token']}")
     wait_until("no lock is held", lambda: not client.get(f"/ns/{SHARDED}/locks").json()["items"])

@@ -2,7 +2,7 @@ import Primitives
 
 /// A set of hashes with a fixed size. It may contain others by mistake, but never misses one.
 struct BloomFilter: BinaryCodable, Equatable {
-    // These two are part of the format. With 10,000 hashes, one in 900 others is contained too.
+    // These two are part of the format. With 10,000 hashes, one in 800 others is contained too.
     static let byteCount: Int = 32 << 10
     private static let probes: Int = 3
 
