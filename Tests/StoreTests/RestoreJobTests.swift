@@ -65,7 +65,7 @@ import Testing
         let delay = LockDelay(after: live.keyspace)
         for (index, record) in keyspace.deletedLocks().enumerated() {
             for node in record.awaitedNodes {
-                let report = ReportDeletedLocks(index == 0 ? delay : LockDelay(), for: record, from: node)
+                let report = ReportDeletedLocks(index == 0 ? delay : LockDelay(), hasData: true, for: record, from: node)
                 #expect(catalogue.run(report) == nil)
             }
         }
@@ -93,14 +93,35 @@ import Testing
         #expect(test.keyspace.deletedLocks().map(\.awaitedNodes) == [[3, 4, 5].map { NodeID($0) }])
         let delay = test.reportLocks()
         // The second restore replaces groups that have never started, and do not report.
-        for warnings in 0..<2 {
+        for _ in 0..<2 {
             #expect(try test.inheritLocks() == nil)
-            #expect(try test.job().warnings.count == warnings)
+            #expect(try test.job().warnings.isEmpty)
             let expected = RestoredGroup { $0.lockDelay = delay }
             #expect(test.keyspace.namespaces().map(\.restored) == [expected, expected])
             #expect(test.keyspace.deletedLocks().isEmpty && test.keyspace.coordination.timerCount == 0)
             try test.restore(shards: 2)
         }
+    }
+
+    @Test(arguments: [[true], [true, false], [true, true]])
+    func `without a majority with data, a restore warns and accepts late reports`(haveData: [Bool]) throws {
+        var test = self
+        _ = test.catalogue.store.apply(.coordinate(.agree(.safeRestore)))
+        try test.restore(shards: 1)
+        // Repeating the command must not hide the missing reports.
+        try test.restore(shards: 1)
+        let record = try #require(test.keyspace.deletedLocks().first)
+        for (node, hasData) in zip(record.awaitedNodes, haveData) {
+            _ = test.catalogue.run(ReportDeletedLocks(LockDelay(), hasData: hasData, for: record, from: node))
+        }
+        #expect(try test.inheritLocks() == nil)
+        let hasMajority = haveData == [true, true]
+        #expect(try test.job().warnings.isEmpty == hasMajority)
+        test.catalogue.settle("orders")
+        _ = test.reportLocks()
+        #expect(test.catalogue["orders"]?.isSettled == hasMajority)
+        #expect((test.catalogue["orders"]?.restored.lockDelay == LockDelay()) == hasMajority)
+        #expect(test.keyspace.deletedLocks().isEmpty)
     }
 
     @Test mutating func `with the same layout, a shard inherits only its own locks`() throws {
@@ -121,7 +142,7 @@ import Testing
         let first = try #require(keyspace.deletedLocks().first)
         catalogue.create("orders", on: ["n1", "n2", "n3"])
         #expect(catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
-        #expect(catalogue.run(ReportDeletedLocks(LockDelay(), for: first, from: NodeID(3))) == nil)
+        #expect(catalogue.run(ReportDeletedLocks(LockDelay(), hasData: true, for: first, from: NodeID(3))) == nil)
         #expect(keyspace.deletedLocks().map(\.awaitedNodes.count) == [5])
         _ = reportLocks()
         var durations: [Int64] = []

@@ -1,4 +1,4 @@
-import Consensus
+package import Consensus
 package import Primitives
 import Store
 
@@ -18,6 +18,11 @@ extension Replica {
             && raft.commit >= keyspace.appliedIndex + Self.minDeferredEntries
         previousLastIndex = raft.lastIndex
         return hasDeferredApply
+    }
+
+    package var unappliedEntries: [Entry] {
+        stride(from: keyspace.appliedIndex.next.rawValue, through: raft.lastIndex.rawValue, by: 1)
+            .compactMap { cache[LogIndex($0)] }
     }
 
     /// Applies committed entries, up to the limit per loop iteration, and responds to the waiting clients.

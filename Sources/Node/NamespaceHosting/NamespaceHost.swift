@@ -67,7 +67,7 @@ package final class NamespaceHost: EnvironmentAccess {
     /// Called when the catalogue has been read again.
     var onCatalogueChanged: () -> Void = {}
     /// Called with the locks of a closed replica whose group is no longer in the catalogue.
-    var onGroupEnded: (_ name: String, LockDelay) -> Void = { _, _ in }
+    var onGroupEnded: (Namespace, ReplicaLocks) -> Void = { _, _ in }
 
     init(root: RootReplica, peerSlots: PeerSlots) {
         environment = root.environment
@@ -174,7 +174,7 @@ package final class NamespaceHost: EnvironmentAccess {
     func recordClose(of closed: ClosedReplica) {
         guard let replica = loops.remove(closed.id) else { return }
         let directory: ReplicaDirectory = replica.directory
-        if byGroup[directory.group] == nil { onGroupEnded(replica.namespace.name, closed.locks) }
+        if byGroup[directory.group] == nil { onGroupEnded(replica.namespace, closed.locks) }
         hasClosed = true
         needsTrim = true
         nextReconcile = .zero

@@ -361,6 +361,14 @@ package final class NamespaceReplica: EnvironmentAccess {
         workers.requestStop()
     }
 
+    /// Returns a search for the locks, which may run on another thread.
+    package func makeLockSearch() -> @Sendable () -> ReplicaLocks {
+        let state: Keyspace = core.keyspace
+        let unapplied: [Entry] = core.node.replica.unappliedEntries
+        let hasData: Bool = core.eligibility.bootstrap == nil && core.outOfService == nil
+        return { ReplicaLocks(state: state, unapplied: unapplied, hasData: hasData) }
+    }
+
     package func hasClosed() -> Bool { workers.haveEnded() }
 
     /// Waits for the workers after ``close()``.

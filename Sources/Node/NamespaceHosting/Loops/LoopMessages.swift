@@ -50,7 +50,7 @@ struct ClosedReplica: Sendable {
     let id: ReplicaID
     /// Nil if it has never started.
     var backupSource: BackupSource?
-    var locks: LockDelay = LockDelay()
+    var locks: ReplicaLocks = ReplicaLocks()
     var hasFailed: Bool = true
     var isJoining: Bool = false
 }

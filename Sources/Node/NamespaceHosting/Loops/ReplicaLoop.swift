@@ -29,7 +29,7 @@ final class ReplicaLoop {
         /// The pacer's review for which the replica was last counted as active.
         var countedIn: Int = 0
         /// Searches a closed replica for its locks, which takes too long for an event loop.
-        var lockSearch: BackgroundTask<LockDelay>?
+        var lockSearch: BackgroundTask<ReplicaLocks>?
 
         init(_ replica: NamespaceReplica, id: ReplicaID, statistics: Published<ReplicaStatistics>) {
             self.replica = replica
@@ -114,7 +114,7 @@ final class ReplicaLoop {
         let entry: Entry = entries.remove(at: index)
         entry.replica.close()
         entry.lockSearch = BackgroundTask(on: shared.workers.checkpoints) {
-            [state = entry.replica.core.keyspace] _ in LockDelay(after: state)
+            [search = entry.replica.makeLockSearch()] _ in search()
         }
         closing.append(entry)
         reindex()
@@ -133,9 +133,9 @@ final class ReplicaLoop {
     private func finishClosing(_ entry: Entry) {
         let replica: NamespaceReplica = entry.replica
         replica.join()
-        let locks: LockDelay = entry.lockSearch?.result ?? LockDelay(after: replica.core.keyspace)
+        let locks: ReplicaLocks = entry.lockSearch?.result ?? replica.makeLockSearch()()
         let closed: ClosedReplica = ClosedReplica(
-            id: entry.id, backupSource: replica.backups.source(with: locks), locks: locks,
+            id: entry.id, backupSource: replica.backups.source(with: locks.delay), locks: locks,
             hasFailed: replica.environment.failure != nil, isJoining: replica.isJoining)
         report(.closed(closed))
     }

@@ -14,17 +14,17 @@ final class DeletedLockReporter: EnvironmentAccess {
     private let root: RootReplica
     private let host: NamespaceHost
     /// The locks of the closed replicas by name, until the root group has them.
-    private var locks: [String: LockDelay] = [:]
+    private var locks: [String: (delay: LockDelay, hasData: [GroupID: Bool])] = [:]
     private var retryTimes: [String: Instant] = [:]
     /// Reads a replica that was not open at its deletion. Each needs its memory, so they take turns.
-    private var load: (name: String, task: BackgroundTask<Result<LockDelay, any Error>>)?
+    private var load: (record: DeletedLocks, task: BackgroundTask<Result<ReplicaLocks, any Error>>)?
     @exclusivity(unchecked) private(set) var deadline: Instant = .zero
 
     init(root: RootReplica, host: NamespaceHost) {
         environment = root.environment
         self.root = root
         self.host = host
-        host.onGroupEnded = { [unowned self] in add($1, of: $0) }
+        host.onGroupEnded = { [unowned self] in add($1, of: $0.name, $0.group) }
     }
 
     func catalogueChanged() { deadline = min(deadline, now + Self.pollInterval) }
@@ -42,40 +42,41 @@ final class DeletedLockReporter: EnvironmentAccess {
             (host.loops.all + host.loops.closing).filter { host.catalogue[$0.name]?.group != $0.id.group }
                 .map(\.name))
         for record in records where !ending.contains(record.name) && retryTimes[record.name] == nil {
-            guard let delay = locks[record.name] else {
+            guard let found = locks[record.name], let hasData = found.hasData[record.group] else {
                 if load == nil, !host.isRunning(record.group) { startLoad(of: record) }
                 continue
             }
             retryTimes[record.name] = now + Self.retryInterval
-            root.submit(ReportDeletedLocks(delay, for: record, from: memberList.localID))
+            root.submit(ReportDeletedLocks(found.delay, hasData: hasData, for: record, from: memberList.localID))
         }
     }
 
-    private func add(_ delay: LockDelay, of name: String) {
-        locks[name, default: LockDelay()].formUnion(delay)
+    private func add(_ found: ReplicaLocks, of name: String, _ group: GroupID) {
+        locks[name, default: (LockDelay(), [:])].delay.formUnion(found.delay)
+        locks[name]?.hasData[group] = found.hasData
         retryTimes[name] = nil
         catalogueChanged()
     }
 
     private func startLoad(of record: DeletedLocks) {
         guard let directory = host.directories(of: record.group).max(by: { $0.replica < $1.replica }) else {
-            return add(LockDelay(), of: record.name)
+            return add(ReplicaLocks(), of: record.name, record.group)
         }
         let settings: NodeConfiguration = configuration.forReplica(of: record.name, in: directory)
-        let task: BackgroundTask<Result<LockDelay, any Error>> = BackgroundTask(on: root.restoreWorkers) {
+        let task: BackgroundTask<Result<ReplicaLocks, any Error>> = BackgroundTask(on: root.restoreWorkers) {
             _ in
-            Result { try LockDelay(ofReplicaIn: settings.dataDirectory, limits: settings.logLimits) }
+            Result { try ReplicaLocks(directory: settings.dataDirectory, limits: settings.logLimits) }
         }
-        load = (record.name, task)
+        load = (record, task)
     }
 
     private func finishLoad() {
-        guard let (name, task) = load, let result = task.result else { return }
+        guard let (record, task) = load, let result = task.result else { return }
         load = nil
         if case .failure(let error) = result {
             report(
-                .warning("namespace \(name): can't read the locks of this node's deleted replica: \(error)"))
+                .warning("namespace \(record.name): can't read the locks of this node's deleted replica: \(error)"))
         }
-        add((try? result.get()) ?? LockDelay(), of: name)
+        add((try? result.get()) ?? ReplicaLocks(), of: record.name, record.group)
     }
 }

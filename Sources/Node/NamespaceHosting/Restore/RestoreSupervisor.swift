@@ -105,14 +105,16 @@ final class RestoreSupervisor: EnvironmentAccess {
         }
     }
 
-    /// Lets restored groups start once each predecessor has reported, and all of its reachable replicas.
+    /// Lets restored groups start once a majority of each predecessor has reported, and all reachable nodes.
     private func awaitLocks(of name: String, for group: GroupID) {
         let wait: (since: Instant, retryAt: Instant) = lockWaits[group] ?? (now, now)
         lockWaits[group] = wait
         guard wait.retryAt <= now else { return }
+        // A recovery declares the unreachable replicas to be lost.
+        let isRecovery: Bool = root.core.keyspace.restoreJob(of: name)?.source == .replica
         let isComplete: Bool = root.core.keyspace.deletedLocks(of: name).allSatisfy { record in
             record.awaitedNodes.allSatisfy {
-                record.hasReport
+                record.isComplete || record.isInherited || isRecovery
                     ? isUnreachable($0, for: .zero) : root.core.keyspace.memberList.hasRemoved($0)
             }
         }

@@ -71,15 +71,3 @@ extension WAL.CheckpointReader {
         return header
     }
 }
-
-extension LockDelay {
-    /// Loads a replica that is not running. Its last entries may have been acknowledged, so they count too.
-    package init(ofReplicaIn path: String, limits: WAL.Limits) throws {
-        guard let identity = try DataDirectory.owner(of: path, on: ReadOnlyDisk()) else {
-            throw BackupError("it has no data")
-        }
-        let replica: ClosedReplica = try ClosedReplica(
-            path, identity: identity, limits: limits, committed: LogIndex(.max))
-        self.init(after: try replica.loadState())
-    }
-}

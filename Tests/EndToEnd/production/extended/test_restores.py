@@ -5,7 +5,7 @@ import contextlib
 import datetime
 import itertools
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 from fixture.client import StatusError
@@ -20,6 +20,7 @@ BACKUP_SECONDS = 3
 MANY_LOCKS = 300
 # More than the sockets can buffer.
 DOWNLOAD_MIB = 24
+REPORT_SECONDS = 5
 
 
 def run(cluster, *arguments):
@@ -119,6 +120,34 @@ def test_lock_of_a_node_that_missed_the_deletion_is_not_granted_again(cluster, t
     restore_from_file(cluster, tmp_path / "file", is_deleted=False)
     with pytest.raises(StatusError, match="lock_held"):
         admin.post(acquire)
+    cluster.delete_namespace("lost")
+
+
+@pytest.mark.cluster(hosts=3, shards=12)
+@pytest.mark.parametrize("is_late", [False, True])
+def test_lagging_replica_does_not_hide_a_lock(cluster, tmp_path, is_late):
+    admin = cluster.client(user=ADMIN)
+    lagging, *current = cluster.hosts
+    acquire = ACQUIRE.replace("200s", "1h")
+    cluster.declare_fault()
+    cluster.create_namespace("lost", nodes=[node.name for node in cluster.hosts])
+    run(cluster, "backup", "--ns=lost", tmp_path / "file")
+    cluster.kill(lagging)
+    cluster.wait_until_available(cluster.voters[0], "/ns/lost/kv?count")
+    admin.post(acquire)
+    for node in current:
+        cluster.kill(node)
+    cluster.start_nodes(lagging)
+    with ThreadPoolExecutor() as executor:
+        restore = executor.submit(restore_from_file, cluster, tmp_path / "file", is_deleted=False)
+        wait([restore], timeout=None if is_late else REPORT_SECONDS)
+        cluster.start_nodes(*current)
+        restore.result()
+    time.sleep(REPORT_SECONDS)
+    assert ("too few replicas" in str(admin.get("/ns/lost/restore").json()["warnings"])) == is_late
+    with pytest.raises(StatusError, match="lock_held"):
+        admin.post(acquire)
+    admin.post("/ns/lost/locks/other/acquire")
     cluster.delete_namespace("lost")
 
 

@@ -15,9 +15,14 @@ package struct DeletedLocks: FieldCodable, Equatable {
     fileprivate var sharding: Sharding?
     /// The nodes that have yet to report the locks of their replicas.
     package fileprivate(set) var awaitedNodes: [NodeID] = []
-    /// Whether any replica of the last group has reported.
-    package fileprivate(set) var hasReport: Bool = false
+    /// The nodes of the last group's voters, before and after any move, and those that have reported data.
+    fileprivate var oldVoters: [NodeID] = []
+    fileprivate var newVoters: [NodeID] = []
+    fileprivate var reporters: [NodeID] = []
+    fileprivate var deletedAt: WallTime = WallTime(milliseconds: 0)
     fileprivate var delay: LockDelay = LockDelay()
+    /// Whether restored groups already have the delay, so that they need each further report at once.
+    package fileprivate(set) var isInherited: Bool = false
     fileprivate var timer: UInt64 = 0
     package init() {}
 
@@ -26,9 +31,18 @@ package struct DeletedLocks: FieldCodable, Equatable {
         try f.hidden(&group)
         try f.hidden(&sharding)
         try f.hidden(&awaitedNodes)
-        try f.hidden(&hasReport)
+        try f.hidden(&oldVoters)
+        try f.hidden(&newVoters)
+        try f.hidden(&reporters)
+        try f.hidden(&deletedAt)
+        try f.hidden(&isInherited)
         try f.hidden(&delay)
         try f.hidden(&timer)
+    }
+
+    /// Whether every quorum that could grant a lock includes a replica that has reported.
+    package var isComplete: Bool {
+        [oldVoters, newVoters].allSatisfy { $0.count(where: reporters.contains) * 2 >= $0.count }
     }
 
     fileprivate static func row(of name: String) -> RowKey {
@@ -44,19 +58,23 @@ package struct ReportDeletedLocks: Action {
     private var group: GroupID = .first
     private var node: NodeID = .zero
     private var delay: LockDelay = LockDelay()
+    private var hasData: Bool = false
     package init() {}
 
-    package init(_ delay: LockDelay, for record: DeletedLocks, from node: NodeID) {
+    /// `hasData` is false if the replica may have lost entries that it had acknowledged.
+    package init(_ delay: LockDelay, hasData: Bool, for record: DeletedLocks, from node: NodeID) {
         name = record.name
         group = record.group
         self.node = node
         self.delay = delay
+        self.hasData = hasData
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
         try f.hidden(&group)
         try f.hidden(&node)
+        try f.hidden(&hasData)
         try f.hidden(&delay)
     }
 
@@ -70,11 +88,25 @@ package struct ReportDeletedLocks: Action {
         }
         if record.group == group {
             record.awaitedNodes.removeAll { $0 == node }
-            record.hasReport = true
+            if hasData, !record.reporters.contains(node) { record.reporters.append(node) }
         }
+        if record.isInherited { passOn(after: record, in: &state) }
         record.delay.formUnion(delay)
         state.keep(record)
         return NamespaceChange()
+    }
+
+    private func passOn(after record: DeletedLocks, in state: inout Keyspace) {
+        let elapsed: Int64 = max(0, state.lastTime.milliseconds - record.deletedAt.milliseconds)
+        let added: LockDelay = delay.subtracting(record.delay, elapsed: elapsed)
+        guard added != LockDelay() else { return }
+        for var entry in state.shards(of: Namespace.split(name).namespace)
+        where entry.sharding != record.sharding || entry.name == name {
+            entry.restored.lockDelay.formUnion(added)
+            // A group adopts the delay together with a version of its replicas.
+            entry.version += 1
+            state.set(entry)
+        }
     }
 }
 
@@ -110,23 +142,23 @@ package struct InheritLocks: Action {
         var own: [String: LockDelay] = [:]
         // With another layout, a lock may belong to any new shard.
         var common: LockDelay = LockDelay()
-        let records: [DeletedLocks] = state.deletedLocks(of: name)
-        let unknown: [String] = records.filter { !$0.hasReport }.map(\.name)
+        let records: [DeletedLocks] = state.deletedLocks(of: name).filter { !$0.isInherited }
+        let unknown: [String] = records.filter { !$0.isComplete }.map(\.name)
         if let first = unknown.first, var job = state.restoreJob(of: name) {
             let others: String = unknown.count > 1 ? " and \(unknown.count - 1) other shards" : ""
             job.warnings.append(
-                "no replica of '\(first)'\(others) has reported its locks: stop their holders, because "
-                    + "locks that were taken after the backup may be granted again")
+                "too few replicas of '\(first)'\(others) have reported their locks: stop the holders, "
+                    + "because the most recent locks may be granted again")
             state.set(job)
         }
-        for record in records {
+        for var record in records {
             let hasSameLayout: Bool = record.sharding == layout
             if hasSameLayout { own[record.name] = record.delay } else { common.formUnion(record.delay) }
             // From here on the new groups hold the delay, so an operator can end it for good.
             if hasSameLayout ? heirs.contains(where: { $0.name == record.name }) : heirs.count == shards.count
             {
-                state.coordination.disarm(record.timer)
-                state.coordination.remove(DeletedLocks.row(of: record.name))
+                record.isInherited = true
+                state.keep(record)
             }
         }
         for var entry in heirs {
@@ -160,23 +192,36 @@ extension Keyspace {
         guard agreedLevel >= .safeRestore else { return }
         let earlier: DeletedLocks? = coordination.value(DeletedLocks.row(of: entry.name))
         var record: DeletedLocks = earlier ?? DeletedLocks()
-        record.name = entry.name
-        record.group = entry.group
-        record.hasReport = false
+        // An operator may have ended an inherited delay. What remains of it is in the group's own report.
+        if record.isInherited { record.delay = LockDelay() }
+        record.isInherited = false
         record.sharding = earlier == nil || earlier?.sharding == entry.sharding ? entry.sharding : nil
-        record.awaitedNodes = Set(record.awaitedNodes + entry.replicas.map(\.node))
-            .filter { !memberList.hasRemoved($0) }.sorted()
+        // A group that has never served has granted no lock, so its predecessor's reports still count.
+        if entry.servesClients || earlier == nil {
+            record.name = entry.name
+            record.group = entry.group
+            record.oldVoters = entry.servesClients ? entry.voters.map(\.node) : []
+            record.newVoters = entry.servesClients ? entry.desiredReplicas.map(\.node) : []
+            record.reporters = []
+            record.deletedAt = lastTime
+            record.awaitedNodes = Set(record.awaitedNodes + entry.replicas.map(\.node))
+                .filter { !memberList.hasRemoved($0) }.sorted()
+        }
         // The group of an unfinished restore may not have started its own delay.
         record.delay.formUnion(entry.restored.lockDelay)
         keep(record)
     }
 
-    /// Stores the record until its nodes have reported, and its longest lease has ended.
+    /// Stores the record until its nodes have reported, and its delay has ended or been inherited.
     fileprivate mutating func keep(_ record: DeletedLocks) {
         let row: RowKey = DeletedLocks.row(of: record.name)
         let timeout: Int64 = record.awaitedNodes.isEmpty ? 0 : DeletedLocks.reportTimeout
         var record: DeletedLocks = record
         coordination.disarm(record.timer)
+        if record.isInherited, record.isComplete || record.awaitedNodes.isEmpty {
+            coordination.remove(row)
+            return
+        }
         record.timer = coordination.arm(
             .deletedLocks(row), milliseconds: max(timeout, record.delay.longest + LockDelay.margin))
         coordination.set(row, record)

@@ -80,6 +80,15 @@ package struct LockDelay: FieldCodable, Equatable {
         keys.formUnion(other.keys)
     }
 
+    /// Returns what `known` does not cover, and has not ended after `elapsed` milliseconds.
+    func subtracting(_ known: LockDelay, elapsed: Int64) -> LockDelay {
+        var rest: LockDelay = LockDelay()
+        if milliseconds > known.milliseconds { rest.milliseconds = max(0, milliseconds - elapsed) }
+        rest.holders = holders.subtracting(known.holders, elapsed: elapsed)
+        rest.keys = keys.subtracting(known.keys, elapsed: elapsed)
+        return rest
+    }
+
     private mutating func add(_ holder: Holder) {
         if holder.proof.isEmpty { keys.insert(holder) } else { holders.insert(holder) }
     }
@@ -132,7 +141,7 @@ private enum HolderKind: String, CaseIterable {
     var longestLeaseRow: RowKey { RowKey(.longestLease, rawValue) }
 }
 
-/// Sets a restored group's first replicas, and starts the lock delay of the group that it replaces.
+/// Sets a restored group's replicas, and starts the lock delay of the group that it replaces.
 package struct DelayLocks: Action {
     package static let code: ActionCode = ActionCode(121, 16)
     package static let minLevel: FormatLevel = .safeRestore
@@ -150,8 +159,12 @@ package struct DelayLocks: Action {
     }
 
     package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> ClusterMembers {
-        if state.memberList.version == 0 { state.start(delay) }
-        return try base.apply(in: &state, for: request)
+        let version: UInt64 = state.memberList.version
+        let members: ClusterMembers = try base.apply(in: &state, for: request)
+        guard version == 0 || members.version > version else { return members }
+        // A late report of long locks must not delay all others again.
+        if version == 0 || delay.milliseconds > 0 { state.start(delay) } else { state.delayLongLocks(delay) }
+        return members
     }
 }
 
@@ -228,6 +241,10 @@ extension Keyspace {
         // A second restore must wait as long.
         recordLockLease(milliseconds: delay.milliseconds)
         startDelay(in: Self.allLocks, milliseconds: longestLease)
+        delayLongLocks(delay)
+    }
+
+    fileprivate mutating func delayLongLocks(_ delay: LockDelay) {
         for (kind, holders) in [(HolderKind.holders, delay.holders), (.keys, delay.keys)] {
             for holder in holders.listed {
                 startDelay(

@@ -58,6 +58,16 @@ struct LongHolders: FieldCodable, Equatable {
         omittedMilliseconds = max(omittedMilliseconds, milliseconds)
     }
 
+    func subtracting(_ known: LongHolders, elapsed: Int64) -> LongHolders {
+        var rest: LongHolders = LongHolders()
+        for var holder in listed where holder.milliseconds > elapsed && !known.listed.contains(holder) {
+            holder.milliseconds -= elapsed
+            rest.insert(holder)
+        }
+        if omitted != known.omitted { rest.omit(omitted, milliseconds: omittedMilliseconds - elapsed) }
+        return rest
+    }
+
     mutating func formUnion(_ other: LongHolders) {
         for holder in other.listed { insert(holder) }
         omit(other.omitted, milliseconds: other.omittedMilliseconds)
