@@ -29,7 +29,7 @@ int64_t memory_bytes, disk_bytes;
 static bool is_disk_measured;
 static int statm = -1;
 
-static int add_file(const char *path, const struct stat *status, int kind) {
+static int add_file(const char *path, const struct stat *status, int kind, struct FTW *position) {
     if (kind == FTW_F) disk_bytes += status->st_size;
     return 0;
 }
@@ -39,7 +39,8 @@ static const char *volume(void) { return getenv("SIMULATION_VOLUME"); }
 static int64_t free_bytes(void) {
     if (!is_disk_measured) {
         disk_bytes = 0;
-        ftw(volume(), add_file, max_depth);
+        // Without FTW_PHYS, the C library allocates a tree of inode numbers, which vary between runs.
+        nftw(volume(), add_file, max_depth, FTW_PHYS);
         is_disk_measured = true;
     }
     return disk_bytes < machine.disk_capacity ? machine.disk_capacity - disk_bytes : 0;
@@ -238,7 +239,7 @@ ssize_t pread(int file, void *buffer, size_t count, off_t offset) {
     }
     if (machine.now >= next_measurement) {
         struct mallinfo2 heap = mallinfo2();
-        // The heap differs slightly between runs, and nodes send its size to their peers.
+        // The heap depends slightly on paths and the file system, and nodes send its size to their peers.
         memory_bytes = ((int64_t)(heap.uordblks + heap.hblkhd) / memory_granularity + 1) * memory_granularity;
         next_measurement = machine.now + memory_interval;
     }
