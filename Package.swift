@@ -215,7 +215,7 @@ let package = Package(
                 "API", "Admission", "Clocks", "ClusterDiscovery", "Consensus", "Cryptography", "Diagnostics",
                 "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
                 "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
-                "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol", "Watches",
+                "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
             ]),
         target(
             "Node/NamespaceHosting",

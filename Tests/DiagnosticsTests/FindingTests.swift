@@ -108,8 +108,10 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         (PauseStats(length: .milliseconds(900), ended: .seconds(1)), []),
         (PauseStats(length: .seconds(3), ended: .seconds(5)), [.nodePaused]),
         (PauseStats(length: .seconds(3), ended: .seconds(90)), []),
-        (StarvationStats(delays: 1, total: .seconds(20)), []),
-        (StarvationStats(delays: 30, total: .seconds(4)), []),
+        (FlappingStats(node: "n4", outages: 2), []),
+        (FlappingStats(node: "n4", outages: 3), [.nodeFlapping]),
+        (distantLink(150), []),
+        (distantLink(300), [.linkSlow]),
         (StarvationStats(delays: 50, total: .seconds(12)), [.nodeStarved]),
         (CertificateStats(file: "n1.crt", expiry: ago(day * -30), warningTime: ago(day * -16)), []),
         (CertificateStats(file: "n1", expiry: ago(day * -2), warningTime: ago(day * 12)), [.certificateEnds]),
@@ -189,7 +191,11 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         (placement { $0.isPaused = true }, [.placementBlocked]),
         (placement { $0.suspendsRepairs = true }, [.placementBlocked]),
         (placement { $0.stalledDrains = ["n4"] }, [.placementBlocked]),
-        (placement { $0.inOneZone = ["orders"] }, [.sharedZone]),
+        (zones("a", "a", "b"), [.sharedZone]),
+        (zones("eu/a", "eu/a/r2", "eu/b"), [.sharedZone]),
+        (zones("a", "a", "b", "c"), [.sharedZone]),
+        (zones("eu/a", "eu/b", "eu/c"), []),
+        (zones("a", "a", "a"), []),
         (
             NamespaceSizeStats(name: "orders", maxBytes: 1 << 20, usedBytes: 1 << 20, rejectsWrites: true),
             [.namespaceFull]
@@ -326,4 +332,16 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         #expect(shellQuoted("it's $(me)") == #"'it'\''s $(me)'"#)
         #expect(shellQuoted("") == "''")
     }
+}
+
+private func zones(_ zones: String...) -> ZoneStats {
+    var stats = ZoneStats(zones: zones)
+    stats.add("orders", voterZones: zones)
+    return stats
+}
+
+private func distantLink(_ milliseconds: Int) -> LinkStats {
+    LinkStats(
+        to: "n2", at: "n2", blocked: nil, roundTrip: .milliseconds(milliseconds), bytesPerSecond: nil,
+        fastestRoundTrip: .milliseconds(150))
 }

@@ -10,7 +10,7 @@ check "members that change" "$parley" simulate --profile members --from 1 --seed
 check "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 50
 check "recoveries, power failures and restores" "$parley" simulate --profile lifecycle --from 1 --seeds 3 --twice
 check "namespaces that move" "$parley" simulate --profile placement --from 1 --seeds 4 --twice
-check "hung disks, broken links and lost hosts" "$parley" simulate --profile fleet --from 1 --seeds 6
+check "half-working nodes, lost hosts and leader zones" "$parley" simulate --profile fleet --from 1 --seeds 11
 
 reports() { # reports EXIT_CODE PATTERN OPTION...
     local output

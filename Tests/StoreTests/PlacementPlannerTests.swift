@@ -81,6 +81,35 @@ import Testing
         #expect(!catalogue.nodes("ns0").contains(nodes[0]))
     }
 
+    @Test mutating func `a creation that waits for a dead node starts over`() throws {
+        _ = catalogue.store.apply(.coordinate(.agree(.fleet)))
+        #expect(catalogue.run(PutNamespace { $0.name = "new" }) == nil)
+        let first = try #require(catalogue["new"])
+        silence[first.replicas[0].node] = PlacementPlanner.targetTimeout
+        _ = plan()
+        let second = try #require(catalogue["new"])
+        #expect(second.group > first.group && second.replicas.map(\.id) == second.founders)
+        #expect(second.replica(on: first.replicas[0].node) == nil)
+    }
+
+    @Test mutating func `the leader zone gets a replica and the leader of each group`() {
+        _ = catalogue.store.apply(.coordinate(.agree(.fleet)))
+        for node: UInt64 in 1...6 { report([], zone: "z\(node)/rack", on: node) }
+        var change = PutNamespace()
+        change.isUpdate = true
+        change.leaderZone = "z6"
+        for index in 0..<10 {
+            change.name = "ns\(index)"
+            #expect(catalogue.run(change) == nil)
+        }
+        _ = settle()
+        let state = catalogue.store.keyspace
+        let leaders = PreferredLeaders(state.namespaces(), isInZone: state.isNode)
+        #expect(state.namespaces().allSatisfy { leaders[$0.group] == $0.replica(on: NodeID(6))?.id })
+        change.leaderZone = "z"
+        #expect(catalogue.run(change) == .unknownZone("z", known: (1...6).map { "z\($0)/rack" }))
+    }
+
     private mutating func report(_ ports: [NamespacePort], zone: String = "", on nodes: UInt64...) {
         for node in nodes {
             _ = catalogue.run(

@@ -65,7 +65,8 @@ import Testing
         let delay = LockDelay(after: live.keyspace)
         for (index, record) in keyspace.deletedLocks().enumerated() {
             for node in record.awaitedNodes {
-                let report = ReportDeletedLocks(index == 0 ? delay : LockDelay(), hasData: true, for: record, from: node)
+                let report = ReportDeletedLocks(
+                    index == 0 ? delay : LockDelay(), hasData: true, for: record, from: node)
                 #expect(catalogue.run(report) == nil)
             }
         }
@@ -118,6 +119,15 @@ import Testing
         let hasMajority = haveData == [true, true]
         #expect(try test.job().warnings.isEmpty == hasMajority)
         test.catalogue.settle("orders")
+        // Nor may a later restore, whose own predecessor reports in full.
+        try test.restore(shards: 1)
+        let later = try #require(test.keyspace.deletedLocks().last)
+        for node in later.awaitedNodes {
+            _ = test.catalogue.run(ReportDeletedLocks(LockDelay(), hasData: true, for: later, from: node))
+        }
+        #expect(try test.inheritLocks() == nil)
+        #expect(try test.job().warnings.isEmpty == hasMajority)
+        test.catalogue.settle("orders")
         _ = test.reportLocks()
         #expect(test.catalogue["orders"]?.isSettled == hasMajority)
         #expect((test.catalogue["orders"]?.restored.lockDelay == LockDelay()) == hasMajority)
@@ -136,21 +146,24 @@ import Testing
         #expect(keyspace.namespaces().map(\.restored.lockDelay) == [delay, LockDelay()])
     }
 
-    @Test mutating func `deleted locks await the last group of their name, and expire`() throws {
+    @Test mutating func `deleted locks await each group of their name, and expire`() throws {
         _ = catalogue.store.apply(.coordinate(.agree(.safeRestore)))
         #expect(catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
         let first = try #require(keyspace.deletedLocks().first)
         catalogue.create("orders", on: ["n1", "n2", "n3"])
         #expect(catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
-        #expect(catalogue.run(ReportDeletedLocks(LockDelay(), hasData: true, for: first, from: NodeID(3))) == nil)
-        #expect(keyspace.deletedLocks().map(\.awaitedNodes.count) == [5])
+        #expect(
+            catalogue.run(ReportDeletedLocks(LockDelay(), hasData: true, for: first, from: NodeID(3))) == nil)
+        #expect(keyspace.deletedLocks().map(\.awaitedNodes.count) == [2, 3])
         _ = reportLocks()
         var durations: [Int64] = []
         keyspace.coordination.forEachTimer { _, duration, _ in durations.append(duration) }
-        #expect(durations == [3_601_000])
+        #expect(durations.sorted() == [1_000, 3_601_000])
         var root = LockFixture()
         root.keyspace = keyspace
-        root.fire { if case .deletedLocks = $0 { true } else { false } }
+        while root.keyspace.coordination.timerCount > 0, durations.popLast() != nil {
+            root.fire { if case .deletedLocks = $0 { true } else { false } }
+        }
         #expect(root.keyspace.deletedLocks().isEmpty)
     }
 

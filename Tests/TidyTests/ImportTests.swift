@@ -176,7 +176,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "API", "Admission", "Clocks", "ClusterDiscovery", "Consensus", "Cryptography", "Diagnostics",
                 "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
                 "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
-                "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol", "Watches",
+                "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
             ], []
         )
     ],
@@ -254,7 +254,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "APISocket.swift",
             "AuditFile.swift", "ConnectionAdmission.swift", "DiskReserve.swift", "InjectedDiskDelay.swift",
             "ProcessView.swift", "RelayOrigins.swift", "ResourceLedger.swift", "SharedMemoryGauge.swift",
-            "SlotQueue.swift", "SyncDurations.swift", "VerifiedPasswords.swift",
+            "SlotQueue.swift", "DurationQueue.swift", "MetricTotals.swift", "VerifiedPasswords.swift",
         ],
         "Curl": ["ProbeProtocols.swift", "ProbeThread.swift", "SharedServices.swift"],
     ],

@@ -29,6 +29,8 @@ struct Table {
     var hasPages = true
     /// The paths of fields whose presence matters even if their text is empty.
     var flags: Set<String> = []
+    /// The JSON field whose elements get rows of their own below their item.
+    var children: String?
 
     /// The maximum number of rows shown; the summary counts all items.
     private static let maxRows = 1_000
@@ -53,7 +55,9 @@ struct Table {
             }
             for item in json.items(items) ?? [] {
                 total += 1
-                if total <= Self.maxRows { rows.append(columns.map { cell(item, $0.path) }) }
+                for row in [item] + (children.flatMap { item.items($0) } ?? []) where total <= Self.maxRows {
+                    rows.append(columns.map { cell(row, $0.path) })
+                }
                 guard item[state] != nil else { continue }
                 let text = cell(item, state)
                 if let index = counts.firstIndex(where: { $0.state == text }) {
@@ -232,8 +236,9 @@ extension Table {
         columns: [
             ("NAME", "name"), ("STATE", "state"), ("SHARDS", "shards"), ("REPLICAS", "replicas"),
             ("NODES", "nodes"),
-            ("JOINING", "joining"), ("LEAVING", "leaving"),
-        ])
+            ("JOINING", "joining"), ("LEAVING", "leaving"), ("AVAILABILITY", "availability"),
+            ("LEADER", "leader"), ("BYTES", "size_bytes"), ("REQUESTS/S", "requests_per_second"),
+        ], children: "groups")
     static let quotas = Table(
         noun: "quota", columns: [("PREFIX", "prefix"), ("BYTES", "bytes"), ("AT MOST", "max_bytes")])
     static let audit = Table(

@@ -74,3 +74,9 @@ extension String {
         split(separator: mark, omittingEmptySubsequences: false).joined(separator: "'\\''")
     }
 }
+
+/// Lists the first few names, and counts the others.
+func formatShortList(_ names: [String]) -> String {
+    let shown: Int = 4
+    return formatList(names.count > shown + 1 ? names.prefix(shown) + ["\(names.count - shown) more"] : names)
+}

@@ -28,6 +28,7 @@ package struct Finding: Sendable, Equatable {
         case diskFull = "disk_full"
         case memoryFull = "memory_full"
         case diskStalled = "disk_stalled"
+        case nodeFlapping = "node_flapping"
         case nodeDown = "node_down"
         case nodeSilent = "node_silent"
         case wrongNode = "wrong_node"

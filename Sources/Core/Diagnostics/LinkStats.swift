@@ -11,8 +11,9 @@ package struct LinkStats: DiagnosticCheck {
         case inbound = "from"
     }
 
-    /// The round-trip time at which a link counts as slow. For comparison, a follower's election timeout is
-    /// about half a second.
+    /// A link is slow if its round trip has doubled and reaches the threshold, or if it comes close to the
+    /// default election timeout. Otherwise the peer is merely distant.
+    private static let maxRoundTrip: Instant.TimeAmount = .milliseconds(350)
     private static let slowThreshold = Instant.TimeAmount.milliseconds(150)
     /// The throughput up to which a link counts as low-bandwidth, in bytes per second.
     private static let lowBandwidthThreshold = 1 << 20
@@ -20,14 +21,16 @@ package struct LinkStats: DiagnosticCheck {
     private let peer, host: String
     /// The round-trip time of a datagram.
     private let roundTrip: Instant.TimeAmount?
+    private let fastestRoundTrip: Instant.TimeAmount
     private let blocked: BlockedDirection?
     /// The link's measured throughput. It is set only if large requests to the peer are slow.
     private let bytesPerSecond: Int?
 
     package init(
         to peer: String, at host: String, blocked: BlockedDirection?, roundTrip: Instant.TimeAmount?,
-        bytesPerSecond: Int?
+        bytesPerSecond: Int?, fastestRoundTrip: Instant.TimeAmount = .zero
     ) {
+        self.fastestRoundTrip = fastestRoundTrip
         (self.peer, self.host, self.blocked) = (peer, host, blocked)
         (self.roundTrip, self.bytesPerSecond) = (roundTrip, bytesPerSecond)
     }
@@ -58,7 +61,7 @@ package struct LinkStats: DiagnosticCheck {
             ]
         }
         var found: [Finding] = []
-        if let roundTrip, roundTrip >= Self.slowThreshold {
+        if let roundTrip, roundTrip >= min(max(Self.slowThreshold, fastestRoundTrip * 2), Self.maxRoundTrip) {
             found.append(
                 Finding(
                     .linkSlow, .warning,

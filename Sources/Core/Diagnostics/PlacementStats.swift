@@ -5,8 +5,6 @@ package struct PlacementStats: DiagnosticCheck {
     package var suspendsRepairs = false
     /// The draining nodes that still have replicas, none of which is moving.
     package var stalledDrains: [String] = []
-    /// The namespaces and shards with a quorum in one zone, although the cluster has several.
-    package var inOneZone: [String] = []
 
     package init() {}
 
@@ -29,17 +27,6 @@ package struct PlacementStats: DiagnosticCheck {
                     .placementBlocked, .notice,
                     "No replica is moving off \(formatList(stalledDrains)), despite the drain.",
                     [], effect: "The drain needs quorums, and reachable nodes with free memory.", next: show))
-        }
-        if !inOneZone.isEmpty {
-            let names =
-                inOneZone.count > 5 ? Array(inOneZone.prefix(4)) + ["\(inOneZone.count - 4) more"] : inOneZone
-            findings.append(
-                Finding(
-                    .sharedZone, .warning, "Most replicas of \(formatList(names)) are in one zone.", [],
-                    effect:
-                        "The loss of that zone would stop them. Three zones are needed to survive any one, "
-                        + "also among the nodes that have a namespace's ports or that it is pinned to.",
-                    next: show))
         }
         return findings
     }

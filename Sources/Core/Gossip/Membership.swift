@@ -209,6 +209,8 @@ public struct Membership: Sendable {
 
     /// The members that are alive or suspect.
     public var liveMembers: [NodeID] { members.filter { $0.state <= .suspect }.map(\.id) }
+    /// The members that are suspect, dead or have left.
+    package var doubtedMembers: Set<NodeID> { Set(members.lazy.filter { $0.state != .alive }.map(\.id)) }
 
     // MARK: Helpers
 

@@ -8,12 +8,13 @@ extension Node {
     /// Sends the messages queued in this event loop iteration. They are piggybacked on responses to the
     /// peers' HTTP requests if possible, and otherwise sent in new requests.
     mutating func exchange(at now: Instant) {
+        let hasChannel: Bool = replica.keyspace.agreedLevel >= .fleet
         for index in links.indices {
             while let (request, messages, batch) = links[index].nextResponse(durable: durable, at: now) {
                 let envelope = envelope(messages, batch, to: links[index].id)
                 pending.append(.respond(request.id, envelope, wantsJSON: request.wantsJSON))
             }
-            while let (messages, batch) = links[index].nextBatch(at: now) {
+            while let (messages, batch) = links[index].nextBatch(at: now, hasChannel: hasChannel) {
                 let envelope = envelope(messages, batch, to: links[index].id)
                 pending.append(.post(envelope))
             }

@@ -183,6 +183,14 @@ public struct Node: Sendable {
     /// Whether the group makes progress without this replica.
     package mutating func isLeftBehind(at now: Instant) -> Bool { replica.isLeftBehind(at: now) }
 
+    /// Whether a leader transfer to this peer would probably succeed now.
+    package func isSuccessor(_ id: NodeID) -> Bool {
+        guard replica.raft.transferTarget == nil, let link = linkIndex(id), !links[link].isFailing,
+            let peer = replica.raft.peers.first(where: { $0.id == id }), !peer.isLearner
+        else { return false }
+        return peer.match + (peer.state == .replicate ? replica.limits.joiningLag : 0) >= replica.raft.commit
+    }
+
     /// Writes the commit index to disk at the end of this turn.
     package mutating func persistCommit() { replica.persistCommit() }
 

@@ -18,8 +18,8 @@ public struct PeerLink: Sendable {
 
     /// The limits of one link.
     struct Limits {
-        /// The maximum number of requests in flight to the peer. Further messages accumulate for the next
-        /// request. A leadership transfer message may exceed the limit by one request.
+        /// The maximum number of requests in flight to a nearby peer. Further messages accumulate for the
+        /// next request. A leadership transfer message may exceed the limit by one request.
         var inFlight = 3
         /// How long a response may be delayed so that it can carry more messages.
         var hold = Instant.TimeAmount.milliseconds(5)
@@ -221,20 +221,32 @@ public struct PeerLink: Sendable {
     }
 
     /// Returns the messages to send in a request now. Nil if there are none, too many requests are in flight,
-    /// or a response will soon carry them.
-    mutating func nextBatch(at now: Instant) -> (messages: [PeerMessage], batch: UInt64)? {
-        if inFlight.count <= limits.inFlight, let message = transferMessage.take() {
+    /// or a response will soon carry them. Without a channel, each request in flight needs a connection.
+    mutating func nextBatch(at now: Instant, hasChannel: Bool = false) -> (
+        messages: [PeerMessage], batch: UInt64
+    )? {
+        let isLowBandwidth = batchLimit < limits.batchBytes
+        let depth: Int =
+            hasChannel && !isFailing ? latency.pipelineDepth(nearby: limits.inFlight) : limits.inFlight
+        if inFlight.count <= depth, let message = transferMessage.take() {
             sent += 1
             return ([message], begin([message], bytes: message.encodedSizeHint, at: now))
         }
-        guard !outbox.isEmpty, held.isEmpty, inFlight.count < limits.inFlight else { return nil }
+        guard !outbox.isEmpty, held.isEmpty, inFlight.count < (isLowBandwidth ? limits.inFlight : depth)
+        else { return nil }
         // Reserve the last in-flight request slot for small messages, so that heartbeats don't queue behind
         // large appends. On a low-bandwidth link, send one large request at a time, because a later append
         // could arrive first and be rejected.
-        let isLowBandwidth = batchLimit < limits.batchBytes
-        let (messages, bytes) = takeMessages(
-            areSmall: largeInFlight >= (isLowBandwidth ? 1 : limits.inFlight - 1))
+        let acceptsLarge: Bool = isLowBandwidth ? largeInFlight == 0 : hasRoomForLarge(depth: depth)
+        let (messages, bytes) = takeMessages(areSmall: !acceptsLarge)
         return messages.isEmpty ? nil : (messages, begin(messages, bytes: bytes, at: now))
+    }
+
+    /// Two requests of medium size do not fill a distant link.
+    private func hasRoomForLarge(depth: Int) -> Bool {
+        guard largeInFlight >= limits.inFlight - 1 else { return true }
+        return largeInFlight < depth - 1
+            && inFlight.values.reduce(0) { $0 + $1.bytes } < limits.lowLatencyBatchBytes
     }
 
     /// Registers a request as in flight and returns its batch number.

@@ -131,6 +131,7 @@ extension Replica {
             effects.append(.readRejected(token: token, .overloaded))
             return
         }
+        if isLeftBehind(at: now) { return effects.append(.readRejected(token: token, .noLeader)) }
         let leaderDeadline = raft.leader == nil ? now + limits.leaderWait : .never
         reads.insert(PendingReads.Pending(token: token, deadline: deadline, leaderDeadline: leaderDeadline))
     }

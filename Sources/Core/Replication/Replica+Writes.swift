@@ -147,6 +147,8 @@ extension Replica {
         if exceedsAllowance(for: write.operation) { return reject(.storageFull) }
         let isFull = writes.clientCount >= limits.pendingWrites || writes.bytes >= limits.pendingBytes
         var isLeaseTraffic: Bool = LeaseTraffic.includes(write.operation, in: keyspace)
+        // The client would wait for an outcome that this replica does not learn. A renewal helps even so.
+        if !write.isInternal, !isLeaseTraffic, isLeftBehind(at: now) { return reject(.noLeader) }
         let needsReserve: Bool = isFull && !write.isInternal
         if needsReserve, !isLeaseTraffic { return reject(.overloaded) }
         var operation = write.operation

@@ -174,8 +174,7 @@ public struct DataDirectory<D: Disk>: ~Copyable {
         }
     }
 
-    /// Turns a data directory whose log is empty back into an uninitialised directory. The directory must not
-    /// be open.
+    /// Turns a data directory whose log is not needed back into an uninitialised one. It must not be open.
     public static func disown(_ path: String, on disk: D) throws(DataDirectoryError) {
         do throws(DiskError) {
             // Rename the identity file to its temporary name, which makes the next initialization treat the

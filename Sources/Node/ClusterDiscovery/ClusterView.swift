@@ -8,11 +8,14 @@ package struct ClusterView: Sendable, Equatable {
         var id: NodeID
         var name: String
         var url: String
+        /// Whether a new member may take over its URL.
+        var isDisposable: Bool
 
-        package init(id: NodeID, name: String, url: String) {
+        package init(id: NodeID, name: String, url: String, isDisposable: Bool = false) {
             self.id = id
             self.name = name
             self.url = url
+            self.isDisposable = isDisposable
         }
     }
 
@@ -64,6 +67,7 @@ extension ClusterView {
             json.field("id", member.id.description)
             json.field("name", member.name)
             json.field("peer_url", member.url)
+            if member.isDisposable { json.field("disposable", true) }
             json.endObject()
         }
         json.endArray()
@@ -92,7 +96,9 @@ extension ClusterView {
             guard let id = number(member["id"]), let name = member["name"]?.string,
                 let url = member["peer_url"]?.string
             else { return nil }
-            self.members.append(Member(id: NodeID(id), name: name, url: url))
+            self.members.append(
+                Member(
+                    id: NodeID(id), name: name, url: url, isDisposable: member["disposable"] == .bool(true)))
         }
     }
 }

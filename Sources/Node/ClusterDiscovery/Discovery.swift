@@ -8,7 +8,8 @@ import Store
 import Synchronization
 
 /// Asks a running cluster to add this node and fills its data directory: the client side of `--join`.
-public typealias JoinHandler = @Sendable (_ urls: [String], _ replacing: String?) throws -> Void
+public typealias JoinHandler =
+    @Sendable (_ urls: [String], _ replacing: String?, _ reusesURL: Bool) throws -> Void
 
 /// Looks for the cluster of a node whose data directory is empty, and prepares the directory accordingly.
 package final class Discovery: Sendable {
@@ -61,7 +62,7 @@ package final class Discovery: Sendable {
             var failure: String
             switch planner.plan(callers: recentCallers, probe: { probe.view(at: $0) }) {
             case .asConfigured: return
-            case .join(let urls, let replaced): return try admit(urls, replaced)
+            case .join(let urls, let replaced, let reusesURL): return try admit(urls, replaced, reusesURL)
             case .wait(let reason): failure = reason
             case .rejoin(let id, let url):
                 do throws(StartError) {

@@ -40,8 +40,9 @@ enum StartPlan: Sendable, Equatable {
     /// This node is already a member. It copies a checkpoint from the URL `from`, and does not vote until it
     /// has caught up.
     case rejoin(as: NodeID, from: String)
-    /// Ask these nodes to add this one, replacing the named member if there is one.
-    case join(through: [String], replacing: String?)
+    /// Ask these nodes to add this one, replacing the named member if there is one, and with `reusesURL` the
+    /// host that had this node's URL.
+    case join(through: [String], replacing: String?, reusesURL: Bool = false)
     /// No decision is possible yet, for this reason.
     case wait(String)
 }
@@ -134,6 +135,9 @@ package struct StartPlanner: Sendable {
     }
 
     private func plan(in view: ClusterView, at seed: Seed, _ probe: (String) -> ProbeResult) -> StartPlan? {
+        func admission(through seed: Seed, replacing member: String?) -> StartPlan {
+            self.admission(through: seed, replacing: member, reusesURL: hasURLOfHost(in: view, probe))
+        }
         let isInitialMember = bootstrapsWithPeers && view.cluster == listed.cluster
         guard let member = view.member(named: configuration.name) else {
             // Until the member list is committed, the members are the initial ones.
@@ -158,8 +162,20 @@ package struct StartPlanner: Sendable {
         }
     }
 
-    private func admission(through seed: Seed? = nil, replacing member: String?) -> StartPlan {
+    /// The probe keeps a wrong `--advertise` from removing a running host.
+    private func hasURLOfHost(in view: ClusterView, _ probe: (String) -> ProbeResult) -> Bool {
+        view.members.contains {
+            $0.isDisposable && $0.name != configuration.name
+                && [listed.localMember.url, configuration.advertise].contains($0.url)
+                && probe($0.url) == .ownProcess
+        }
+    }
+
+    private func admission(through seed: Seed? = nil, replacing member: String?, reusesURL: Bool = false)
+        -> StartPlan
+    {
         let first = seed.map { [$0.url] } ?? []
-        return .join(through: first + joinURLs.filter { !first.contains($0) }, replacing: member)
+        return .join(
+            through: first + joinURLs.filter { !first.contains($0) }, replacing: member, reusesURL: reusesURL)
     }
 }

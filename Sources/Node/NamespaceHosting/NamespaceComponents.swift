@@ -15,6 +15,9 @@ package final class NamespaceComponents {
     package let ports: PortHost
     private let startup: StartupMonitor
     private let stopChecks: StopCheckHandler
+    private let shardStatus: ShardStatusHandler
+    private let health: MemberHealth
+    private let evictor: LeaderEvictor
     private let balancer: LeaderBalancer
     private let controller: PlacementController
     private let reporter: NodeReporter
@@ -26,9 +29,10 @@ package final class NamespaceComponents {
         let replica: ReplicaComponents = components.replica
         root = RootReplica(components)
         host = NamespaceHost(root: root, peerSlots: components.peerSlots)
-        relay = RelayService(root: root, host: host)
+        health = MemberHealth(root: root, host: host)
+        relay = RelayService(root: root, host: host, health: health)
         router = NamespaceRouter(root: root, rootRouter: components, host: host, relay: relay)
-        controller = PlacementController(root: root, host: host)
+        controller = PlacementController(root: root, host: host, health: health)
         reporter = NodeReporter(root: root, host: host)
         ports = PortHost(root: root, host: host)
         sizeLimits = SizeLimitController(root: root, host: host)
@@ -37,16 +41,23 @@ package final class NamespaceComponents {
         let survey: ReplicaSurvey = ReplicaSurvey(root: root, host: host, network: replica.network)
         startup = StartupMonitor(root: root, survey: survey, connections: replica.cluster.peerConnections)
         stopChecks = StopCheckHandler(root: root, survey: survey)
-        balancer = LeaderBalancer(root: root, host: host)
+        shardStatus = ShardStatusHandler(root: root, survey: survey)
+        evictor = LeaderEvictor(root: root, host: host, health: health)
+        balancer = LeaderBalancer(root: root, host: host, health: health)
         restores = RestoreComponents(root: root, host: host, survey: survey, relay: relay)
 
         components.peerRouter.next = survey
         components.queries.checkStop = { [unowned stopChecks] in stopChecks.serve($0, $1, on: $2) }
+        components.queries.describeNamespaces = { [unowned shardStatus] in shardStatus.serve($0, $1, on: $2) }
         components.queries.restore = { [unowned restores] in restores.handler.serve($0, on: $1) }
-        replica.operations.statusReporter.startupChecks = { [unowned startup] in startup.checks }
+        replica.operations.statusReporter.startupChecks = { [unowned startup, unowned health] in
+            startup.checks + [health.readinessCheck]
+        }
         startup.onReady = balancer.begin
+        evictor.onRecovery = balancer.begin
         host.onCatalogueChanged = {
-            [unowned router, unowned controller, unowned sizeLimits, unowned restores] in
+            [unowned router, unowned controller, unowned sizeLimits, unowned restores, unowned balancer] in
+            balancer.catalogueChanged()
             router.retrySoon()
             controller.catalogueChanged()
             sizeLimits.catalogueChanged()
@@ -58,7 +69,10 @@ package final class NamespaceComponents {
         replica.drain.areDependentsDrained = { [unowned host, unowned relay] in
             host.isDrained && relay.isIdle
         }
-        components.collector.namespaceChecks = { [unowned monitor] in monitor.checks() }
+        components.collector.namespaceChecks = { [unowned monitor, unowned health] in
+            monitor.checks() + health.checks
+        }
+        components.collector.namespaceRejections = { [unowned monitor] in monitor.rejections }
         replica.operations.exporter.namespaceCounts = { [unowned monitor] in monitor.counts }
         replica.operations.resources.namespaceBytes = { [unowned monitor] in monitor.memoryBytes }
     }
@@ -69,7 +83,8 @@ package final class NamespaceComponents {
     var deadline: Instant {
         let routing: Instant = min(min(host.deadline, router.deadline), relay.deadline)
         let placement: Instant = min(min(controller.deadline, balancer.deadline), restores.deadline)
-        return min(min(routing, placement), min(startup.deadline, stopChecks.deadline))
+        let surveys: Instant = min(min(startup.deadline, stopChecks.deadline), shardStatus.deadline)
+        return min(min(routing, placement), min(surveys, health.deadline))
     }
 
     /// Runs after the root replica's turn.
@@ -79,6 +94,9 @@ package final class NamespaceComponents {
         host.gateway.publish()
         stopChecks.advance()
         restores.advance()
+        shardStatus.advance()
+        health.advance()
+        evictor.advance()
         balancer.advance()
         controller.advance()
         reporter.advance()

@@ -215,7 +215,7 @@ package final class NamespaceHost: EnvironmentAccess {
         let previous = catalogue
         catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
         byGroup = Dictionary(namespaces.map { ($0.group, $0) }) { first, _ in first }
-        preferredLeaders = PreferredLeaders(namespaces)
+        preferredLeaders = PreferredLeaders(namespaces, isInZone: root.core.keyspace.isNode)
         let previousJobs: [RestoreJob] = exchange(&restoreJobs, with: root.core.keyspace.restoreJobs)
         if catalogue != previous || restoreJobs != previousJobs { root.persistCommitIndex() }
         // A new group can be restored only if the backups of the catalogue have it too.

@@ -10,6 +10,8 @@ import Store
 
 /// Reports on the namespaces for the node's doctor, metrics and memory breakdown.
 final class NamespaceMonitor: EnvironmentAccess {
+    private static let replicationProblems: [Finding.Code] = [.nodeBehind, .leaderChanges, .stateUnverified]
+
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
@@ -32,6 +34,8 @@ final class NamespaceMonitor: EnvironmentAccess {
 
     var memoryBytes: Int { replicas.reduce(0) { $0 + $1.memoryBytes } }
 
+    var rejections: [String: Int] { replicas.reduce([:]) { $0.merging($1.rejections, uniquingKeysWith: +) } }
+
     var counts: NamespaceMetrics.Counts {
         var counts: NamespaceMetrics.Counts = NamespaceMetrics.Counts()
         counts.namespaces = Set(host.catalogue.values.map(\.baseName)).count
@@ -45,6 +49,16 @@ final class NamespaceMonitor: EnvironmentAccess {
         counts.relayed = relay.client.callCount
         counts.unavailablePorts = ports.checks.count
         counts.full = sizeLimits.checks.count(where: \.rejectsWrites)
+        let live: Set<NodeID> = root.liveNodes
+        counts.degraded = host.loops.all.count { replica in
+            replica.namespace.isReady
+                && replica.namespace.voters.count { live.contains($0.node) } < replica.namespace.replicaCount
+                || replica.statistics.findings.contains {
+                    Self.replicationProblems.map(\.rawValue).contains($0.code)
+                }
+        }
+        counts.pendingRequests = replicas.reduce(0) { $0 + $1.requests.pending }
+        counts.waiters = replicas.reduce(0) { $0 + $1.requests.waiting }
         return counts
     }
 
@@ -64,16 +78,39 @@ final class NamespaceMonitor: EnvironmentAccess {
             entries.map { stats(of: $0, live: live) }
             + (isLeader && !entries.isEmpty ? [placementStats(live: live)] : [])
             + replicas.flatMap(\.checks) + host.finalBackups.failures + ports.checks
-        return checks + sizeLimits.checks + replicas.flatMap { $0.busyKeys.checks(at: now) }
+        let shards: [any DiagnosticCheck] = ShardStats.summarize(
+            host.loops.all.map { ($0.name, $0.statistics.findings) })
+        return checks + sizeLimits.checks + shards + (isLeader ? [zoneStats()] : [])
+    }
+
+    private func zoneStats() -> ZoneStats {
+        let keyspace: Keyspace = root.core.keyspace
+        let members: [ClusterMember] = keyspace.memberList.active
+        let zones: [NodeID: String] = Dictionary(
+            uniqueKeysWithValues: members.map { ($0.id, keyspace.placement(of: $0.id).report.zone) })
+        var stats: ZoneStats = ZoneStats(zones: Array(zones.values))
+        func add(_ name: String, voters: [NodeID], leaderZone: String) {
+            let used: [String] = voters.map { zones[$0] ?? "" }
+            stats.add(name, voterZones: used)
+            guard !leaderZone.isEmpty, !used.contains(where: { NodeReport.isZone($0, within: leaderZone) })
+            else { return }
+            stats.outsideLeaderZone.append(name)
+        }
+        add(
+            Namespace.defaultName, voters: members.filter { $0.role == .voter }.map(\.id),
+            leaderZone: keyspace.placementSettings.leaderZone)
+        for entry in host.catalogue.values where entry.isSettled {
+            add(entry.name, voters: entry.voters.map(\.node), leaderZone: entry.leaderZone)
+        }
+        return stats
     }
 
     private func placementStats(live: Set<NodeID>) -> PlacementStats {
         let keyspace = root.core.keyspace
         let members = keyspace.memberList.active
-        var (stats, zones) = (PlacementStats(), [NodeID: Substring]())
+        var stats: PlacementStats = PlacementStats()
         for member in members {
             let placement = keyspace.placement(of: member.id)
-            zones[member.id] = placement.report.zone.split(separator: "/").first
             guard placement.isDraining else { continue }
             let hosted = host.catalogue.values.filter { $0.replica(on: member.id) != nil }
             if !hosted.isEmpty, hosted.allSatisfy(\.isSettled) { stats.stalledDrains.append(member.name) }
@@ -84,13 +121,6 @@ final class NamespaceMonitor: EnvironmentAccess {
             members.count > 3
             && PlacementPlanner.suspendsRepairs(
                 unreachable: unreachable, of: members.count, hosting: host.catalogue.values)
-        guard Set(zones.values).count > 1 else { return stats }
-        stats.inOneZone = host.catalogue.values.filter { namespace in
-            let used = namespace.voters.compactMap { zones[$0.node] }
-            return namespace.isSettled && namespace.voters.count > 1
-                && used.contains { zone in used.count { $0 == zone } * 2 > namespace.voters.count }
-        }
-        .map(\.name).sorted()
         return stats
     }
 

@@ -19,8 +19,8 @@ import WAL
 package final class NamespaceReplica: EnvironmentAccess {
     /// The longest time between turns. Some components do periodic work without a deadline.
     private static let maxSleep = Instant.TimeAmount.milliseconds(500)
-    /// A failing disk completes a write now and then, and takes a while to count as stalled again.
-    private static let diskRecoveryTime: Instant.TimeAmount = .seconds(5)
+    /// A failing disk or link works now and then, and takes a while to count as failed again.
+    private static let recoveryTime: Instant.TimeAmount = .seconds(5)
     private static let openingPhases = TurnPhase.allCases.prefix { $0 != .timers }
     private static let closingPhases = TurnPhase.allCases.drop { $0 != .timers }
 
@@ -48,7 +48,7 @@ package final class NamespaceReplica: EnvironmentAccess {
     package private(set) var isWaking = false
     /// Whether the group made progress without this replica in its last turn.
     package private(set) var isLeftBehind: Bool = false
-    var busyKeys: BusyKeys = BusyKeys()
+    let observer: ReplicaObserver
     private var avoidedUntil: Instant = .zero
     /// The requests that may become holds, by connection slot. A hold that outlives this replica needs its
     /// credentials.
@@ -115,6 +115,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         self.core = core
         handle = ReplicaHandle(components)
         clock = shared.clock
+        observer = ReplicaObserver(components)
         (self.environment, self.directory, self.components) = (environment, directory, components)
         (self.mirror, self.root, self.locator, self.placement) = (mirror, root, locator, placement)
         mailbox = queues.mailbox
@@ -282,8 +283,8 @@ package final class NamespaceReplica: EnvironmentAccess {
 
     private func updateProgress() {
         let hasEvidence: Bool = core.node.isLeftBehind(at: now)
-        if hasEvidence, core.raft.leader != nil { avoidedUntil = now + Self.diskRecoveryTime }
-        let isAvoided: Bool = now < avoidedUntil && core.raft.leader != nil && !core.isLeader
+        if hasEvidence { avoidedUntil = now + Self.recoveryTime }
+        let isAvoided: Bool = now < avoidedUntil && !core.isLeader
         let wasLeftBehind: Bool = exchange(&isLeftBehind, with: hasEvidence || isAvoided)
         guard isLeftBehind, !wasLeftBehind, servesRequests else { return }
         let cause: String = core.raft.leader == nil ? "reaches no leader" : "waits for its disk"
@@ -358,6 +359,7 @@ package final class NamespaceReplica: EnvironmentAccess {
         components.services.admission.scheduler.isClosed = true
         mirror.cancel()
         account.close()
+        components.operations.exporter.contribute(isClosing: true)
         workers.requestStop()
     }
 

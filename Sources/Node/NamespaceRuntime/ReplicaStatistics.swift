@@ -28,7 +28,11 @@ package struct ReplicaStatistics: Sendable {
     package var backupLag: Instant.TimeAmount = .zero
     package var hasFailedBackup: Bool = false
     package var checks: [any DiagnosticCheck] = []
-    package var busyKeys: BusyKeys = BusyKeys()
+    /// They name the tenant's resources, so only their kinds may be shown.
+    package var findings: [Finding] = []
+    package var rejections: [String: Int] = [:]
+    package var requests: (pending: Int, waiting: Int) = (0, 0)
+    package var activity: ReplicaActivity = ReplicaActivity()
     package var failure: String?
     package var isLeaderless: Bool = false
     package var missingVote: String?
@@ -58,8 +62,16 @@ package struct ReplicaStatistics: Sendable {
             stats.namespace = replica.namespace.name
             checks.append(stats)
         }
-        replica.busyKeys.update(from: core)
-        busyKeys = replica.busyKeys
+        replica.observer.update()
+        checks += replica.observer.busyKeys
+        findings = replica.observer.findings
+        rejections = replica.doctor.recentRejections(at: sampledAt)
+        requests = replica.observer.requests
+        activity.group = replica.directory.group
+        activity.term = core.raft.term
+        activity.leader = core.raft.leader
+        activity.bytes = storedBytes
+        activity.requestsPerSecond = replica.isQuiescent ? 0 : replica.observer.requestsPerSecond
         failure =
             core.outOfService?.reason
             ?? (core.node.consistency.undecided == nil ? nil : "its state differs from another replica's")

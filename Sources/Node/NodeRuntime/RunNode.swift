@@ -43,14 +43,19 @@ public func runNode(
     let keyring = try withStartError {
         try PeerKeyring(name: configuration.name, keys: configuration.clusterKeys)
     }
-    let discovery = try Discovery(configuration, keyring, admit: admit, report: report)
+    var discovery: Discovery = try Discovery(configuration, keyring, admit: admit, report: report)
     // Read once, because files that a running node has rejected must not end it at a restart.
     let secrets: TLSCredentials? = try configuration.tls.map(readSecrets)
     var isRestart = false
     while true {
         switch try start(configuration, discovery, secrets, isRestart: isRestart, report) {
         case .exited(let exit): return exit
-        case .needsRestart: Memory.trim()
+        case .needsRestart(.reload): Memory.trim()
+        case .needsRestart(.rejoin):
+            try withStartError { try DataDirectory.disown(configuration.dataDirectory, on: PosixDisk()) }
+            // The first join has removed that member.
+            configuration.replaces = nil
+            discovery = try Discovery(configuration, keyring, admit: admit, report: report)
         case .foundCluster:
             report(
                 .notice(
@@ -71,7 +76,7 @@ private enum RunOutcome {
     case exited(NodeExit)
     /// The node is still empty, and must restart to enter the cluster.
     case foundCluster
-    case needsRestart
+    case needsRestart(NodeEnvironment.Restart)
 }
 
 /// Starts the node and runs it until it exits or must restart.
@@ -317,6 +322,6 @@ private func run(
     if failure == nil, environment.isStopping, !environment.needsRestart { loop.finishShutdown() }
     _ = directory.path  // Keeps the directory locked until here.
     if let failure { throw failure }
-    if environment.needsRestart { return .needsRestart }
+    if let restart = environment.restart { return .needsRestart(restart) }
     return search.hasFoundCluster && !environment.isStopping ? .foundCluster : .exited(.stopped)
 }

@@ -33,9 +33,11 @@ package final class LoopClock {
         if (total - previous) * Self.starvationDivisor > elapsed { recordDelay(until: time + Self.recovery) }
     }
 
-    package func endTurn() {
+    /// Returns the turn's duration.
+    @discardableResult package func endTurn() -> Instant.TimeAmount {
         let time: Instant = Clock.now()
         if time - now >= Self.longTurn { busyUntil = time + Self.recovery }
+        return time - now
     }
 
     /// The requests of this loop also pass through one that has had a long turn.

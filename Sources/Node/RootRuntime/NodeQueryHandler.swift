@@ -23,6 +23,7 @@ package final class NodeQueryHandler: EnvironmentAccess {
     private let diagnostics: DiagnosticsComponents
     /// Serves the stop check of the named member.
     package var checkStop: (String, RequestTraits, RequestHandle) -> Void = { _, _, _ in }
+    package var describeNamespaces: (NamespaceQuery, RequestTraits, RequestHandle) -> Void = { _, _, _ in }
     package var restore: (RestorePlan, RequestHandle) -> Void = { _, _ in }
 
     init(replica: ReplicaComponents, messaging: MessagingComponents, diagnostics: DiagnosticsComponents) {
@@ -59,6 +60,7 @@ package final class NodeQueryHandler: EnvironmentAccess {
         case .clusterMetrics: diagnostics.metrics.serve(plan.traits, on: handle)
         case .top(let query): serve(query, plan.traits, on: handle)
         case .stopCheck(let name): checkStop(name, plan.traits, handle)
+        case .namespaces(let query): describeNamespaces(query, plan.traits, handle)
         case .inbox(let query) where query.wait != nil && !inboxReader.isReady(for: plan):
             longPolls.park(handle, .message(plan), until: now + (query.wait ?? .zero), plan.traits)
         case .state, .clock, .gossip, .detector, .inbox, .acknowledge, .participantState, .publishState,

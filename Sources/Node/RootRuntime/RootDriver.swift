@@ -1,3 +1,4 @@
+import NodeCore
 import NodeServices
 package import NodeSettings
 import PeerAuthentication
@@ -48,6 +49,7 @@ package final class RootDriver: EnvironmentAccess {
         if delay > NodeMetrics.delayThreshold {
             root.replica.services.metrics.recordDelay(by: delay)
             root.replica.services.doctor.recordDelay(by: delay, at: time)
+            root.replica.services.doctor.progress.recordDelay(delay, at: time)
         }
         clocks.updateWallTime()
     }

@@ -36,7 +36,7 @@ final class ShutdownCoordinator: LoopComponent {
 
     /// Handles SIGTERM and SIGINT.
     func requestStop() {
-        environment.needsRestart = false
+        environment.restart = nil
         if let requestedAt {
             // A second signal ends the process. One that comes soon after the first is ignored, because a
             // terminal and a parent process may both send the same signal.
@@ -51,7 +51,10 @@ final class ShutdownCoordinator: LoopComponent {
     }
 
     private func beginRestart() {
-        report(.notice("restarting this node: \(NodeEnvironment.reloadReason)"))
+        let reason: String =
+            environment.restart == .rejoin
+            ? "it was removed while it was unreachable, and joins again" : NodeEnvironment.reloadReason
+        report(.notice("restarting this node: \(reason)"))
         begin()
     }
 

@@ -186,6 +186,40 @@ public struct Metrics: Sendable {
             counts: Array(buckets[histogram.firstBucket...].prefix(histogram.bounds + 1)))
     }
 
+    /// Adds the changes of another registry since an earlier copy of it. Missing series are created.
+    package mutating func add(
+        _ other: Metrics, since earlier: Metrics = Metrics(), where includes: (String) -> Bool = { _ in true }
+    ) {
+        func change<Value: AdditiveArithmetic>(_ new: [Value], _ old: [Value], at slot: Int) -> Value {
+            slot < old.count ? new[slot] - old[slot] : new[slot]
+        }
+        guard
+            other.counters != earlier.counters || other.gauges != earlier.gauges || other.sums != earlier.sums
+        else { return }
+        for record in other.families where includes(record.name) {
+            let own: Family =
+                families.firstIndex { $0.name == record.name }.map(Family.init)
+                ?? family(record.name, record.kind, help: record.help, labels: record.labelNames)
+            for source in record.series {
+                let target: Series = series(in: own, source.labels)
+                switch record.kind {
+                case .counter:
+                    counters[target.slot] &+= change(other.counters, earlier.counters, at: source.slot)
+                case .gauge, .total:
+                    gauges[target.slot] += change(other.gauges, earlier.gauges, at: source.slot)
+                case .histogram(let bounds):
+                    sums[target.slot] += change(other.sums, earlier.sums, at: source.slot)
+                    for offset in 0...bounds.count {
+                        buckets[target.firstBucket + offset] &+= change(
+                            other.buckets, earlier.buckets, at: source.firstBucket + offset)
+                    }
+                }
+            }
+        }
+    }
+
+    package mutating func resetGauges() { gauges = gauges.map { _ in 0 } }
+
     /// Upper bounds in seconds from 50 µs to 10 s, for durations of requests, syncs and round trips.
     public static let latencyBounds: [Double] = [
         0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1,

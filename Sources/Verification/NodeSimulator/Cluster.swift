@@ -43,6 +43,7 @@ final class Cluster {
     var reconnectedAt: Instant = .zero
     let programs: NodeSimulation.Programs
     private let hasZones: Bool
+    private var isSpread: Bool = false
     private let snapshotLogSize: String
     private let schedulingPeriod: Instant.TimeAmount
     private var processes: [SimulatedProcess] = []
@@ -69,6 +70,7 @@ final class Cluster {
         let machine: Machine = try Machine(
             number: network.machines.count + 1, in: network.directory, schedulingPeriod: schedulingPeriod)
         machine.clockError = scheduler.random.duration(.zero, .milliseconds(50))
+        machine.zone = zone(of: machine)
         network.machines.append(machine)
         return machine
     }
@@ -78,9 +80,15 @@ final class Cluster {
         healedAt == .never ? .never : max(start, healedAt) + Self.recoveryTimeout
     }
 
-    /// The hosts share the zone of the last voter, so even replica counts conflict with distinct zones.
+    func spreadOverZones() {
+        isSpread = true
+        for machine in network.machines { machine.zone = zone(of: machine) }
+    }
+
     func zone(of machine: Machine) -> String? {
-        hasZones ? "zone-\(min(machine.number, Self.voterCount))" : nil
+        if isSpread { return "zone-\((machine.number - 1) % Self.voterCount + 1)" }
+        // The hosts share the zone of the last voter, so even replica counts conflict with distinct zones.
+        return hasZones ? "zone-\(min(machine.number, Self.voterCount))" : nil
     }
 
     /// Returns the names of a machine's replica directories.

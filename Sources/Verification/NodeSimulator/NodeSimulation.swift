@@ -66,13 +66,14 @@ package enum NodeSimulation {
         func select<Scenario>(_ all: [Scenario]) -> Scenario { all[Int(seed % UInt64(all.count))] }
         let procedures: Procedures = Procedures(cluster)
         cluster.hasNamespacePorts = profile == .node
+        if profile == .fleet { cluster.spreadOverZones() }
         try await procedures.install()
         switch profile {
         case .node: return try await runWorkloads(on: cluster, procedures: procedures)
         case .placement:
             try await PlacementScenarios(cluster).perform(select(PlacementScenarios.Kind.allCases))
         case .fleet:
-            try await FleetScenarios(cluster, procedures).perform(select(FleetScenarios.Kind.allCases))
+            try await FleetScenarios(cluster, procedures).perform(select(FleetScenarios.Kind.all))
         case .lifecycle:
             switch select(LifecycleScenario.allCases) {
             case .recovery: try await procedures.perform(.recovery)

@@ -40,34 +40,49 @@ package enum NamespaceSubcommands {
                 "Limit the size of everything that it stores, such as 512MiB; 0 for no limit.",
                 valueName: "size"))
         var maxBytes: ByteSize?
+        @Option(
+            help: ArgumentHelp("Keep the leaders in this --zone of the nodes; '' for any.", valueName: "zone")
+        )
+        var leaderZone: String?
 
         func write(to json: inout JSONWriter) {
             if let replicas { json.field("replicas", replicas) }
             if let maxBytes { json.field("max_bytes", maxBytes.bytes) }
+            if let leaderZone { json.field("leader_zone", leaderZone) }
             guard let nodes else { return }
             json.name("nodes")
             json.value(.array(nodes.split(separator: ",").map { .string($0.trimmingWhitespace()) }))
         }
     }
 
+    /// Earlier releases reject the parameter.
+    private static func withHealth(_ path: String, _ send: (ParleyRequest) throws -> Void) throws {
+        do {
+            try send(ParleyRequest("GET", path, query: [("health", nil)]))
+        } catch let failure as CommandFailure where failure.message.contains("no parameter health") {
+            try send(ParleyRequest("GET", path))
+        }
+    }
+
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List the namespaces and their nodes.")
+            commandName: "list", abstract: "List the namespaces with their health and nodes.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            try list(ParleyRequest("GET", "/ns"), as: .namespaces, output, connection, page: page)
+            try withHealth("/ns") { try list($0, as: .namespaces, output, connection, page: page) }
         }
     }
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "show", abstract: "Show a namespace's state and nodes.")
+            commandName: "show",
+            abstract: "Show each shard's availability, leader, size, request rate and nodes.")
         @Argument(help: "The namespace.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/ns", name)), connection)
+            try withHealth(ParleyRequest.path("/ns", name)) { try sendAndPrint($0, connection) }
         }
     }
 
@@ -100,16 +115,19 @@ package enum NamespaceSubcommands {
 
     struct Change: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Change a namespace's size limit or replicas, or move them.")
+            commandName: "set", abstract: "Change a namespace's replicas, nodes, size limit or leader zone.")
         @Argument(help: "The namespace.") var name: String
         @OptionGroup var settings: Settings
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            guard settings.replicas != nil || settings.nodes != nil || settings.maxBytes != nil else {
-                throw CommandFailure.usage("specify --replicas, --nodes or --max-bytes")
+            let isZoneOnly: Bool =
+                settings.replicas == nil && settings.nodes == nil && settings.maxBytes == nil
+            guard !isZoneOnly || settings.leaderZone != nil else {
+                throw CommandFailure.usage("specify --replicas, --nodes, --max-bytes or --leader-zone")
             }
-            try sendAndPrint(
-                .json("PATCH", ParleyRequest.path("/ns", name), jsonObject(settings.write)), connection)
+            let path: String =
+                isZoneOnly && name == "default" ? "/placement" : ParleyRequest.path("/ns", name)
+            try sendAndPrint(.json("PATCH", path, jsonObject(settings.write)), connection)
         }
     }
 

@@ -34,16 +34,23 @@ struct PlacementSubcommand: ParsableCommand {
                 "How long a node may be unreachable before its replicas are rebuilt elsewhere.",
                 valueName: "time"))
         var repairAfter: DurationArgument?
-        @Flag(help: "Suspend all automatic moves. Drains continue.") var pause = false
+        @Option(
+            help: ArgumentHelp(
+                "How long a host may be dead before it is removed, once it has no replicas; 0s to keep it.",
+                valueName: "time"))
+        var removeAfter: DurationArgument?
+        @Flag(help: "Suspend all automatic moves and removals. Drains continue.") var pause = false
         @Flag(help: "Allow automatic moves again.") var resume = false
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
-            guard !pause || !resume, pause || resume || repairAfter != nil else {
-                throw CommandFailure.usage("specify --repair-after, or one of --pause and --resume")
+            guard !pause || !resume, pause || resume || repairAfter != nil || removeAfter != nil else {
+                throw CommandFailure.usage(
+                    "specify --repair-after, --remove-after, or one of --pause and --resume")
             }
             let body = jsonObject { json in
                 if let repairAfter { json.field("repair_after", "\(repairAfter.span.milliseconds)ms") }
+                if let removeAfter { json.field("remove_after", "\(removeAfter.span.milliseconds)ms") }
                 if pause || resume { json.field("paused", pause) }
             }
             var request = ParleyRequest.json("PATCH", "/placement", body)

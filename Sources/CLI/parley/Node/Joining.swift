@@ -60,7 +60,7 @@ extension Serve.Joining {
 
     /// Adds the node as a member through `urls`, and initializes its data directory with the cluster's state.
     func join(
-        through urls: [String], replacing old: String?, _ configuration: NodeConfiguration,
+        through urls: [String], replacing old: String?, reusesURL: Bool, _ configuration: NodeConfiguration,
         _ environment: Environment, _ log: Logger
     ) throws {
         let role = try environment.value(`as`, "PARLEY_AS")
@@ -83,6 +83,7 @@ extension Serve.Joining {
             "peer_url", configuration.members.count > 1 ? member.url : configuration.advertise ?? member.url)
         json.field("role", role ?? .voter == .voter ? "voter" : "learner")
         if let old { json.field("replaces", old) }
+        if reusesURL { json.field("reuse_url", true) }
         json.endObject()
         let response = try requestMembership(json.take(), key, &client, log)
         let body = try withClientErrors { () throws(ClientError) in try response.json() }

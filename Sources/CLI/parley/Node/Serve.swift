@@ -290,8 +290,9 @@ struct Serve: ParsableCommand, LogsWarnings {
         warnings = []
         configuration.tls?.exportToEnvironment()
         do {
-            let exit = try runNode(configuration) { [joining] urls, replaced in
-                try joining.join(through: urls, replacing: replaced, configuration, environment, log)
+            let exit = try runNode(configuration) { [joining] urls, replaced, reusesURL in
+                try joining.join(
+                    through: urls, replacing: replaced, reusesURL: reusesURL, configuration, environment, log)
             } onEvent: {
                 log.info($0)
             }

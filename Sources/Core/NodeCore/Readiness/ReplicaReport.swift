@@ -99,6 +99,24 @@ package struct ReplicaDetails: FieldCodable, Equatable {
     }
 }
 
+/// What `parley ns show` reports about a replica.
+package struct ReplicaActivity: FieldCodable, Equatable {
+    package var group: GroupID = .first
+    package var term: Term = .zero
+    package var leader: NodeID?
+    package var bytes: Int = 0
+    package var requestsPerSecond: Int = 0
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&group)
+        try f.hidden(&term)
+        try f.hidden(&leader)
+        try f.hidden(&bytes)
+        try f.hidden(&requestsPerSecond)
+    }
+}
+
 /// A node's response to a peer that asks for the states of its replicas.
 package struct ReplicaReport: FieldCodable, Equatable {
     /// The open replicas, including that of the root group.
@@ -113,6 +131,7 @@ package struct ReplicaReport: FieldCodable, Equatable {
     package var positions: [ReplicaPosition] = []
     /// The replicas of the namespace that the peer has named, if any. They follow the positions.
     package var details: [ReplicaDetails] = []
+    package var activities: [ReplicaActivity] = []
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -128,6 +147,7 @@ package struct ReplicaReport: FieldCodable, Equatable {
         try self.init(reading: &reader)
         if !reader.isAtEnd { positions = try [ReplicaPosition](reading: &reader) }
         if !reader.isAtEnd { details = try [ReplicaDetails](reading: &reader) }
+        if !reader.isAtEnd { activities = try [ReplicaActivity](reading: &reader) }
     }
 
     package func encode() -> [UInt8] {
@@ -135,10 +155,13 @@ package struct ReplicaReport: FieldCodable, Equatable {
         encode(into: &writer)
         positions.encode(into: &writer)
         details.encode(into: &writer)
+        activities.encode(into: &writer)
         return writer.take()
     }
 
-    subscript(group: GroupID) -> ReplicaHealth { replicas.first { $0.group == group } ?? ReplicaHealth() }
+    package subscript(group: GroupID) -> ReplicaHealth {
+        replicas.first { $0.group == group } ?? ReplicaHealth()
+    }
 }
 
 /// The result of asking a node for its ``ReplicaReport``.

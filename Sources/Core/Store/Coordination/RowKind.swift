@@ -189,6 +189,8 @@ public enum RowKind: UInt8, Sendable {
     case restoreJob = 134
     /// The locks of a deleted or replaced group, keyed by its namespace and its own name; from level 5.
     case deletedLocks = 135
+    /// The hosts that were removed without an operator's request; a single row, from level 5.
+    case expiredHosts = 136
 
     /// The indexes and counts of the service registry; a single row.
     case serviceRegistry = 160

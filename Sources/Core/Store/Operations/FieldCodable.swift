@@ -205,12 +205,26 @@ extension FieldVisitor {
     mutating func hidden<Value: BinaryCodable & Equatable>(
         _ flag: inout Bool, extendedBy value: inout Value, unless absent: Value
     ) throws(Failure) {
+        var unused: Bool = false
+        try hidden(&flag, extendedBy: &value, unless: absent, and: &unused, unless: false)
+        try check(!unused, "", "has unknown flags")
+    }
+
+    /// The same with a further field, which a third bit marks.
+    mutating func hidden<First: BinaryCodable & Equatable, Second: BinaryCodable & Equatable>(
+        _ flag: inout Bool, extendedBy first: inout First, unless absentFirst: First,
+        and second: inout Second, unless absentSecond: Second
+    ) throws(Failure) {
         let flagBit: UInt8 = 1
-        let extensionBit: UInt8 = 2
-        var bits: UInt8 = (flag ? flagBit : 0) | (value == absent ? 0 : extensionBit)
+        let firstBit: UInt8 = 2
+        let secondBit: UInt8 = 4
+        var bits: UInt8 = flag ? flagBit : 0
+        if first != absentFirst { bits |= firstBit }
+        if second != absentSecond { bits |= secondBit }
         try hidden(&bits)
-        try check(bits <= flagBit | extensionBit, "", "has unknown flags")
+        try check(bits <= flagBit | firstBit | secondBit, "", "has unknown flags")
         flag = bits & flagBit != 0
-        if bits & extensionBit != 0 { try hidden(&value) }
+        if bits & firstBit != 0 { try hidden(&first) }
+        if bits & secondBit != 0 { try hidden(&second) }
     }
 }

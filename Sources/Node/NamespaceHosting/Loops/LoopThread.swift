@@ -109,7 +109,8 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
         sendOutput()
         loop.ports.flush(on: poller)
         sendOutput()
-        transport.clock.endTurn()
+        let duration: Instant.TimeAmount = transport.clock.endTurn()
+        if duration > NodeMetrics.delayThreshold { loop.shared.ledger.longTurns.record(duration) }
         return min(loop.deadline, loop.ports.deadline, scheduler.deadline, publishLoad())
     }
 

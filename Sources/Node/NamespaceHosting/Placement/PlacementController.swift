@@ -1,9 +1,11 @@
+import Consensus
+import NodeCore
 import NodeSettings
 import Primitives
 import ReplicaRuntime
 import Store
 
-/// On the root group's leader, proposes the moves that the ``PlacementPlanner`` chooses.
+/// On the root group's leader, proposes the moves of the ``PlacementPlanner``, and removes dead hosts.
 final class PlacementController: EnvironmentAccess {
     private static let interval = Instant.TimeAmount.seconds(1)
     /// The delay after a change of the catalogue, so that the next move follows a finished one quickly.
@@ -14,14 +16,19 @@ final class PlacementController: EnvironmentAccess {
     /// other.
     private static let catchUpTimeout = Instant.TimeAmount.seconds(3_600),
         exclusion = Instant.TimeAmount.seconds(600)
+    /// A new host is silent while it copies `default`.
+    private static let joinTimeout: Instant.TimeAmount = .seconds(600)
 
     private struct Joiner: Hashable { let group: GroupID, replica: NodeID }
 
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
-    /// Whether each member is reachable, and since when this leader has observed that.
-    private var observations: [NodeID: (isReachable: Bool, since: Instant)] = [:]
+    private let health: MemberHealth
+    /// When each member has made no progress, as far as this leader has observed.
+    private var outages: OutageHistory = OutageHistory()
+    /// From when each member may get replicas.
+    private var eligibleAt: [NodeID: Instant] = [:]
     private var joiningSince: [Joiner: Instant] = [:]
     private var excludedUntil: [NodeID: Instant] = [:]
     @exclusivity(unchecked) private var nextCheck = Instant.zero
@@ -30,22 +37,30 @@ final class PlacementController: EnvironmentAccess {
     /// The next plan waits for the moves of the last one, which it must count.
     private var proposed: [MoveReplica] = [], proposedAt = Instant.zero
 
-    init(root: RootReplica, host: NamespaceHost) {
+    init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
+        self.health = health
         (environment, self.root, self.host) = (root.environment, root, host)
     }
 
     /// Needs no deadline while it is not active, because the root replica's heartbeats wake the event loop.
-    var deadline: Instant { observations.isEmpty ? .never : nextCheck }
+    var deadline: Instant { eligibleAt.isEmpty ? .never : nextCheck }
 
     func catalogueChanged() { nextCheck = min(nextCheck, now + Self.reactionTime) }
 
     func advance() {
         guard nextCheck <= now else { return }
         nextCheck = now + Self.interval
-        guard !host.catalogue.isEmpty, root.core.isReady, !environment.isStopping else {
-            return (observations, joiningSince) = ([:], [:])
+        guard root.core.isReady, !environment.isStopping,
+            !host.catalogue.isEmpty || !root.core.raft.configuration.learners.isEmpty
+        else {
+            outages = OutageHistory()
+            eligibleAt = [:]
+            joiningSince = [:]
+            return
         }
         let (silence, warmingUp) = observe()
+        if !silence.isEmpty { removeDeadHosts() }
+        guard !host.catalogue.isEmpty else { return }
         excludeFailingNodes(except: silence)
         let isPending = proposed.contains { host.catalogue[$0.name]?.version == $0.version }
         let index = root.core.keyspace.appliedIndex
@@ -95,22 +110,38 @@ final class PlacementController: EnvironmentAccess {
     }
 
     private func observe() -> (silence: [NodeID: Instant.TimeAmount], warmingUp: Set<NodeID>) {
-        // A node whose disk hangs still responds, but its replicas make no progress.
-        let unreachable: Set<NodeID> = root.services.quorum.unreachableMembers.union(
-            root.services.lagTracker.stalledNodes)
-        var (silence, warmingUp): ([NodeID: Instant.TimeAmount], Set<NodeID>) = ([:], [])
-        let previous = observations
-        observations = [:]
-        for member in memberList.members {
-            let isReachable = !unreachable.contains(member.id)
-            let since = previous[member.id].flatMap { $0.isReachable == isReachable ? $0.since : nil } ?? now
-            observations[member.id] = (isReachable, since)
-            if !isReachable {
-                silence[member.id] = now - since
-            } else if now - since < Self.warmUp {
-                warmingUp.insert(member.id)
+        outages.update(down: root.services.quorum.failedMembers.union(health.outliers), at: now)
+        let silence: [NodeID: Instant.TimeAmount] = outages.downtimes(at: now)
+        let repairAfter: Int64 = root.core.keyspace.placementSettings.repairAfter
+        let previous: [NodeID: Instant] = exchange(&eligibleAt, with: [:])
+        for node in memberList.members.map(\.id) {
+            var time: Instant = previous[node] ?? now + Self.warmUp
+            if let downtime = silence[node] {
+                // Without replicas a slow node looks healthy, and would get them back at once.
+                let isEvicted: Bool = health.outliers.contains(node) && downtime.milliseconds >= repairAfter
+                time = max(time, now + (isEvicted ? Self.exclusion : Self.warmUp))
             }
+            eligibleAt[node] = time
         }
-        return (silence, warmingUp)
+        return (silence.filter { eligibleAt[$0.key] != nil }, Set(eligibleAt.filter { now < $0.value }.keys))
+    }
+
+    private func removeDeadHosts() {
+        let settings: PlacementSettings = root.core.keyspace.placementSettings
+        guard root.level >= .fleet, settings.removeAfter > 0, !settings.isPaused else { return }
+        func nodes(deadFor delay: Instant.TimeAmount) -> [NodeID] {
+            // A host that gossip still reaches is slow or cut off from this node, but not dead.
+            outages.nodes(downFor: delay, at: now).filter(
+                health.outages.nodes(downFor: delay, at: now).contains)
+        }
+        let dead: [NodeID] = nodes(deadFor: .milliseconds(Int(settings.removeAfter))).filter {
+            let hasStarted: Bool = root.core.keyspace.capacity(of: $0) != nil
+            return !root.core.raft.configuration.isVoter($0)
+                && (hasStarted || nodes(deadFor: Self.joinTimeout).contains($0))
+        }
+        let hosts: [NodeID] = root.core.keyspace.emptyHosts(among: dead, catalogue: host.catalogue.values)
+        guard !hosts.isEmpty else { return }
+        root.submit(ExpireHosts { $0.nodes = hosts })
+        report(.notice("removing dead hosts: \(hosts.map(name(of:)).joined(separator: ", "))"))
     }
 }

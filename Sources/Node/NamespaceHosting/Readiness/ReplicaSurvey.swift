@@ -75,6 +75,7 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
         report.failedLinks = root.core.node.links.filter(\.isFailing).map(\.id)
         report.isReady = isReady
         report.positions = host.loops.all.compactMap(\.statistics.position)
+        report.activities = host.loops.all.map(\.statistics.activity)
         return report
     }
 
@@ -203,6 +204,9 @@ final class ReplicaSurvey: EnvironmentAccess, PeerDelegate {
     private func record(_ observation: NodeObservation, of peer: NodeID, number: UInt64) {
         guard let query = inFlight[peer], query.number == number else { return }
         inFlight[peer] = nil
+        if results.count >= memberList.members.count {
+            results = results.filter { memberList.member($0.key) != nil }
+        }
         results[peer] = (observation, query.sentAt, query.path)
     }
 

@@ -41,7 +41,9 @@ final class RelayCall {
     /// Whether the response's head may wait for an event, and whether the call may last indefinitely.
     private let waits: Bool, isLongLived: Bool
     /// Any other replica would forward a write once more. A snapshot is created where it will be read.
-    private let prefersLeader: Bool
+    private let preference: ReplicaSelector.Preference
+    /// When a read of one key gives up on its first replica, so that another can still respond in time.
+    private var failoverAt: Instant = .never
     private let startedAt: Instant, deadline: Instant
     private var retryUntil: Instant
     private var number: UInt64 = 0
@@ -66,12 +68,16 @@ final class RelayCall {
         content = .init(
             request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
             hold: hold)
-        prefersLeader = !request.method.isSafe && !request.hasPathPrefix("/snapshots")
+        preference =
+            request.hasPathPrefix("/snapshots") ? .stable : request.method.isSafe ? .nearest : .leader
         let timeout = api.timeout(of: request)
         retryUntil = startedAt + min(Self.retryDuration, timeout - .milliseconds(200))
         let wait = api.longestWait(of: request)
         (waits, isLongLived) = (wait > .zero, api.isLongLived(request) || api.isWatch(request))
         deadline = startedAt + timeout + wait + Self.grace
+        if request.method.isSafe, !isLongLived, request.hasPathPrefix("/kv/") {
+            failoverAt = startedAt + max(Self.quickRejection, .milliseconds(Int(timeout.milliseconds / 2)))
+        }
     }
 
     /// Sends the request. The handler may be called before this returns.
@@ -134,7 +140,7 @@ final class RelayCall {
             return finish(
                 .failed(isUncertain ? Problem(.outcomeUnknown, problem.detail) : problem))
         }
-        untried = client.selector.candidates(of: namespace, prefersLeader: prefersLeader).reversed()
+        untried = client.selector.candidates(of: namespace, preferring: preference).reversed()
         failures = []
         tryNext()
     }
@@ -197,7 +203,7 @@ final class RelayCall {
                 return fail(reason, mayHaveExecuted: false)
             }
             response.removeField(RelayMessage.servedHeader)
-            if prefersLeader, let leader = response.fieldText("Parley-Served-By") {
+            if preference == .leader, let leader = response.fieldText("Parley-Served-By") {
                 client.selector.recordLeader(leader, of: content.group)
             }
             head = response
@@ -251,7 +257,9 @@ final class RelayCall {
         if client.selector.gossipState(of: node) == .alive { wasAlive = true }
         let state = wasAlive ? client.selector.gossipState(of: node) : .alive
         let isOverdue = !hasHead && !waits && client.now - sentAt > Self.quickRejection
-        if state == .dead || state == .suspect && isOverdue || !hasHead && deadline <= client.now {
+        let isLate: Bool = isOverdue && !untried.isEmpty && failoverAt <= client.now
+        if isLate { failoverAt = .never }
+        if isLate || state == .dead || state == .suspect && isOverdue || !hasHead && deadline <= client.now {
             fail("it does not respond", mayHaveExecuted: attempt?.call.isSent == true)
         }
     }

@@ -43,10 +43,10 @@ final class RelayClient: EnvironmentAccess {
     private var shares: RelayShares = RelayShares()
     private var nextHeartbeat: Instant = .zero
 
-    init(root: RootReplica, host: NamespaceHost) {
+    init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
         (environment, self.root, self.host) = (root.environment, root, host)
         peers = root.process.peers
-        selector = ReplicaSelector(root: root, host: host)
+        selector = ReplicaSelector(root: root, host: host, health: health)
         maxCalls = environment.memoryBudget.limit / Self.callBytes
         maxTransfers = max(
             Self.minTransfers,

@@ -32,8 +32,8 @@ final class RelayService: EnvironmentAccess {
     private var queued: Set<RequestHandle> = []
     @exclusivity(unchecked) private var nextCheck = Instant.never
 
-    init(root: RootReplica, host: NamespaceHost) {
-        (environment, client) = (root.environment, RelayClient(root: root, host: host))
+    init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
+        (environment, client) = (root.environment, RelayClient(root: root, host: host, health: health))
     }
 
     var services: RequestServices { client.root.services }

@@ -9,9 +9,15 @@ import ReplicaRuntime
 import RootRuntime
 import Store
 
-/// Orders the replicas to which a request may be relayed: working ones first, then the leader for a write,
+/// Orders the replicas to which a request may be relayed: healthy ones first, then the leader for a write,
 /// then the nearest.
 final class ReplicaSelector: EnvironmentAccess {
+    enum Preference {
+        case leader, nearest
+        /// The same replica for as long as it works, which a client that downloads a backup depends on.
+        case stable
+    }
+
     private struct Route: Hashable { let group: GroupID, node: NodeID }
 
     /// How long a replica that has failed is tried last.
@@ -22,6 +28,7 @@ final class ReplicaSelector: EnvironmentAccess {
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
+    private let health: MemberHealth
     private let zone: [Substring]
     private var avoided: [Route: Instant] = [:]
     /// The name of each group's leader, according to the last follower that has forwarded a write.
@@ -30,20 +37,20 @@ final class ReplicaSelector: EnvironmentAccess {
     private var sharedDomains: [NodeID: Int] = [:]
     private var cacheExpiry: Instant = .zero
 
-    init(root: RootReplica, host: NamespaceHost) {
+    init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
         environment = root.environment
         self.root = root
         self.host = host
+        self.health = health
         zone = root.configuration.zone.split(separator: "/")
     }
 
-    /// Returns the nodes that may serve a namespace, the best first. Unless it `prefersLeader`, a node keeps
-    /// choosing the same replica, which a client that downloads a backup depends on.
-    func candidates(of namespace: Namespace, prefersLeader: Bool = false) -> [NodeID] {
+    /// Returns the nodes that may serve a namespace, the best first.
+    func candidates(of namespace: Namespace, preferring preference: Preference = .nearest) -> [NodeID] {
         if cacheExpiry <= now { expireCaches() }
         let replicas: [ReplicaAssignment] = namespace.replicas
         let localID: NodeID = memberList.localID
-        let leader: NodeID? = prefersLeader ? leader(of: namespace) : nil
+        let leader: NodeID? = preference == .leader ? leader(of: namespace) : nil
         let first: Int = Int((localID.rawValue &+ namespace.group.rawValue) % UInt64(max(1, replicas.count)))
         var ranked: [(rank: (Int, Int, Int, Int, Int), node: NodeID)] = []
         for (index, replica) in replicas.enumerated() where !isPartitioned(from: replica.node) {
@@ -51,9 +58,11 @@ final class ReplicaSelector: EnvironmentAccess {
             guard !isLocal || host.loops[namespace.group]?.status.acceptsClients == true else { continue }
             // A leaving replica may have left already, and its successor may not be a confirmed voter yet.
             let state: Int = !replica.isVoter ? 2 : replica.isLeaving ? 1 : 0
+            let isAvoided: Bool = preference != .stable && health.avoided.contains(replica.node)
             let rank: (Int, Int, Int, Int, Int) = (
                 isWorking(replica.node, in: namespace.group) ? 0 : 1, state,
-                isLocal ? 0 : replica.id == leader ? 1 : 2, -domains(sharedWith: replica.node),
+                isAvoided ? 3 : isLocal ? 0 : replica.id == leader ? 1 : 2,
+                -domains(sharedWith: replica.node),
                 (index + replicas.count - first) % replicas.count
             )
             ranked.append((rank, replica.node))

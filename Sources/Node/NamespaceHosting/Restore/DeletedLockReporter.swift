@@ -13,9 +13,9 @@ final class DeletedLockReporter: EnvironmentAccess {
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
-    /// The locks of the closed replicas by name, until the root group has them.
-    private var locks: [String: (delay: LockDelay, hasData: [GroupID: Bool])] = [:]
-    private var retryTimes: [String: Instant] = [:]
+    /// The locks of the closed replicas, until the root group has them.
+    private var locks: [GroupID: ReplicaLocks] = [:]
+    private var retryTimes: [GroupID: Instant] = [:]
     /// Reads a replica that was not open at its deletion. Each needs its memory, so they take turns.
     private var load: (record: DeletedLocks, task: BackgroundTask<Result<ReplicaLocks, any Error>>)?
     @exclusivity(unchecked) private(set) var deadline: Instant = .zero
@@ -24,7 +24,7 @@ final class DeletedLockReporter: EnvironmentAccess {
         environment = root.environment
         self.root = root
         self.host = host
-        host.onGroupEnded = { [unowned self] in add($1, of: $0.name, $0.group) }
+        host.onGroupEnded = { [unowned self] in add($1, of: $0.group) }
     }
 
     func catalogueChanged() { deadline = min(deadline, now + Self.pollInterval) }
@@ -33,34 +33,34 @@ final class DeletedLockReporter: EnvironmentAccess {
         guard deadline <= now else { return }
         finishLoad()
         let records: [DeletedLocks] = root.core.keyspace.deletedLocks(awaiting: memberList.localID)
-        let names: Set<String> = Set(records.map(\.name))
-        if !locks.keys.allSatisfy(names.contains) { host.locksWereReported() }
-        locks = locks.filter { names.contains($0.key) }
+        let groups: Set<GroupID> = Set(records.map(\.group))
+        if !locks.keys.allSatisfy(groups.contains) { host.locksWereReported() }
+        locks = locks.filter { groups.contains($0.key) }
         retryTimes = retryTimes.filter { now < $0.value }
         deadline = records.isEmpty && load == nil ? .never : now + Self.pollInterval
-        let ending: Set<String> = Set(
-            (host.loops.all + host.loops.closing).filter { host.catalogue[$0.name]?.group != $0.id.group }
-                .map(\.name))
-        for record in records where !ending.contains(record.name) && retryTimes[record.name] == nil {
-            guard let found = locks[record.name], let hasData = found.hasData[record.group] else {
+        let open: Set<GroupID> = Set((host.loops.all + host.loops.closing).map(\.id.group))
+        for record in records where !open.contains(record.group) && retryTimes[record.group] == nil {
+            guard let found = locks[record.group] else {
                 if load == nil, !host.isRunning(record.group) { startLoad(of: record) }
                 continue
             }
-            retryTimes[record.name] = now + Self.retryInterval
-            root.submit(ReportDeletedLocks(found.delay, hasData: hasData, for: record, from: memberList.localID))
+            retryTimes[record.group] = now + Self.retryInterval
+            root.submit(
+                ReportDeletedLocks(found.delay, hasData: found.hasData, for: record, from: memberList.localID)
+            )
         }
     }
 
-    private func add(_ found: ReplicaLocks, of name: String, _ group: GroupID) {
-        locks[name, default: (LockDelay(), [:])].delay.formUnion(found.delay)
-        locks[name]?.hasData[group] = found.hasData
-        retryTimes[name] = nil
+    private func add(_ found: ReplicaLocks, of group: GroupID) {
+        locks[group, default: ReplicaLocks()].delay.formUnion(found.delay)
+        locks[group]?.hasData = found.hasData
+        retryTimes[group] = nil
         catalogueChanged()
     }
 
     private func startLoad(of record: DeletedLocks) {
         guard let directory = host.directories(of: record.group).max(by: { $0.replica < $1.replica }) else {
-            return add(ReplicaLocks(), of: record.name, record.group)
+            return add(ReplicaLocks(), of: record.group)
         }
         let settings: NodeConfiguration = configuration.forReplica(of: record.name, in: directory)
         let task: BackgroundTask<Result<ReplicaLocks, any Error>> = BackgroundTask(on: root.restoreWorkers) {
@@ -75,8 +75,10 @@ final class DeletedLockReporter: EnvironmentAccess {
         load = nil
         if case .failure(let error) = result {
             report(
-                .warning("namespace \(record.name): can't read the locks of this node's deleted replica: \(error)"))
+                .warning(
+                    "namespace \(record.name): can't read the locks of this node's deleted replica: \(error)")
+            )
         }
-        add((try? result.get()) ?? ReplicaLocks(), of: record.name, record.group)
+        add((try? result.get()) ?? ReplicaLocks(), of: record.group)
     }
 }

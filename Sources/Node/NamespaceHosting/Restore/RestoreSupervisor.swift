@@ -53,8 +53,7 @@ final class RestoreSupervisor: EnvironmentAccess {
             lockWaits = [:]
             return
         }
-        let unreachable: Set<NodeID> = root.services.quorum.unreachableMembers.union(
-            root.services.lagTracker.stalledNodes)
+        let unreachable: Set<NodeID> = root.services.quorum.failedMembers
         unreachableSince = Dictionary(
             uniqueKeysWithValues: unreachable.map { ($0, unreachableSince[$0] ?? now) })
         lockWaits = lockWaits.filter { waiting.values.contains($0.key) }

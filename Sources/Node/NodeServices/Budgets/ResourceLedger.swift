@@ -20,7 +20,10 @@ package final class ResourceLedger: Sendable {
     package let checkpoints: SlotQueue = SlotQueue(capacity: ResourceLedger.concurrentCheckpoints)
     package let fetches: SlotQueue = SlotQueue(capacity: ResourceLedger.concurrentFetches)
     package let reserve: DiskReserve
-    package let syncs: SyncDurations = SyncDurations()
+    /// The log syncs of the namespaces, and the long turns of the event loops besides the main one.
+    package let syncs: DurationQueue = DurationQueue()
+    package let longTurns: DurationQueue = DurationQueue()
+    package let metrics: MetricTotals = MetricTotals()
     private let totals: Mutex<Totals> = Mutex(Totals())
     // These are used for each request.
     private let accepted: Atomic<Int> = Atomic(0)

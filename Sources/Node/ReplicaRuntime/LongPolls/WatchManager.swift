@@ -80,6 +80,8 @@ package final class WatchManager: LoopComponent {
         performEffects()
     }
 
+    package var counts: (behind: Int, open: Int) { (table.unsyncedCount, table.count) }
+
     /// Reports a connection's unsent bytes to the watch table. If there are too many, the table is notified
     /// again when the buffer has drained.
     package func reportUnsent(on handle: RequestHandle) {

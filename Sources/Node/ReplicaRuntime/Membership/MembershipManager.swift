@@ -68,7 +68,7 @@ final class MembershipManager: LoopComponent {
 
     /// Tells removed members of their removal, so that they can send their clients elsewhere without delay.
     private func notifyRemoved() {
-        for old in departed {
+        for old in departed where core.keyspace.expiredHost(old.id) == nil {
             let envelope = core.node.envelope([], 0, to: old.id)
             let url = old.url + "/peer/messages?" + PeerValidator.removalQuery
             _ = peerChannel.post(.send(peer: old.id, batch: 0, url: url, body: envelope.encode()))

@@ -30,6 +30,9 @@ package final class QuorumMonitor: EnvironmentAccess {
         switch code {
         case .noLeader, .noQuorum:
             if core.isRemoved { return policy.removalDetail }
+            if core.raft.leader != nil, core.node.isLeftBehind(at: now) {
+                return "the disk of \(configuration.name) is not responding: use another node"
+            }
             let vote = core.missingVote.map { "\(configuration.name) has no vote yet: \($0)" }
             let causes = [failureReason, vote].compactMap(\.self)
             return causes.isEmpty ? nil : causes.joined(separator: "; ")
@@ -77,6 +80,9 @@ package final class QuorumMonitor: EnvironmentAccess {
         return unreachable
     }
 
+    /// The members that make no progress: they are unreachable, or their disks hang.
+    package var failedMembers: Set<NodeID> { unreachableMembers.union(lagTracker.stalledNodes) }
+
     private func wasHeardRecently(_ peer: NodeID) -> Bool {
         guard let index = core.node.linkIndex(peer), !core.node.links[index].isFailing,
             let lastHeard = core.node.links[index].lastContact
@@ -93,7 +99,7 @@ package final class QuorumMonitor: EnvironmentAccess {
         else { return }
         switch action {
         case var action as PutNamespace:
-            action.unreachable = doubtfulMembers
+            action.unreachable = lagTracker.slowNodes.degraded.union(doubtfulMembers).sorted()
             operation = .act(action)
         case var action as ChangeMembers where !core.keyspace.namespaces(limit: 1).isEmpty:
             action.unreachable = doubtfulMembers

@@ -2,6 +2,7 @@ import API
 import Admission
 import NodeCore
 import NodeServices
+import NodeSettings
 import Primitives
 import Store
 import TLS
@@ -50,6 +51,14 @@ package final class MetricsExporter: EnvironmentAccess {
         self.backups = backups
     }
 
+    package var requests: (pending: Int, waiting: Int) { (core.pending.count, waiters.count) }
+
+    /// Adds the work of a namespace's replica to the node's metrics.
+    package func contribute(isClosing: Bool = false) {
+        metrics.record(watches.table, streams, streamer.lockStates)
+        metrics.contribute(to: account.ledger.metrics, isClosing: isClosing)
+    }
+
     func exposition(of status: NodeStatus, openMetrics: Bool) -> [UInt8] {
         metrics.record(watches.table, streams, streamer.lockStates)
         metrics.record(clocks.wallClock)
@@ -70,10 +79,14 @@ package final class MetricsExporter: EnvironmentAccess {
         }
         let sample = StatusMetrics.Sample(
             status: status, server: transport.counters, connections: transport.openConnections,
-            connectionLimit: transport.maxConnections, requests: core.pending.count, waiters: waiters.count)
+            connectionLimit: transport.maxConnections,
+            requests: core.pending.count + namespaces.pendingRequests,
+            waiters: waiters.count + namespaces.waiters)
         let load: LoadMetrics = LoadMetrics(
             load: admission.scheduler.node.load,
             namesSource: admission.knowsAuthState && !admission.access.isEnabled)
-        return metrics.exposition(openMetrics: openMetrics, sample, load: load)
+        return metrics.exposition(
+            openMetrics: openMetrics, sample, load: load,
+            totals: configuration.namespace == nil ? account.ledger.metrics : nil)
     }
 }

@@ -7,6 +7,9 @@ package struct NamespaceMetrics {
         package var namespaces = 0, replicas = 0, unhealthy = 0, failedBackups = 0, quiescent = 0, moving = 0,
             relayed = 0, unavailablePorts = 0
         package var full: Int = 0
+        package var degraded: Int = 0
+        package var pendingRequests: Int = 0
+        package var waiters: Int = 0
         /// The largest backup lag of the node's namespace replicas, whether open or closed.
         package var backupLag: Instant.TimeAmount = .zero
 
@@ -16,6 +19,7 @@ package struct NamespaceMetrics {
     private let namespaces, replicas, unhealthy, failedBackups, quiescent, moving, relayed: Metrics.Gauge
     private let unavailablePorts: Metrics.Gauge
     private let full: Metrics.Gauge
+    private let degraded: Metrics.Gauge
 
     init(_ metrics: inout Metrics) {
         namespaces = metrics.gauge(
@@ -38,6 +42,11 @@ package struct NamespaceMetrics {
         unavailablePorts = metrics.gauge(
             "parley_namespace_ports_unavailable",
             help: "The etcd, Consul and DNS ports of this node that can't serve their namespace.")
+        degraded = metrics.gauge(
+            "parley_namespace_replicas_degraded",
+            help:
+                "Replicas on this node whose group lacks a replica, lags, keeps electing or is unverified."
+        )
         full = metrics.gauge(
             "parley_namespaces_full",
             help: "Namespaces with a replica on this node that reject writes at their size limit.")
@@ -52,6 +61,7 @@ package struct NamespaceMetrics {
         metrics.set(moving, to: counts.moving)
         metrics.set(relayed, to: counts.relayed)
         metrics.set(unavailablePorts, to: counts.unavailablePorts)
+        metrics.set(degraded, to: counts.degraded)
         metrics.set(full, to: counts.full)
     }
 }

@@ -19,6 +19,8 @@ import Watches
 /// The node's metrics. Only the node loop uses them, so they need no synchronization.
 package final class NodeMetrics {
     private var metrics = Metrics()
+    /// The values that the node's totals include.
+    private var contributed: Metrics = Metrics()
     private let requestsFamily: Metrics.Family
     private let durationFamily: Metrics.Family
     private var series: [RouteKey: Series] = [:]
@@ -319,10 +321,18 @@ package final class NodeMetrics {
         return activity
     }
 
-    func exposition(openMetrics: Bool, _ sample: StatusMetrics.Sample, load: LoadMetrics) -> [UInt8] {
+    func contribute(to totals: MetricTotals, isClosing: Bool) {
+        if isClosing { metrics.resetGauges() }
+        totals.add(metrics, since: exchange(&contributed, with: metrics))
+    }
+
+    func exposition(
+        openMetrics: Bool, _ sample: StatusMetrics.Sample, load: LoadMetrics, totals: MetricTotals?
+    ) -> [UInt8] {
         status.set(sample, in: &metrics)
         var scrape: Metrics = metrics
         load.add(to: &scrape)
+        if let totals { scrape.add(totals.value) }
         return scrape.exposition(openMetrics ? .openMetrics : .prometheus)
     }
 }

@@ -1,34 +1,14 @@
-package import Diagnostics
-import NodeSettings
-package import Primitives
-package import Store
+import Diagnostics
+import Primitives
+import Store
 
 /// The most frequently written key of the last minute, and the most frequently written one with large values.
-package struct BusyKeys: Sendable {
+enum BusyKeys {
     /// Limits the search.
     private static let maxChanges: Int = 4_096
     private static let maxAge: Instant.TimeAmount = .seconds(60)
-    private static let searchInterval: Instant.TimeAmount = .seconds(10)
 
-    private var stats: [KeyStats] = []
-    private var searchedAt: Instant = .zero
-
-    package init() {}
-
-    /// Searches a namespace's replica now and then. Only the leader does, so that a key is reported once.
-    package mutating func update(from core: ReplicaCore) {
-        guard core.now - searchedAt >= Self.searchInterval else { return }
-        searchedAt = core.now
-        stats = core.isLeader ? Self.find(in: core.keyspace, at: core.wall).map(\.stats) : []
-        for index in stats.indices { stats[index].namespace = core.configuration.namespace }
-    }
-
-    /// A quiescent replica does not search again, so its last result expires here.
-    package func checks(at now: Instant) -> [any DiagnosticCheck] {
-        now - searchedAt < Self.maxAge ? stats : []
-    }
-
-    package static func find(in keyspace: Keyspace, at time: WallTime) -> [(key: [UInt8], stats: KeyStats)] {
+    static func find(in keyspace: Keyspace, at time: WallTime) -> [(key: [UInt8], stats: KeyStats)] {
         guard keyspace.isHistoryComplete,
             case .success(let descriptors) = keyspace.changeIndices(from: keyspace.compactRevision.next)
         else { return [] }

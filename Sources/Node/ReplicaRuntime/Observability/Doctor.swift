@@ -2,6 +2,7 @@
 package import API
 package import Diagnostics
 package import Gossip
+package import NodeCore
 package import Primitives
 package import Store
 
@@ -29,6 +30,7 @@ package final class Doctor {
     /// This node's diagnosis, cached briefly.
     package var diagnosis: (found: NodeFindings, until: Instant)?
 
+    package var progress: ProgressMonitor = ProgressMonitor()
     /// When the next sample is due.
     package private(set) var nextSample = Instant.zero
     package private(set) var leaderChanges: [Instant] = []
@@ -38,10 +40,10 @@ package final class Doctor {
     private var lastTerm: Term?
     /// The most recent round-trip times to each peer.
     private var roundTrips: [NodeID: [Instant.TimeAmount]] = [:]
+    package private(set) var fastestRoundTrips: [NodeID: Instant.TimeAmount] = [:]
     private var refusedConnections: UInt64 = 0
     private var growth: [String: QueueGrowth] = [:]
     private var syncs = SlidingWindow(SyncTotals())
-    private var delays: SlidingWindow<(count: Int, total: Instant.TimeAmount)> = SlidingWindow((0, .zero))
     private var rejections = SlidingWindow([String: Int]())
     private var auditLosses: SlidingWindow<Int> = SlidingWindow(0)
     private var totalAuditLosses: UInt64 = 0
@@ -53,6 +55,7 @@ package final class Doctor {
 
     /// Records a log sync and its duration.
     package func recordSync(_ duration: Instant.TimeAmount, at now: Instant) {
+        progress.recordSync(duration)
         syncs.add(at: now) { sums in
             sums.count += 1
             if duration >= DiskStats.slow { sums.slow += 1 }
@@ -83,15 +86,8 @@ package final class Doctor {
 
     /// Records an event loop delay. ``pause`` is the longest of the last minute.
     package func recordDelay(by length: Instant.TimeAmount, at now: Instant) {
-        delays.add(at: now) { $0 = ($0.count + 1, $0.total + length) }
         if let pause, now - pause.ended <= .seconds(60), pause.length >= length { return }
         pause = (length, now)
-    }
-
-    package func recentDelays(at now: Instant) -> StarvationStats {
-        let sums: [(count: Int, total: Instant.TimeAmount)] = delays.sums(at: now)
-        return StarvationStats(
-            delays: sums.reduce(0) { $0 + $1.count }, total: sums.reduce(.zero) { $0 + $1.total })
     }
 
     /// Records the round-trip time of each member's last probe.
@@ -99,6 +95,12 @@ package final class Doctor {
         for member in view.members {
             guard let trip = member.roundTrip, roundTrips[member.id]?.last != trip else { continue }
             roundTrips[member.id] = (roundTrips[member.id] ?? []).suffix(3) + [trip]
+            fastestRoundTrips[member.id] = min(trip, fastestRoundTrips[member.id] ?? trip)
+        }
+        guard roundTrips.count > view.members.count else { return }
+        for removed in Set(roundTrips.keys).subtracting(view.members.map(\.id)) {
+            roundTrips[removed] = nil
+            fastestRoundTrips[removed] = nil
         }
     }
 
@@ -145,9 +147,12 @@ package final class Doctor {
         growth[queue].map { ($0.last - $0.first, now - $0.since) }
     }
 
-    /// The syncs of the last minute.
+    /// The syncs of the last minute, unless its many fast ones would hide that the disk has become slow.
     func recentSyncs(at now: Instant) -> SyncTotals {
-        syncs.sums(at: now).reduce(into: SyncTotals()) { all, sums in
+        if let slow = progress.slowSyncs {
+            return SyncTotals(count: slow.count, slow: slow.count, duration: slow.duration)
+        }
+        return syncs.sums(at: now).reduce(into: SyncTotals()) { all, sums in
             all.count += sums.count
             all.slow += sums.slow
             all.duration = all.duration + sums.duration

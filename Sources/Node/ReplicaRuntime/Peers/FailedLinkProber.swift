@@ -9,6 +9,7 @@ import Primitives
 /// it has recovered.
 final class FailedLinkProber: LoopComponent {
     static let interval = Instant.TimeAmount.seconds(1)
+    private static let maxLeaderSilence: Instant.TimeAmount = .seconds(5)
 
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -31,5 +32,11 @@ final class FailedLinkProber: LoopComponent {
         // The leader's heartbeats already probe every link.
         guard core.raft.leader != memberList.localID, !core.isRemoved else { return }
         for link in core.node.links where link.isFailing { probe(link.id) }
+        // A learner never campaigns, so nothing else would reveal that it was removed in its absence.
+        let silence: Instant.TimeAmount = now - (core.raft.lastLeaderContact ?? environment.startedAt)
+        guard !policy.isMovable, silence > Self.maxLeaderSilence,
+            !core.raft.configuration.isVoter(memberList.localID)
+        else { return }
+        core.raft.configuration.voters.forEach(probe)
     }
 }

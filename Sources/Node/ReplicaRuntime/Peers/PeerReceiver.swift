@@ -91,8 +91,7 @@ package final class PeerReceiver: EnvironmentAccess {
         var index = core.node.links.firstIndex { $0.id == envelope.from }
         if index == nil, envelope.to == memberList.localID {
             guard !core.node.replica.hasRemoved(envelope.from) else {
-                return responder.rejectPeer(
-                    handle, .misdirectedHost, "node \(envelope.from) \(PeerValidator.removalMessage)")
+                return validator.rejectRemoved(envelope.from, request, on: handle)
             }
             if membership.addUnknownPeer(envelope.from, at: request.fieldText("parley-peer-url")) {
                 index = core.node.links.firstIndex { $0.id == envelope.from }
@@ -163,7 +162,7 @@ package final class PeerReceiver: EnvironmentAccess {
                 metrics.recordPeerRejection()
                 let isRemoval = validator.indicatesRemoval(status, body)
                 if isRemoval {
-                    validator.recordRemoval(by: peer)
+                    validator.recordRemoval(by: peer, response: body)
                 } else if status == 421 || status == 403 {
                     // Try the peer's alternative URL, which may lead to the right node or use the right
                     // scheme (HTTP or HTTPS).

@@ -112,6 +112,13 @@ package final class PeerSender: EnvironmentAccess {
             return
         }
         nextStatusAt = now + .milliseconds(500)
-        for peer in memberList.peers where isLeader || !hasVote || peer.id == raft.leader { greet(peer.id) }
+        announce(to: memberList.peers.map(\.id).filter { isLeader || !hasVote || $0 == raft.leader })
+    }
+
+    /// Greets those of the peers that depend on this node.
+    package func announce(to peers: [NodeID]) {
+        guard !peers.isEmpty else { return }
+        let skipped: Set<NodeID> = core.otherHosts
+        for peer in peers where !skipped.contains(peer) { greet(peer) }
     }
 }

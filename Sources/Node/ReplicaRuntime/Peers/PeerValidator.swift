@@ -17,6 +17,8 @@ package final class PeerValidator: EnvironmentAccess {
     private static let foreignHistory = "has another history"
     /// The text in a rejection that tells the sender that it was removed from the cluster.
     static let removalMessage = "was removed from the cluster"
+    private static let expiryMessage: String = ", and may join again"
+    private static let readmissionInterval: Instant.TimeAmount = .seconds(5)
     /// The query string of a removal notice.
     static let removalQuery = "removed"
 
@@ -24,6 +26,9 @@ package final class PeerValidator: EnvironmentAccess {
     private let gate: ConnectionAdmission
     private let core: ReplicaCore
     private let responder: Responder
+    private let submitter: CommandSubmitter
+    /// When each expired host may be proposed again.
+    private var readmissions: [NodeID: Instant] = [:]
     /// The last warning logged about each peer.
     private var warnings: [NodeID: (text: String, loggedAt: Instant)] = [:]
     /// For each peer that keeps responding with 403, the times of the first and the latest such response.
@@ -36,6 +41,7 @@ package final class PeerValidator: EnvironmentAccess {
         gate = services.gate
         core = services.core
         responder = services.responder
+        submitter = services.submitter
     }
 
     /// The query string that carries this node's history ID (the cluster's random identity) in a request to a
@@ -126,6 +132,32 @@ package final class PeerValidator: EnvironmentAccess {
         return UInt64(fields[2]).map { NodeID($0) }
     }
 
+    /// An expired host learns of its removal only once it has been added again.
+    func rejectRemoved(_ peer: NodeID, _ request: Request, on handle: RequestHandle) {
+        var detail: String = "node \(peer) \(Self.removalMessage)"
+        if let name = core.keyspace.expiredHost(peer),
+            let url = request.fieldText("parley-peer-url").flatMap({ ClusterMember.normalised(url: $0) })
+        {
+            guard let member = core.keyspace.memberList.member(named: name) else {
+                readmit(peer, at: url)
+                return responder.rejectPeer(handle, .noLeader, "node \(peer) has yet to be added again")
+            }
+            if member.url == url { detail += Self.expiryMessage }
+        }
+        responder.rejectPeer(handle, .misdirectedHost, detail)
+    }
+
+    private func readmit(_ peer: NodeID, at url: String) {
+        readmissions = readmissions.filter { now < $0.value }
+        guard readmissions[peer] == nil, core.raft.configuration.isVoter(memberList.localID) else { return }
+        readmissions[peer] = now + Self.readmissionInterval
+        var action: ReadmitHost = ReadmitHost()
+        action.node = peer
+        action.url = url
+        action.reusesURL = core.node.links.contains { $0.isFailing && memberList.member($0.id)?.url == url }
+        submitter.submitInternal(.act(AnyAction(action)))
+    }
+
     /// Whether a response reports that this node was removed.
     func indicatesRemoval(_ status: Int, _ body: [UInt8]) -> Bool {
         status == 421
@@ -134,10 +166,15 @@ package final class PeerValidator: EnvironmentAccess {
     }
 
     /// Records another member's report that this node was removed. The node stops campaigning.
-    func recordRemoval(by peer: NodeID) {
+    func recordRemoval(by peer: NodeID, response: [UInt8] = []) {
         guard !core.isRemoved else { return }
         core.node.handleRemoval(reportedBy: peer, at: now, wall: logTime)
         guard !policy.isMovable else { return }
+        let findsCluster: Bool = !configuration.joinURLs.isEmpty || configuration.members.count > 1
+        if findsCluster, String(decoding: response, as: UTF8.self).contains(Self.expiryMessage) {
+            if !environment.isStopping { environment.restart = .rejoin }
+            return
+        }
         report(
             .warning(
                 "this node was removed from the cluster, according to \(name(of: peer)): stop it, and "

@@ -117,7 +117,7 @@ final class SnapshotTransfer: EnvironmentAccess {
             return core.step(.checkpoint(.snapshotFailed(reference, "the node's state is already newer")))
         }
         guard environment.failure == nil, !environment.isStopping else { return }
-        guard policy.isMovable else { return environment.needsRestart = true }
+        guard policy.isMovable else { return environment.restart = .reload }
         let fits: Bool =
             core.raft.configuration.isVoter(memberList.localID)
             || Memory.used() - account.usage.state + receivedBytes <= environment.memoryBudget.critical

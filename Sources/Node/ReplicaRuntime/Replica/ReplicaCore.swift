@@ -11,6 +11,8 @@ import TLS
 /// The replica's state machine and the requests that wait for it: the part of a ``HostedReplica`` that
 /// components share.
 @usableFromInline package final class ReplicaCore: EnvironmentAccess {
+    private static let maxFullMeshSize: Int = 8
+
     @usableFromInline package let environment: NodeEnvironment
     /// The node's state machine. Never assign it to a variable on a hot path, because the copy retains every
     /// buffer of the store.
@@ -55,6 +57,26 @@ import TLS
     package func step(_ event: NodeEvent) {
         guard let sharedAllowance else { return node.step(event, at: now, wall: logTime) }
         sharedAllowance.meter(&node) { $0.step(event, at: now, wall: logTime) }
+    }
+
+    /// The peers that this replica does not contact unasked. Two hosts need nothing from each other in the root
+    /// group, and a TLS handshake for each pair would overwhelm a large cluster while hosts join.
+    package var otherHosts: Set<NodeID> {
+        guard memberList.members.count > Self.maxFullMeshSize, keyspace.agreedLevel >= .fleet,
+            !policy.isMovable
+        else { return [] }
+        // The other hosts learn a new address only from this node.
+        let local: MemberList.Member = memberList.localMember
+        guard [local.url, configuration.advertise].contains(local.committedURL) else { return [] }
+        let hosts: Set<NodeID> = Set(keyspace.memberList.all.lazy.filter { $0.role == .learner }.map(\.id))
+        return hosts.contains(memberList.localID) ? hosts.subtracting(raft.configuration.voters) : []
+    }
+
+    /// Starts a leader transfer to the first of these replicas that is up to date, if there is one.
+    package func transferLeadership(toFirstOf targets: [NodeID]) {
+        if let target = targets.first(where: { node.isSuccessor($0) }) {
+            step(.transferLeadership(to: target))
+        }
     }
 
     /// Rules out a bootstrap, because the replica's group is known to exist.

@@ -55,7 +55,13 @@ package final class VoteEligibilityCheck: LoopComponent {
     }
 
     private func advance() {
-        for (peer, number) in core.eligibility.dueQueries(at: now) {
+        let queries: [(node: NodeID, number: UInt64)] = core.eligibility.dueQueries(at: now)
+        let skipped: Set<NodeID> = queries.isEmpty ? [] : core.otherHosts
+        for (peer, number) in queries {
+            guard !skipped.contains(peer) else {
+                recordReply(nil, to: Self.firstQueryNumber | number, from: peer)
+                continue
+            }
             guard let member = memberList.member(peer) else { continue }
             let url = member.url + Self.path + validator.historyQuery
             _ = peerChannel.post(
@@ -111,8 +117,7 @@ package final class VoteEligibilityCheck: LoopComponent {
         let id = validator.sender(in: request)
         if let id, validator.rejectsHistory(of: request, from: id, on: handle) { return }
         if let id, core.node.replica.hasRemoved(id) {
-            return responder.rejectPeer(
-                handle, .misdirectedHost, "node \(id) \(PeerValidator.removalMessage)")
+            return validator.rejectRemoved(id, request, on: handle)
         }
         guard let peer = memberList.peers.first(where: { $0.id == id }) else {
             return responder.rejectPeer(
@@ -142,7 +147,7 @@ package final class VoteEligibilityCheck: LoopComponent {
             recordReply(reply, to: batch, from: peer)
             if !validator.isHistoryRejected(status, body, by: peer), validator.indicatesRemoval(status, body)
             {
-                validator.recordRemoval(by: peer)
+                validator.recordRemoval(by: peer, response: body)
             }
         case .failed(let peer, let batch, _, _) where batch >= Self.firstQueryNumber:
             recordReply(nil, to: batch, from: peer)

@@ -15,6 +15,12 @@ import Store
         case draining
     }
 
+    package enum Restart {
+        case reload
+        /// The cluster has removed this host in its absence.
+        case rejoin
+    }
+
     /// Why an intact replica must be opened again at once. It is the ``failure`` of a namespace's replica.
     package static let reloadReason: String = "it must free its state to load the leader's snapshot"
 
@@ -43,8 +49,8 @@ import Store
     /// A fatal error. In the root replica it ends the event loop after the current iteration. A namespace's
     /// replica is closed and opened again.
     @exclusivity(unchecked) package var failure: String?
-    /// Whether the root replica must be opened again, for which the node stops gracefully and restarts.
-    @exclusivity(unchecked) package var needsRestart: Bool = false
+    /// Why the root replica must be opened again, for which the node stops gracefully and restarts.
+    @exclusivity(unchecked) package var restart: Restart?
     /// Whether a move or a restore is still filling this replica, so that it is not meant to vote yet.
     package var isJoining: Bool = false
 
@@ -67,6 +73,7 @@ import Store
         logTime = wall
     }
 
+    package var needsRestart: Bool { restart != nil }
     package var isStopping: Bool { runState != .running }
     package var isDraining: Bool { runState == .draining }
 }

@@ -74,7 +74,10 @@ package final class DiscoveryHandler: LoopComponent {
         var view = ClusterView(
             node: configuration.name, cluster: memberList.cluster, clusterName: configuration.clusterName)
         view.members = state.keyspace.memberList.active.map {
-            .init(id: $0.id, name: $0.name, url: $0.url)
+            .init(
+                id: $0.id, name: $0.name, url: $0.url,
+                isDisposable: $0.role == .learner && state.keyspace.agreedLevel >= .fleet
+                    && memberList.member($0.id)?.url == $0.url)
         }
         let current = state.raft.isReady ? now : state.currentAsOf
         view.isCurrent =

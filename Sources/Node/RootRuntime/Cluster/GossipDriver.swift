@@ -79,9 +79,10 @@ final class GossipDriver: LoopComponent {
                 ).with("process", .text(String(incarnation, radix: 16))))
         }
         guard !datagrams.transitions.isEmpty else { return }
-        for transition in datagrams.takeTransitions() {
+        let changes: [MemberTransition] = datagrams.takeTransitions()
+        peerSender.announce(to: changes.filter { $0.to == .alive }.map(\.member))
+        for transition in changes {
             let name = memberList.name(of: transition.member)
-            if transition.to == .alive { peerSender.greet(transition.member) }
             let reason = memberList.words(for: transition)
             let process = String(transition.incarnation.process, radix: 16)
             transitions.record(

@@ -81,7 +81,8 @@ final class PeerAuthenticator: LoopComponent {
         // Datagrams must be encrypted but there is no key yet, so ask the peers for the peer secret. Without
         // a leader, no other traffic would trigger that exchange.
         if policy.encrypts, policy.keys.isEmpty {
-            for peer in memberList.peers { keyring.compare(with: peer.name) }
+            let skipped: Set<NodeID> = core.otherHosts
+            for peer in memberList.peers where !skipped.contains(peer.id) { keyring.compare(with: peer.name) }
         }
     }
 

@@ -7,6 +7,7 @@ import Gossip
 import NodeCore
 import NodeServices
 import NodeSettings
+import Platform
 import Primitives
 import ReplicaRuntime
 import Store
@@ -25,6 +26,7 @@ package final class DiagnosticsCollector: LoopComponent {
     private let calls: NodeScheduler
     private let auditFile: AuditFile?
     package var namespaceChecks: () -> [any DiagnosticCheck] = { [] }
+    package var namespaceRejections: () -> [String: Int] = { [:] }
     /// Measurements that other components own.
     struct Sources {
         /// Memory, disk, descriptors, clock, certificates and backups.
@@ -96,7 +98,8 @@ package final class DiagnosticsCollector: LoopComponent {
         }
         let causes = times.map(\.cause).filter(LeaderStats.reasons.contains)
         var stats: [any DiagnosticCheck] = [
-            RejectionStats(counts: doctor.recentRejections(at: now)),
+            RejectionStats(
+                counts: doctor.recentRejections(at: now).merging(namespaceRejections(), uniquingKeysWith: +)),
             AuditLogStats(lost: doctor.recentAuditLosses(at: now)),
             WatcherStats(
                 behind: sources.watchers().behind, open: sources.watchers().open,
@@ -163,7 +166,9 @@ package final class DiagnosticsCollector: LoopComponent {
         // An overloaded node is late because it is busy, not because it was paused.
         if let pause = doctor.pause, calls.load.overload == nil {
             stats.append(PauseStats(length: pause.length, ended: now - pause.ended))
-            stats.append(doctor.recentDelays(at: now))
+        }
+        if let delays = doctor.progress.starvation {
+            stats.append(StarvationStats(delays: delays.count, total: delays.duration))
         }
         for member in view.members {
             guard let peer = memberList.member(member.id) else { continue }
@@ -174,7 +179,8 @@ package final class DiagnosticsCollector: LoopComponent {
                 LinkStats(
                     to: peer.name, at: peer.host, blocked: member.cut,
                     roundTrip: doctor.roundTrip(to: member.id),
-                    bytesPerSecond: bandwidth))
+                    bytesPerSecond: bandwidth, fastestRoundTrip: doctor.fastestRoundTrips[member.id] ?? .zero)
+            )
         }
         return stats
     }
@@ -221,6 +227,13 @@ package final class DiagnosticsCollector: LoopComponent {
             metrics.recordSync(duration)
             doctor.recordSync(duration, at: now)
         }
+        // A pause of the whole process delays every loop, and must count once.
+        for duration in account.ledger.longTurns.take() where !doctor.progress.hasDelaySinceSample {
+            metrics.recordDelay(by: duration)
+            doctor.recordDelay(by: duration, at: now)
+        }
+        doctor.progress.sample(at: now, cpuTime: .milliseconds(Int(ProcessUsage.cpuTime() * 1_000)))
+        lagTracker.ownHealth = doctor.progress.health
         doctor.record(datagrams.membership.view(at: now))
         if let auditFile { doctor.recordAuditLosses(total: auditFile.lost, at: now) }
         doctor.sample(

@@ -6,7 +6,6 @@ import NodeSettings
 import Platform
 import Primitives
 import ReplicaRuntime
-import Watches
 
 /// Wires the doctor to the components whose state it reports.
 struct DiagnosticsComponents {
@@ -23,7 +22,7 @@ struct DiagnosticsComponents {
                 operations.resources.stats() + Self.processStats(services) + operations.backups.stats
             },
             replica: { operations.serviceState.stats + [operations.consistency.stats] },
-            watchers: { (replica.watches.table.unsyncedCount, replica.watches.table.count) },
+            watchers: { replica.watches.counts },
             rejectedConnections: { services.transport.counters.rejected },
             peerVersion: { network.formatLevels.levels[$0]?.version })
         collector = DiagnosticsCollector(services: services, sources: sources)

@@ -19,12 +19,14 @@ private struct MemberFields: FieldCodable {
     /// Whether the request adds the member.
     var isNew = false
     var drain: Bool?
+    var reusesURL: Bool?
 
     mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("name", &name, .name.required)
         try f("peer_url", &url)
         try f("role", &role)
         if isNew { try f("replaces", &replaces) } else { try f("drain", &drain) }
+        if isNew { try f("reuse_url", &reusesURL) }
     }
 
     func spec(_ presence: MemberSpec.Presence) throws(Problem) -> MemberSpec {
@@ -50,8 +52,10 @@ extension RouteEntry {
                     "peer_url", "is required: the URL at which the other nodes reach the new one")
             }
             let spec = try member.spec(.new)
-            guard let old = member.replaces else { return ChangeMembers { $0.specs = [spec] } }
-            return ChangeMembers { $0.specs = [removalSpec(old), spec] }
+            return ChangeMembers {
+                $0.specs = member.replaces.map { [removalSpec($0), spec] } ?? [spec]
+                $0.reusesURL = member.reusesURL ?? false
+            }
         }
         .errors(.badJSON, .invalid, .memberNotFound, .alreadyExists, .unsafeMembership),
         RouteEntry(

@@ -35,7 +35,7 @@ extension HTTPAPI {
             preconditionFailure(
                 "the response to GET /verify must be rendered after the members' digests have been collected")
         case .top: preconditionFailure("the load is rendered from the scheduler's flows")
-        case .doctor, .stopCheck, .clusterMetrics:
+        case .doctor, .stopCheck, .namespaces, .clusterMetrics:
             preconditionFailure("the report is rendered after the peers have been queried")
         case .snapshot:
             return json { json in if let snapshot = status.snapshot { write(snapshot, to: &json) } }

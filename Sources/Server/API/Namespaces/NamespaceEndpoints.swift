@@ -7,26 +7,16 @@ package import Store
 
 extension RouteEntry {
     static let namespaces: [RouteEntry] = [
-        list(
-            "listNamespaces", "/ns", .read(.cluster), named: { $0[0].baseName }, write: { write($0, to: &$1) }
+        RouteEntry(
+            "listNamespaces", .get, "/ns", .read(.cluster), Parameter.freshness + [.limit, .cursor, .health]
         ) {
-            (keyspace, cursor, limit) -> [[Namespace]] in
-            // The catalogue's order separates "a.0" from "a.1" by "a.10", and puts "a-b" before both.
-            Dictionary(grouping: keyspace.namespaces(), by: \.baseName).filter { $0.key > cursor ?? "" }
-                .sorted { $0.key < $1.key }.prefix(limit).map(\.value)
+            api, request throws(Problem) in
+            try NamespaceQuery(pageOf: request, api).plan(request, api)
         },
-        read("getNamespace", "/ns/{namespace}", .read(.cluster)) { _, request throws(Problem) in
-            let name = try namespaceName(request, orShard: true)
-            return .lookup { keyspace, _ in
-                let shards = keyspace.shards(of: name)
-                guard !shards.isEmpty else { return .rejected(.namespace(.notFound(name))) }
-                return .json { json in
-                    write(shards, withGroups: true, to: &json)
-                    guard shards[0].maxBytes > 0 else { return }
-                    let usage: [GroupID: Int] = keyspace.reportedUsage()
-                    json.field("used_bytes", shards.compactMap { usage[$0.group] }.reduce(0, +))
-                }
-            }
+        RouteEntry("getNamespace", .get, "/ns/{namespace}", .read(.cluster), Parameter.freshness + [.health])
+        {
+            api, request throws(Problem) in
+            try NamespaceQuery(name: namespaceName(request, orShard: true)).plan(request, api)
         }
         .errors(.namespaceNotFound),
         place("putNamespace", .put).errors(.badJSON, .invalid, .memberNotFound, .alreadyExists),
@@ -56,29 +46,48 @@ extension RouteEntry {
 
     private static func place(_ name: String, _ method: HTTP.Method) -> RouteEntry {
         write(name, method, "/ns/{namespace}", .of(PutNamespace.self)) { (reply: Reply<PutNamespace>) in
-            .json(reply.output.isNew ? 201 : 200) { write(reply.output.shards, to: &$0) }
+            .json(reply.output.isNew ? 201 : 200) { NamespaceWriter().write(reply.output.shards, to: &$0) }
         } _: { api, request throws(Problem) in
-            var action = PutNamespace()
-            (action.name, action.isUpdate) = (
-                try namespaceName(request, orShard: method == .patch), method == .patch
-            )
-            let body = try AuthRequestBody(
-                request, api, ["replicas", "nodes", "shards", "depth", "max_bytes"])
-            action.maxBytes = try maxBytes(body.json["max_bytes"], of: action.name)
-            action.sharding = try sharding(body, isUpdate: action.isUpdate)
-            action.replicaCount = try replicaCount(body.json["replicas"])
-            action.nodes = try body.names("nodes")
-            guard let count = action.nodes?.count else {
-                guard action.isUpdate, action.replicaCount == nil, action.maxBytes == nil else {
-                    return action
-                }
-                throw Problem.invalid("replicas", "is required, unless nodes or max_bytes is given")
-            }
-            guard Namespace.replicaCounts.contains(count), action.replicaCount ?? count == count else {
-                throw Problem.invalid("nodes", "must name 1, 3 or 5 different nodes, one for each replica")
-            }
-            return action
+            try placement(request, api, isUpdate: method == .patch)
         }
+    }
+
+    private static func placement(_ request: RequestContext, _ api: HTTPAPI, isUpdate: Bool)
+        throws(Problem) -> PutNamespace
+    {
+        var action: PutNamespace = PutNamespace()
+        action.name = try namespaceName(request, orShard: isUpdate)
+        action.isUpdate = isUpdate
+        let body: AuthRequestBody = try AuthRequestBody(
+            request, api, ["replicas", "nodes", "shards", "depth", "max_bytes", "leader_zone"])
+        action.maxBytes = try maxBytes(body.json["max_bytes"], of: action.name)
+        action.leaderZone = try leaderZone(body, of: action.name)
+        action.sharding = try sharding(body, isUpdate: isUpdate)
+        action.replicaCount = try replicaCount(body.json["replicas"])
+        action.nodes = try body.names("nodes")
+        guard let count = action.nodes?.count else {
+            guard isUpdate, action.replicaCount == nil, action.maxBytes == nil, action.leaderZone == nil
+            else {
+                return action
+            }
+            throw Problem.invalid("replicas", "is required, unless nodes, max_bytes or leader_zone is given")
+        }
+        guard Namespace.replicaCounts.contains(count), action.replicaCount ?? count == count else {
+            throw Problem.invalid("nodes", "must name 1, 3 or 5 different nodes, one for each replica")
+        }
+        return action
+    }
+
+    static func leaderZone(_ body: AuthRequestBody, of name: String) throws(Problem) -> String? {
+        guard body.json["leader_zone"] != nil else { return nil }
+        guard Namespace.split(name).shard == nil else {
+            throw Problem.invalid("leader_zone", "applies to a whole namespace, not to one shard")
+        }
+        let zone: String = try body.text("leader_zone") ?? ""
+        guard zone.isEmpty || NodeReport.isValidZone(zone) else {
+            throw Problem.invalid("leader_zone", NodeReport.zoneRule)
+        }
+        return zone
     }
 
     static func replicaCount(_ value: JSONValue?) throws(Problem) -> Int? {
@@ -146,57 +155,11 @@ extension RouteEntry {
         }
         guard name != Namespace.defaultName else {
             throw Problem(
-                .badRequest, "the namespace 'default' always exists, on all members: see GET /members")
+                .badRequest,
+                "the namespace 'default' always exists, on all members: see GET /members, "
+                    + "and /placement for its leader_zone")
         }
         return name
-    }
-
-    /// Describes a namespace, given its catalogue entries, or a single shard.
-    private static func write(_ shards: [Namespace], withGroups: Bool = false, to json: inout JSONWriter) {
-        let first = shards[0]
-        if shards.count == 1 {
-            writeGroup(first, to: &json)
-        } else {
-            json.field("name", first.baseName)
-            writeReplicas(of: shards, to: &json)
-        }
-        json.field("replicas", shards.map(\.replicaCount).min() ?? 0)
-        json.field("pinned", shards.allSatisfy(\.isPinned))
-        json.field("shards", first.sharding.count)
-        if first.sharding.depth > 0 { json.field("depth", first.sharding.depth) }
-        if first.maxBytes > 0 { json.field("max_bytes", first.maxBytes) }
-        json.field("created_at", first.createdAt.rfc3339)
-        guard withGroups, shards.count > 1 else { return }
-        json.name("groups")
-        json.beginArray()
-        for shard in shards {
-            json.beginObject()
-            writeGroup(shard, to: &json)
-            json.endObject()
-        }
-        json.endArray()
-    }
-
-    static func writeGroup(_ entry: Namespace, to json: inout JSONWriter) {
-        json.field("name", entry.name)
-        writeReplicas(of: [entry], to: &json)
-        if entry.isMoving { json.field("reason", "\(entry.moveReason)") }
-        json.field("group", entry.group.rawValue)
-    }
-
-    private static func writeReplicas(of shards: [Namespace], to json: inout JSONWriter) {
-        func nodes(_ isListed: (ReplicaAssignment) -> Bool) -> [String] {
-            var seen: Set<NodeID> = []
-            return shards.flatMap(\.replicas).filter { isListed($0) && seen.insert($0.node).inserted }
-                .sorted { $0.node < $1.node }.map(\.nodeName)
-        }
-        let isMoving = shards.contains(where: \.isMoving)
-        let state: String =
-            shards.contains(where: \.isRestoring) ? "restoring" : isMoving ? "moving" : "ready"
-        json.field("state", shards.allSatisfy(\.isReady) ? state : "creating")
-        json.field("nodes", nodes { !$0.isLeaving })
-        json.field("joining", nodes { !$0.isLeaving && !$0.isVoter })
-        json.field("leaving", nodes(\.isLeaving))
     }
 }
 
@@ -238,7 +201,8 @@ extension HTTPAPI {
             Problem(
                 .quotaExceeded,
                 "the write would exceed the namespace's size limit of \(maximum) bytes, or its shard's "
-                    + "share; \(used) are in use: delete data, or have an administrator raise max_bytes"
+                    + "share; \(used) are in use: delete data, or have an administrator raise max_bytes; "
+                    + "if the namespace has room, retry in a second"
             ).with("max_bytes", .number(UInt64(maximum)))
         case .needsConfirmation(let name):
             Problem(
@@ -246,6 +210,12 @@ extension HTTPAPI {
                 "this replaces the data of the namespace '\(name)', which exists: repeat its name in confirm")
         case .noRestore(let name): Problem(.restoreNotFound, "no restore of '\(name)' is known")
         case .restoreConflict(let reason): Problem(.restoreConflict, reason)
+        case .unknownZone(let zone, let known):
+            Problem.invalid(
+                "leader_zone",
+                "names '\(zone)', which has no node that can lead: "
+                    + (known.isEmpty
+                        ? "start the nodes with --zone" : "they are in \(known.joined(separator: ", "))"))
         case .nodeDraining(let node): Problem.invalid("nodes", "names \(node), which is draining")
         case .noReplacement(let name, let node):
             Problem(
@@ -278,7 +248,7 @@ extension HTTPAPI {
         if !unreachable.isEmpty {
             return
                 "first start \(unreachable.joined(separator: ", ")), which can't be reached; if most of its "
-                + "replicas are gone for good, first run \(recovery)"
+                + "replicas are gone for good, first run \(recovery), or restore it if all are"
         }
         return isMoving
             ? "wait until GET /ns/\(name) shows that its replicas have moved, or move them to nodes that work"

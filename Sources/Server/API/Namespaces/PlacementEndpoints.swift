@@ -10,11 +10,12 @@ extension RouteEntry {
         read("getPlacement", "/placement", .read(.cluster)) { _, _ throws(Problem) in
             .lookup { keyspace, _ in .json { writePlacement(of: keyspace, to: &$0) } }
         },
-        write("changePlacement", .patch, "/placement", .of(ChangePlacement.self)) {
-            (reply: Reply<ChangePlacement>) in
-            .json { write(reply.output, to: &$0) }
-        } _: { api, request throws(Problem) in
-            try placementChange(AuthRequestBody(request, api, ["repair_after", "paused"]))
+        RouteEntry("changePlacement", .patch, "/placement", .of(ChangePlacement.self), Parameter.routing) {
+            api, request throws(Problem) in
+            let action: ChangeFleetSettings = try placementChange(
+                AuthRequestBody(request, api, ["repair_after", "remove_after", "leader_zone", "paused"]))
+            return try action.removeAfter == nil && action.leaderZone == nil
+                ? planSettings(action.base, request, api) : planSettings(action, request, api)
         }
         .errors(.badJSON, .invalid),
     ]
@@ -36,7 +37,26 @@ extension RouteEntry {
             })
     }
 
-    private static func placementChange(_ body: AuthRequestBody) throws(Problem) -> ChangePlacement {
+    private static func planSettings<A: Action>(_ action: A, _ request: RequestContext, _ api: HTTPAPI)
+        throws(Problem) -> Plan where A.Output == PlacementSettings
+    {
+        .write(
+            try plan(action, .patch, request, api, allowsHold: false) { reply in
+                .json { write(reply.output, to: &$0) }
+            })
+    }
+
+    private static func placementChange(_ body: AuthRequestBody) throws(Problem) -> ChangeFleetSettings {
+        var change: ChangeFleetSettings = ChangeFleetSettings()
+        change.leaderZone = try leaderZone(body, of: Namespace.defaultName)
+        if let text = try body.text("remove_after") {
+            guard let delay = parseDuration(Array(text.utf8))?.milliseconds,
+                delay == 0 || PlacementSettings.repairDelays.contains(delay)
+            else {
+                throw Problem.invalid("remove_after", "must be from 1s to 8760h, or 0s to keep dead hosts")
+            }
+            change.removeAfter = delay
+        }
         var action = ChangePlacement()
         if let text = try body.text("repair_after") {
             action.repairAfter = parseDuration(Array(text.utf8))?.milliseconds
@@ -48,14 +68,20 @@ extension RouteEntry {
             guard let isPaused = value.bool else { throw Problem.invalid("paused", "must be true or false") }
             action.isPaused = isPaused
         }
-        guard action.repairAfter != nil || action.isPaused != nil else {
-            throw Problem.invalid("", "must have repair_after or paused")
+        guard
+            action.repairAfter != nil || action.isPaused != nil || change.removeAfter != nil
+                || change.leaderZone != nil
+        else {
+            throw Problem.invalid("", "must have repair_after, remove_after, leader_zone or paused")
         }
-        return action
+        change.base = action
+        return change
     }
 
     private static func write(_ settings: PlacementSettings, to json: inout JSONWriter) {
         json.field("repair_after_ms", settings.repairAfter)
+        json.field("remove_after_ms", settings.removeAfter)
+        if !settings.leaderZone.isEmpty { json.field("leader_zone", settings.leaderZone) }
         json.field("paused", settings.isPaused)
     }
 
@@ -88,7 +114,7 @@ extension RouteEntry {
         json.beginArray()
         for namespace in namespaces where namespace.isMoving {
             json.beginObject()
-            writeGroup(namespace, to: &json)
+            NamespaceWriter().writeGroup(namespace, to: &json)
             json.endObject()
         }
         json.endArray()

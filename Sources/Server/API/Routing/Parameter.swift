@@ -43,7 +43,7 @@ public enum Parameter: String, Sendable, CaseIterable {
     // Users
     case enabled, action, resource, user
     // Namespaces
-    case confirm, ns, offset
+    case confirm, ns, offset, health
     // Presentation
     case explain, pretty
 

@@ -361,6 +361,8 @@ public struct LocalPlan: Sendable {
         case doctor, verify
         /// Whether the member of this name may be stopped.
         case stopCheck(String)
+        /// Namespaces with the health of their shards.
+        case namespaces(NamespaceQuery)
         /// The sources of the node's load.
         case top(TopQuery)
         /// The cluster as a whole.

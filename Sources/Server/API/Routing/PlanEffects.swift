@@ -38,7 +38,7 @@ extension LocalPlan.View {
         case .state, .gossip, .detector, .doctor, .cluster, .members, .member, .leader, .raft, .raftLog,
             .transitions, .probe, .health, .metrics, .metricsHistory, .participantState, .clock(.read),
             .clock(.now), .clusterMetrics,
-            .clock(.skew), .stopCheck, .top, .backup(.list), .backup(.fetch(.some, _)):
+            .clock(.skew), .stopCheck, .namespaces, .top, .backup(.list), .backup(.fetch(.some, _)):
             false
         // Reading an inbox has a side effect even if it acknowledges nothing: it increments the messages'
         // delivery counts.
@@ -55,7 +55,7 @@ extension LocalPlan.View {
             .clock(.skew), .clusterMetrics:
             true
         case .raftLog, .participantState, .backup, .inbox, .acknowledge, .publishState, .step, .snapshot,
-            .clock(.tick), .clock(.observe), .stopCheck, .top:
+            .clock(.tick), .clock(.observe), .stopCheck, .namespaces, .top:
             false
         }
     }

@@ -52,7 +52,7 @@ extension Parameter {
     /// The schema on routes that declare no other; nil if every route declares its own.
     package var usualSchema: ParameterSchema? {
         switch self {
-        case .meta, .history, .keys, .count, .ifAbsent, .prev, .mustExist, .all, .dryRun, .redirect,
+        case .meta, .history, .keys, .count, .ifAbsent, .prev, .mustExist, .all, .dryRun, .health, .redirect,
             .keepLease, .hold, .uncertainty, .snapshot, .verbose, .full, .watch, .here, .explain, .pretty:
             .init(.flag)
         case .passing: .init(.flag)

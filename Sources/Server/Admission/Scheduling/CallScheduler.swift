@@ -19,6 +19,7 @@ package final class CallScheduler {
     package var isClosed: Bool = false
     /// The steps that wait, or run on another thread.
     package internal(set) var pendingCount: Int = 0
+    package private(set) var callCount: Int = 0
     private let namespace: String
     private var latest: Flow?
 
@@ -43,6 +44,7 @@ package final class CallScheduler {
             latest.flatMap { $0.source == source && $0.namespace == name ? $0 : nil }
             ?? node.monitor.flows.flow(of: source, in: name)
         latest = flow
+        callCount &+= 1
         flow.current.requests += 1
         if case .unmetered = ticket.metering { flow.current.unmetered += 1 }
         ticket.flow = flow

@@ -45,6 +45,14 @@ groups:
           summary: "A namespace replica on {{ $labels.instance }} has no leader or does not work."
           impact: Requests to that namespace fail if its other replicas have no quorum.
           action: Run parley doctor, which names the namespace and the cause.
+      - alert: ParleyNamespaceDegraded
+        expr: parley_namespace_replicas_degraded > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A namespace on {{ $labels.instance }} lacks a replica, lags or keeps electing leaders."
+          impact: It is slow, or one more failure may stop it.
+          action: Run parley doctor, which names the namespace and the cause.
       - alert: ParleyNamespaceFull
         expr: parley_namespaces_full > 0
         for: 2m
@@ -189,7 +197,7 @@ groups:
   - name: parley-requests
     rules:
       - alert: ParleySlowNetwork
-        expr: parley_peer_rtt_seconds > 0.15
+        expr: parley_peer_rtt_seconds > clamp(2 * min_over_time(parley_peer_rtt_seconds[1d]), 0.15, 0.35)
         for: 5m
         labels: {severity: warning}
         annotations:

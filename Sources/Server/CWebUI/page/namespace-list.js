@@ -1,19 +1,44 @@
 // Lists, creates and deletes namespaces.
 
-import { ask, path, route, tell } from "./api.js";
+import { ask, look, path, route, tell } from "./api.js";
 import { actionButton, field } from "./dialog.js";
 import { h } from "./html.js";
 import { List, viewOf } from "./lists.js";
 import { pageURL } from "./scope.js";
+import { smallTable } from "./table.js";
 import { badge } from "./widgets.js";
-import { moment } from "./words.js";
+import { count, moment, size } from "./words.js";
 
 /** @param {string} text */
 const optionalNumber = (text) => (text ? Number(text) : undefined);
 
+/** @type {Set<string>} */
+const expanded = new Set();
+
+/** @param {{name: string, groups?: any[], leader?: string}} namespace */
+function leaders({ name, groups, leader }) {
+    if (!groups) return leader ?? "–";
+    const ontoggle = ({ target }) => (target.open ? expanded.add(name) : expanded.delete(name));
+    return h(
+        "details",
+        { open: expanded.has(name), ontoggle },
+        h("summary", "By shard"),
+        smallTable(["Shard", "Availability", "Leader", "Size", "Requests/s"], groups, (shard) => [
+            shard.name,
+            badge(shard.availability),
+            shard.leader ?? "–",
+            size(shard.size_bytes),
+            count(shard.requests_per_second),
+        ]),
+    );
+}
+
 const namespaces = new List({
     kind: "cluster",
     path: "/ns",
+    fetch(cursor) {
+        return look("/ns", { health: true, limit: this.limit, cursor });
+    },
     empty: "Only the default namespace exists.",
     columns: [
         ["Namespace", ({ name }) => h("a", { href: pageURL(name, "keys") }, name)],
@@ -21,6 +46,10 @@ const namespaces = new List({
         ["Shards", ({ shards }) => shards ?? 1],
         ["Replicas", ({ replicas }) => replicas],
         ["Nodes", ({ nodes, pinned }) => [nodes.join(", "), pinned && " (pinned)"]],
+        ["Availability", ({ availability }) => badge(availability)],
+        ["Leader", leaders],
+        ["Size", (namespace) => size(namespace.size_bytes)],
+        ["Requests/s", (namespace) => count(namespace.requests_per_second)],
         ["Created", (namespace) => moment(namespace.created_at)],
     ],
     permission: "admin",

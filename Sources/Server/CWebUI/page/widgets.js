@@ -3,10 +3,10 @@
 import { h } from "./html.js";
 
 const tones = {
-    good: ["healthy", "completed", "enabled", "allow"],
+    good: ["healthy", "completed", "enabled", "allow", "available"],
     info: ["leader", "claimed", "running"],
-    warn: ["behind", "suspect", "candidate", "draining", "moving", "creating", "restoring"],
-    bad: ["dead", "failed", "deny"],
+    warn: ["behind", "suspect", "candidate", "draining", "moving", "creating", "restoring", "degraded"],
+    bad: ["dead", "failed", "deny", "unavailable"],
 };
 
 /** @type {(text: string, tone?: string) => Element} */

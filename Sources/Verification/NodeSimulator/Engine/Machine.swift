@@ -6,6 +6,9 @@ final class Machine {
     private static let network: UInt32 = 0x7f4d_0000
 
     let number: Int
+    /// The machine whose address this one has.
+    var addressNumber: Int
+    var zone: String?
     /// The node's process; nil while it is stopped.
     var server: SimulatedProcess?
     let disk: Volume
@@ -20,19 +23,22 @@ final class Machine {
     var pausedUntil: Instant = .zero
     /// The numbers of the machines with which this one can't communicate.
     var unreachable: Set<Int> = []
+    /// The machines whose packets do not arrive here. Datagrams still travel in the other direction.
+    var unheard: Set<Int> = []
 
     init(number: Int, in directory: String, schedulingPeriod: Instant.TimeAmount = .zero) throws {
         self.schedulingPeriod = schedulingPeriod
         // Otherwise every sync would take a whole period.
         syncLatency = schedulingPeriod == .zero ? .milliseconds(1) : Instant.TimeAmount(nanoseconds: 1)
         self.number = number
+        addressNumber = number
         disk = try Volume("volume-\(number)", in: directory)
         dataDirectory = disk.name + "/data"
     }
 
     var name: String { "n\(number)" }
-    var address: UInt32 { Self.network + UInt32(number) }
-    var host: String { "127.77.0.\(number)" }
+    var address: UInt32 { Self.network + UInt32(addressNumber) }
+    var host: String { "127.77.0.\(addressNumber)" }
 
     /// Returns when a process runs that becomes runnable at `time`.
     func nextTurn(at time: Instant) -> Instant {
@@ -51,7 +57,10 @@ final class Machine {
         return rootLogLatency
     }
 
-    func reaches(_ other: Machine) -> Bool {
-        !unreachable.contains(other.number) && !other.unreachable.contains(number)
+    func reaches(_ other: Machine) -> Bool { hears(other) && other.hears(self) }
+
+    func hears(_ other: Machine) -> Bool {
+        !unheard.contains(other.number) && !unreachable.contains(other.number)
+            && !other.unreachable.contains(number)
     }
 }

@@ -31,6 +31,8 @@ final class Network {
     let directory: String
     let sockets: ProcessSockets
     var machines: [Machine] = []
+    /// The one-way delay between two zones.
+    var zoneDistance: Instant.TimeAmount = .zero
     private let listener: Descriptor
     private let maxLatency: Instant.TimeAmount
 
@@ -45,8 +47,10 @@ final class Network {
         maxLatency = scheduler.random.logUniform(.microseconds(200), .milliseconds(10))
     }
 
-    private func arrival() -> Instant {
-        scheduler.now + scheduler.random.duration(Self.minLatency, maxLatency)
+    private func arrival(from sender: Machine, at receiver: Machine?) -> Instant {
+        let isNear: Bool = sender.zone == nil || receiver?.zone == nil || sender.zone == receiver?.zone
+        return scheduler.now + (isNear ? .zero : zoneDistance)
+            + scheduler.random.duration(Self.minLatency, maxLatency)
     }
 
     private func dial(_ machine: Machine, port: Int, _ type: __socket_type) -> Descriptor? {
@@ -70,7 +74,7 @@ final class Network {
     func connect(_ process: SimulatedProcess, to address: UInt32, port: Int) -> Int32 {
         let client: StreamEnd = sockets.add(
             Descriptor(owning: simulation_accept(listener.number)), of: process)
-        guard let machine = machines.first(where: { $0.address == address }) else { return EHOSTUNREACH }
+        guard let machine = machines.last(where: { $0.address == address }) else { return EHOSTUNREACH }
         // Otherwise the partition looks as if it had begun just after the handshake.
         if !machine.reaches(process.machine), scheduler.random.coinFlip() { return EHOSTUNREACH }
         return connect(client, to: machine, port: port) ? 0 : ECONNREFUSED
@@ -81,7 +85,7 @@ final class Network {
         scheduler.hash.add(segment)
         scheduler.statistics.bytes += segment.count
         end.inFlight.append(segment)
-        scheduler.schedule(at: arrival()) { self.deliver(from: end) }
+        scheduler.schedule(at: arrival(from: end.machine, at: end.peer?.machine)) { self.deliver(from: end) }
     }
 
     private func deliver(from end: StreamEnd) {
@@ -102,10 +106,10 @@ final class Network {
 
     func send(datagram: [UInt8], from sender: Machine, to address: UInt32, port: Int) {
         scheduler.hash.add(datagram)
-        guard let machine = machines.first(where: { $0.address == address }), machine.reaches(sender),
+        guard let machine = machines.last(where: { $0.address == address }), machine.hears(sender),
             !scheduler.random.happens(Self.datagramLossPerMillion)
         else { return }
-        scheduler.schedule(at: arrival()) { [self] in
+        scheduler.schedule(at: arrival(from: sender, at: machine)) { [self] in
             guard let socket = dial(machine, port: port, SOCK_DGRAM) else { return }
             datagram.withUnsafeBytes { _ = socket.send($0) }
             machine.server?.wake()

@@ -2,41 +2,43 @@ import JSON
 import Primitives
 import Simulator
 
-/// Gives each node a client that never fails over, and requires that it is served while a fault lasts.
+/// Gives each of some nodes a client that never fails over, and requires service while a fault lasts.
 final class AvailabilityWorkload: Workload {
-    /// How long a fault may go undetected.
-    private static let detectionTime: Instant.TimeAmount = .seconds(5)
+    /// A relayed write that is forwarded to the leader crosses six links, perhaps on a new connection.
+    private static let maxHops: Int = 10
     private static let maxLatency: Instant.TimeAmount = .seconds(1)
     private static let maxPause: Instant.TimeAmount = .seconds(1)
 
     private let path: String
+    private let machines: [Machine]
     private var requiredFrom: Instant = .never
     private var servedNodes: Set<String> = []
 
     /// `path` is the URL prefix of a namespace.
-    init(_ cluster: Cluster, path: String) {
+    init(_ cluster: Cluster, path: String, at machines: [Machine]) {
+        self.machines = machines
         self.path = path
         super.init(cluster)
     }
 
     override func start() {
-        for machine in cluster.members {
+        for machine in machines {
             spawn { [self] in try await holdLock(at: machine, $0) }
             loop(pausingUpTo: Self.maxPause) { [self] in try await accessKey(at: machine, $0) }
         }
     }
 
-    func faultBegan() { requiredFrom = scheduler.now + Self.detectionTime }
+    func requireService(after delay: Instant.TimeAmount) { requiredFrom = scheduler.now + delay }
 
     override func verify() async throws {
         try Invariant.availability.require(
-            servedNodes.count == cluster.members.count, "only \(servedNodes.sorted()) have served a request")
+            servedNodes.count == machines.count, "only \(servedNodes.sorted()) have served a request")
     }
 
     private func accessKey(at machine: Machine, _ client: Client) async throws {
         let key: String = "\(path)/kv/\(machine.name)"
         for request in [Request("PUT \(key)", "value"), Request("GET \(key)")] where !isStopping {
-            client.timeout = Self.maxLatency
+            client.timeout = Self.maxLatency + cluster.network.zoneDistance * Self.maxHops
             let response: Response = try await client.send(request, to: machine)
             guard client.sentAt >= requiredFrom, !isStopping else { continue }
             try Invariant.availability.require(

@@ -1,5 +1,8 @@
 """What a growing fleet depends on: the routes of writes, the snapshots of joining hosts, and visible shards."""
 
+import json
+import signal
+
 import pytest
 from fixture.cluster import ADMIN, SHARDED
 from fixture.waiting import wait_until
@@ -62,3 +65,115 @@ def test_doctor_names_the_shard_of_large_values_but_not_their_key(cluster, check
     text = str(findings())
     assert f"'{SHARDED}." in text
     assert "secret" not in text
+
+
+def run(cluster, *arguments):
+    return cluster.parley(*arguments, f"--endpoints={cluster.url(cluster.voters[0])}")
+
+
+def shards(cluster):
+    return json.loads(run(cluster, "ns", "show", SHARDED))["groups"]
+
+
+@pytest.mark.cluster(hosts=1, zones=4, shards=8)
+def test_leaders_follow_their_zone_and_spread_without_one(cluster, checks):
+    def leaders():
+        return {shard.get("leader") for shard in shards(cluster)}
+
+    checks.allow_moves()
+    cluster.declare_fault()
+    with pytest.raises(ChildProcessError, match="they are in zone1, zone2, zone3"):
+        run(cluster, "ns", "set", "default", "--leader-zone=zone4")
+    run(cluster, "ns", "set", SHARDED, "--leader-zone=zone4")
+    wait_until("the zone leads all shards", lambda: leaders() == {"n4"})
+    for number in (2, 3):
+        run(cluster, "ns", "set", "default", f"--leader-zone=zone{number}")
+        cluster.wait_until_available(cluster.voters[number - 1], "/leader?here")
+    run(cluster, "ns", "set", SHARDED, "--leader-zone", "")
+    wait_until("all nodes lead", lambda: leaders() == cluster.member_names())
+
+
+@pytest.mark.cluster(hosts=1, shards=4)
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_dead_host_is_removed_and_joins_again(cluster, checks, is_paused):
+    host = cluster.hosts[0]
+    checks.allow_moves()
+    cluster.declare_fault()
+    run(cluster, "placement", "set", "--repair-after=2s", "--remove-after=3s")
+    if is_paused:
+        host.process.send_signal(signal.SIGSTOP)
+    else:
+        cluster.kill(host)
+    wait_until("it is removed", lambda: host.name not in cluster.member_names())
+    if is_paused:
+        host.process.send_signal(signal.SIGCONT)
+    else:
+        cluster.start_nodes(host)
+    wait_until("it has replicas", lambda: any(host.name in s["nodes"] and not s["joining"] for s in shards(cluster)))
+    cluster.wait_until_available(host, "/readyz")
+
+
+@pytest.mark.cluster(hosts=6, spares=1, shards=4)
+def test_hosts_of_a_large_cluster_find_a_moved_one(cluster):
+    moved, *others = cluster.hosts
+    cluster.create_namespace("single", nodes=[moved.name])
+    cluster.kill(moved)
+    moved.ports = cluster.spares[0].ports
+    cluster.start_nodes(moved)
+    for host in others:
+        cluster.wait_until_available(host, "/ns/single/kv?count")
+    cluster.delete_namespace("single")
+
+
+@pytest.mark.cluster(hosts=0, shards=4)
+def test_shards_show_their_health(cluster):
+    admin = cluster.client(user=ADMIN)
+
+    def is_busy():
+        name = admin.put(f"/ns/{SHARDED}/kv/key", bytes(WRITES)).headers["Parley-Shard"]
+        shard = next(shard for shard in shards(cluster) if shard["name"] == name)
+        return shard["requests_per_second"] > 0 and shard["size_bytes"] > WRITES
+
+    def availability():
+        return admin.get("/ns?health&consistency=stale").json()["items"][0]["availability"]
+
+    wait_until("the shard reports its load", is_busy)
+    assert run(cluster, "ns", "list", "--table").count(" available ") == len(shards(cluster)) + 1
+    cluster.kill(cluster.voters[2])
+    wait_until("it is degraded", lambda: availability() == "degraded")
+    cluster.kill(cluster.voters[1])
+    wait_until("it is unavailable", lambda: availability() == "unavailable")
+
+
+@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+def test_findings_and_metrics_cover_namespaces(cluster):
+    admin = cluster.client(user=ADMIN)
+
+    def watchers():
+        return int(admin.get("/metrics").body.partition(b"\nparley_watchers ")[2].split()[0])
+
+    cluster.create_namespace("team")
+    watch = cluster.client(user=ADMIN).stream("GET", "/ns/team/watch")
+    admin.put("/ns/team/queues/secret", {"max_length": 1})
+    admin.post("/ns/team/queues/secret", b"1")
+    wait_until("the watch is counted", lambda: watchers() == 1)
+    wait_until("the queue is reported", lambda: b"In team, a queue is full" in admin.get("/doctor").body)
+    assert b"secret" not in admin.get("/doctor").body
+    cluster.delete_namespace("team")
+    wait_until("the watch is no longer counted", lambda: watchers() == 0)
+    watch.close()
+
+
+@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+def test_new_shard_count_repeats_no_fencing_token(cluster, tmp_path):
+    admin = cluster.client(user=ADMIN)
+    cluster.create_namespace("carts", shards=2)
+    admin.put("/ns/carts/kv/key", b"value")
+    before = admin.post("/ns/carts/locks/job/acquire").json()["token"]
+    (tmp_path / "keys").write_text(run(cluster, "export", "--ns=carts"))
+    cluster.delete_namespace("carts")
+    cluster.create_namespace("carts", shards=3)
+    run(cluster, "import", "--ns=carts", tmp_path / "keys")
+    assert admin.get("/ns/carts/kv/key").body == b"value"
+    assert int(admin.post("/ns/carts/locks/job/acquire").json()["token"]) > int(before)
+    cluster.delete_namespace("carts")

@@ -58,14 +58,16 @@ package struct ChangeMembers: AuthorizedAction {
     /// The members that the proposing node could not reach. Set only if there are namespaces, whose replicas
     /// depend on them.
     package var unreachable: [NodeID] = []
+    /// Whether a host that has the new member's URL is removed.
+    package var reusesURL: Bool = false
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.list("members", &specs)
-        try f.hidden(&removesUnlisted, extendedBy: &unreachable, unless: [])
+        try f.hidden(&removesUnlisted, extendedBy: &unreachable, unless: [], and: &reusesURL, unless: false)
     }
 
-    package var requiredLevel: FormatLevel { unreachable.isEmpty ? .first : .namespaces }
+    package var requiredLevel: FormatLevel { reusesURL ? .fleet : unreachable.isEmpty ? .first : .namespaces }
 
     package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
 
@@ -78,12 +80,14 @@ package struct ChangeMembers: AuthorizedAction {
         if let rejection = state.namespaceRejection(ofMembers: list, unreachable: unreachable) {
             throw .namespace(rejection)
         }
-        for member in state.memberList.active where list.hasRemoved(member.id) {
-            state.removePlacement(of: member.id)
-        }
-        state.set(&list)
+        state.replaceMembers(by: &list, expiring: displacedHosts(in: state.memberList))
         state.repairNamespaces(unreachable: unreachable)
         return list
+    }
+
+    private func displacedHosts(in list: ClusterMembers) -> [NodeID] {
+        guard reusesURL, let new = specs.last else { return [] }
+        return list.all.filter { $0.role == .learner && $0.url == new.url && $0.name != new.name }.map(\.id)
     }
 
     /// Applies the change to `list`, or throws if it is invalid.
@@ -91,11 +95,8 @@ package struct ChangeMembers: AuthorizedAction {
         guard list.version > 0 else { throw .unsupportedByCluster }
         var named: Set<NodeID> = []
         for spec in specs { named.insert(try list.upsert(spec)) }
-        if removesUnlisted {
-            for index in list.all.indices where !named.contains(list.all[index].id) {
-                list.all[index].role = .leaver
-            }
-        }
+        let unlisted: [NodeID] = removesUnlisted ? list.all.map(\.id).filter { !named.contains($0) } : []
+        list.remove(unlisted + displacedHosts(in: list))
         let active = list.active
         guard active.contains(where: { $0.role == .voter }) else { throw .noVoter }
         guard active.count <= ClusterMembers.maxMembers else { throw .tooMany }
@@ -104,13 +105,17 @@ package struct ChangeMembers: AuthorizedAction {
                 throw .duplicateURL(member.url, of: other.name)
             }
         }
-        let leavers = list.all.filter { $0.role == .leaver }
-        let pruned = Set(leavers.dropLast(ClusterMembers.maxRemovedMembers).map(\.id))
-        list.all.removeAll { pruned.contains($0.id) }
     }
 }
 
 extension ClusterMembers {
+    mutating func remove(_ nodes: [NodeID]) {
+        for index in all.indices where nodes.contains(all[index].id) { all[index].role = .leaver }
+        let leavers: [NodeID] = all.filter { $0.role == .leaver }.map(\.id)
+        let pruned: Set<NodeID> = Set(leavers.dropLast(Self.maxRemovedMembers))
+        all.removeAll { pruned.contains($0.id) }
+    }
+
     fileprivate mutating func upsert(_ spec: MemberSpec) throws(MembershipRejection) -> NodeID {
         guard let index = all.firstIndex(where: { $0.name == spec.name && $0.role != .leaver }) else {
             guard spec.presence != .known, let url = spec.url else { throw .notFound(spec.name) }
@@ -133,6 +138,12 @@ extension Keyspace {
         setMembers(list)
     }
 
+    mutating func replaceMembers(by list: inout ClusterMembers, expiring hosts: [NodeID]) {
+        recordExpiry(of: hosts)
+        for member in memberList.active where list.hasRemoved(member.id) { removePlacement(of: member.id) }
+        set(&list)
+    }
+
     mutating func setMembers(_ list: ClusterMembers) {
         coordination.set(RowKey(.members), list)
         memberList = list
@@ -142,6 +153,7 @@ extension Keyspace {
     mutating func clearMembers() {
         for member in memberList.active { removePlacement(of: member.id) }
         coordination.remove(RowKey(.members))
+        coordination.remove(RowKey(.expiredHosts))
         _ = coordination.removeAll(RowKey(.etcdURL))
         memberList = ClusterMembers()
     }

@@ -77,6 +77,8 @@ package struct Namespace: FieldCodable, Equatable {
     package var moveReason = MoveReason.request
     /// The size limit of all shards together; 0 for none.
     package var maxBytes: Int = 0
+    /// The zone that should have a replica and the leader; empty for none.
+    package var leaderZone: String = ""
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -92,7 +94,7 @@ package struct Namespace: FieldCodable, Equatable {
         try f.hidden(&continuesCounters, extendedBy: &isRestoring, unless: false)
         try f.hidden(&createdAt)
         try f.hidden(&sharding)
-        try f.hidden(&isPinned, extendedBy: &maxBytes, unless: 0)
+        try f.hidden(&isPinned, extendedBy: &maxBytes, unless: 0, and: &leaderZone, unless: "")
         try f.hidden(&moveReason)
     }
 

@@ -7,7 +7,8 @@ enum NamespaceActions {
         PutNamespace.self, DeleteNamespace.self, SettleNamespace.self, SetReplicas.self, MirrorAccess.self,
         ChangePlacement.self, DrainNode.self, ReportNode.self, MoveReplica.self, ReportCapacity.self,
         SetSizeLimit.self, BeginRestore.self, CancelRestore.self, AdvanceRestore.self, InheritLocks.self,
-        DelayLocks.self, ReportDeletedLocks.self,
+        DelayLocks.self, ReportDeletedLocks.self, ChangeFleetSettings.self, ExpireHosts.self,
+        ReadmitHost.self,
     ]
 }
 
@@ -32,11 +33,13 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
     package var unreachable: [NodeID] = []
     /// The size limit, or 0 for none. Nil keeps the current one.
     package var maxBytes: Int?
+    /// Empty for none. Nil keeps the current one.
+    package var leaderZone: String?
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
-        try f.hidden(&isUpdate, extendedBy: &maxBytes, unless: nil)
+        try f.hidden(&isUpdate, extendedBy: &maxBytes, unless: nil, and: &leaderZone, unless: nil)
         try f.hidden(&replicaCount)
         try f.hidden(&nodes)
         try f.hidden(&sharding)
@@ -48,12 +51,15 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
 
     package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
 
-    package var requiredLevel: FormatLevel { maxBytes == nil ? .namespaces : .namespaceLimits }
+    package var requiredLevel: FormatLevel {
+        leaderZone != nil ? .fleet : maxBytes != nil ? .namespaceLimits : .namespaces
+    }
 
     private var requestedCount: Int? { nodes?.count ?? replicaCount }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
         guard state.memberList.version > 0 else { throw .coordination(.member(.unsupportedByCluster)) }
+        try state.checkLeaderZone(leaderZone, among: state.memberList.active)
         var shards = state.shards(of: name)
         guard !shards.isEmpty else {
             guard !isUpdate else { throw .namespace(.notFound(name)) }
@@ -63,11 +69,12 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             guard shards.allSatisfy(matches) else { throw .namespace(.exists(name)) }
             return NamespaceChange { $0.shards = shards }
         }
-        let changesReplicas: Bool = maxBytes == nil || requestedCount != nil
+        let changesReplicas: Bool = maxBytes == nil && leaderZone == nil || requestedCount != nil
         guard !changesReplicas || shards.allSatisfy(\.isReady) else { throw .namespace(.notReady(name)) }
         var placer = ReplicaPlacer(state, namespaces: state.namespaces(), unreachable: unreachable)
         for index in shards.indices {
             shards[index].maxBytes = maxBytes ?? shards[index].maxBytes
+            shards[index].leaderZone = leaderZone ?? shards[index].leaderZone
             guard changesReplicas else { continue }
             shards[index].replicaCount = requestedCount ?? shards[index].replicaCount
             shards[index].isPinned = nodes != nil
@@ -81,6 +88,7 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
         requestedCount ?? existing.replicaCount == existing.replicaCount
             && sharding ?? existing.sharding == existing.sharding
             && maxBytes ?? existing.maxBytes == existing.maxBytes
+            && leaderZone ?? existing.leaderZone == existing.leaderZone
             && nodes.map { Set($0) == Set(existing.desiredReplicas.map(\.nodeName)) } ?? true
     }
 
@@ -95,6 +103,7 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
         template.replicaCount = requestedCount ?? state.defaultReplicaCount
         template.createdAt = state.lastTime
         template.maxBytes = maxBytes ?? 0
+        template.leaderZone = leaderZone ?? ""
         var shards: [Namespace] = []
         for index in 0..<template.sharding.count {
             var shard = template
@@ -154,7 +163,7 @@ package struct DeleteNamespace: NamespaceAction, AuthorizedAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
         guard state.shards(of: name).first?.baseName == name else { throw .namespace(.notFound(name)) }
-        for shard in state.shards(of: name) { state.awaitLocks(of: shard) }
+        state.awaitLocks(of: state.shards(of: name))
         state.removeNamespace(name)
         // The result may be stored under an idempotency key, so its format depends on the level.
         guard state.agreedLevel >= .namespaceLimits else { return NamespaceChange() }

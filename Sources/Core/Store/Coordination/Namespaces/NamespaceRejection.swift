@@ -34,13 +34,15 @@ public enum NamespaceRejection: Error, Sendable, Equatable {
     case noRestore(String)
     /// The state of the restore job or of its namespace does not allow the request, for this reason.
     case restoreConflict(String)
+    /// No node that could lead is in the zone. They are in these.
+    case unknownZone(String, known: [String])
 }
 
 extension NamespaceRejection: BinaryCodable {
     var status: OutcomeStatus {
         switch self {
         case .notFound, .unknownNode, .noRestore: .notFound
-        case .needsConfirmation, .restoreConflict: .conflict
+        case .needsConfirmation, .restoreConflict, .unknownZone: .conflict
         case .exists, .notReady, .tooFewNodes, .needsNodes, .nodeDraining, .noReplacement: .conflict
         case .nodeFull, .tooMany, .noCapacity, .overLimit: .full
         }
@@ -62,6 +64,7 @@ extension NamespaceRejection: BinaryCodable {
         case .needsConfirmation(let name): writer.tagged(13, name)
         case .noRestore(let name): writer.tagged(14, name)
         case .restoreConflict(let reason): writer.tagged(15, reason)
+        case .unknownZone(let zone, let known): writer.tagged(16, zone, known)
         case .needsNodes(let name, let nodes, let unreachable, let isMoving):
             writer.tagged(7, name, nodes, unreachable, isMoving)
         }
@@ -87,6 +90,7 @@ extension NamespaceRejection: BinaryCodable {
         case 13: self = .needsConfirmation(try reader.next())
         case 14: self = .noRestore(try reader.next())
         case 15: self = .restoreConflict(try reader.next())
+        case 16: self = .unknownZone(try reader.next(), known: try reader.next())
         default: throw .malformed
         }
     }

@@ -24,6 +24,33 @@ package struct ChangePlacement: NamespaceAction, AuthorizedAction {
     }
 }
 
+/// ``ChangePlacement`` with the settings of level 5.
+package struct ChangeFleetSettings: AuthorizedAction {
+    package static let code: ActionCode = ActionCode(121, 18)
+    package static let minLevel: FormatLevel = .fleet
+    package var base: ChangePlacement = ChangePlacement()
+    package var removeAfter: Int64?
+    package var leaderZone: String?
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&base)
+        try f.hidden(&removeAfter)
+        try f.hidden(&leaderZone)
+    }
+
+    package var permission: RequiredPermission { base.permission }
+
+    package func apply(in state: inout Keyspace, for id: RequestID) throws(Rejection) -> PlacementSettings {
+        try state.checkLeaderZone(leaderZone, among: state.memberList.active.filter { $0.role == .voter })
+        var settings: PlacementSettings = try base.apply(in: &state, for: id)
+        settings.removeAfter = removeAfter ?? settings.removeAfter
+        settings.leaderZone = leaderZone ?? settings.leaderZone
+        state.coordination.set(RowKey(.placementSettings), settings)
+        return settings
+    }
+}
+
 /// Starts or cancels moving all replicas off a node.
 package struct DrainNode: NamespaceAction, AuthorizedAction {
     package static let code = ActionCode(121, 7)
@@ -116,7 +143,11 @@ package struct MoveReplica: NamespaceAction, Equatable {
         let members = state.memberList.active.filter { hosts.contains($0.id) }
         if namespace.version == version, members.count == hosts.count, !state.placement(of: target).isDraining
         {
-            namespace.assign(to: members, because: reason)
+            if namespace.isReady || state.agreedLevel < .fleet {
+                namespace.assign(to: members, because: reason)
+            } else {
+                state.restartCreation(of: &namespace, on: members)
+            }
             state.set(namespace)
         }
         return NamespaceChange()

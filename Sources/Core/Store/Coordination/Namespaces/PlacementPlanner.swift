@@ -2,8 +2,8 @@ package import Primitives
 
 /// Decides which replicas to move next. It runs on the root group's leader, and does no I/O.
 ///
-/// The priorities are repair, drain, capacity, ports, distinct zones, memory and replica counts. Moves in
-/// flight count as finished, and no rule undoes the move of another, so placement settles.
+/// The priorities are repair, drain, capacity, ports and leader zones, distinct zones, memory and replica
+/// counts. Moves in flight count as finished, and no rule undoes the move of another, so placement settles.
 package struct PlacementPlanner {
     /// The limits on moves in flight. A group has at most one.
     package static let maxMovesPerNode = 2, maxMoves = 8
@@ -16,7 +16,7 @@ package struct PlacementPlanner {
     private let silence: [NodeID: Instant.TimeAmount]
     private let warmingUp: Set<NodeID>, failing: Set<NodeID>
     private let suspendsRepairs: Bool
-    /// The groups that are bootstrapped and have a quorum. Others can't change their replicas.
+    /// The groups that have a quorum, or whose creation can start over. Others can't change their replicas.
     private var groups: [Namespace] = []
     private var placer: ReplicaPlacer
     private var movesByNode: [NodeID: Int] = [:]
@@ -36,6 +36,7 @@ package struct PlacementPlanner {
         placer = ReplicaPlacer(state, namespaces: namespaces, unreachable: silence.keys)
         suspendsRepairs = Self.suspendsRepairs(
             unreachable: Set(silence.keys), of: placer.candidates.count, hosting: namespaces)
+        if state.agreedLevel >= .fleet { groups = namespaces.filter { !$0.isReady && !$0.isPinned } }
         for namespace in namespaces where namespace.isReady && !namespace.awaitsHosts {
             guard namespace.voters.count(where: isReachable) * 2 > namespace.voters.count else { continue }
             groups.append(namespace)
@@ -64,7 +65,7 @@ package struct PlacementPlanner {
         drain()
         guard !settings.isPaused else { return planned }
         relieveCapacity()
-        moveToPorts()
+        raiseAffinity()
         spreadOverZones()
         relieveMemory()
         balance()
@@ -106,15 +107,19 @@ package struct PlacementPlanner {
         }
     }
 
-    private mutating func moveToPorts() {
+    private mutating func raiseAffinity() {
         let served = Set(placer.candidates.flatMap(\.portsByNamespace.keys))
-        for index in groups.indices where served.contains(groups[index].name) && isMovable(groups[index]) {
+        for index in groups.indices where isMovable(groups[index]) {
+            let hasPorts: Bool = served.contains(groups[index].name)
+            guard hasPorts || lacksLeaderZone(groups[index]) else { continue }
             let (namespace, hosts) = (groups[index], hosts(of: groups[index]))
             let sources = hosts.sorted {
-                $0.portScore(for: namespace, beside: hosts) < $1.portScore(for: namespace, beside: hosts)
+                $0.affinity(for: namespace, beside: hosts) < $1.affinity(for: namespace, beside: hosts)
             }
             for source in sources {
-                if improve(source, in: index, because: .port, among: placer.candidates) { break }
+                guard improve(source, in: index, because: .port, among: placer.candidates) else { continue }
+                if !hasPorts { planned[planned.count - 1].reason = .zone }
+                break
             }
         }
     }
@@ -202,8 +207,8 @@ package struct PlacementPlanner {
         guard let best = placer.best(for: namespace, beside: others, where: isEligible),
             let target = placer.best(
                 for: namespace, beside: others, where: { isEligible($0) && !isBusy($0.id) }),
-            target.portScore(for: namespace, beside: others)
-                == best.portScore(for: namespace, beside: others),
+            target.affinity(for: namespace, beside: others)
+                == best.affinity(for: namespace, beside: others),
             ReplicaPlacer.overlap(of: target, with: others) == ReplicaPlacer.overlap(of: best, with: others)
         else { return }
         move(source, to: target.id, in: index, because: reason)
@@ -222,14 +227,14 @@ package struct PlacementPlanner {
         var limit = ReplicaPlacer.overlap(of: source, with: others) - (reason == .zone ? 1 : 0)
         if reason == .port { limit = .max }
         if isPlanted(.balanceIgnoresZones), reason == .balance { limit = .max }
-        let minScore = source.portScore(for: namespace, beside: others) + (reason == .port ? 1 : 0)
+        let minScore = source.affinity(for: namespace, beside: others) + (reason == .port ? 1 : 0)
         let neededPorts = source.uniquePorts(for: namespace, beside: others)
         var best: (rank: (Int, Int), node: NodeID)?
         for node in targets where isAvailable(node) && !node.isFull && !isBusy(node.id) {
             let rank = (ReplicaPlacer.overlap(of: node, with: others), node.load)
             guard rank.0 <= limit, best.map({ rank < $0.rank }) ?? true,
                 namespace.replica(on: node.id) == nil,
-                node.portScore(for: namespace, beside: others) >= minScore,
+                node.affinity(for: namespace, beside: others) >= minScore,
                 node.uniquePorts(for: namespace, beside: others).isSuperset(of: neededPorts),
                 placer.fits(namespace, on: node), node.hasSpareRoom(forReplica: size)
             else { continue }
@@ -263,6 +268,11 @@ package struct PlacementPlanner {
 
     private func hosts(of namespace: Namespace) -> [Candidate] {
         namespace.desiredReplicas.compactMap { placer[$0.node] }
+    }
+
+    private func lacksLeaderZone(_ namespace: Namespace) -> Bool {
+        !namespace.leaderZone.isEmpty
+            && !hosts(of: namespace).contains { NodeReport.isZone($0.zone, within: namespace.leaderZone) }
     }
 
     private func isReachable(_ replica: ReplicaAssignment) -> Bool { silence[replica.node] == nil }

@@ -9,7 +9,7 @@ package enum MoveReason: UInt8, StringEnumValue {
     /// The replica's node has been unreachable for too long.
     case repair
     case drain
-    /// The move spreads the replicas over more zones.
+    /// The move spreads the replicas over more zones, or reaches the leader zone.
     case zone
     /// The replica's node is low on memory.
     case memory
@@ -25,16 +25,23 @@ package enum MoveReason: UInt8, StringEnumValue {
 package struct PlacementSettings: ActionResult, FieldCodable {
     package static let code = ActionCode(126)
     package static let repairDelays: ClosedRange<Int64> = 1_000...(365 * 86_400_000)
+    private static let defaultRemovalDelay: Int64 = 3_600_000
 
     /// For how many milliseconds a node must be unreachable before its replicas are rebuilt elsewhere.
     package var repairAfter: Int64 = 300_000
     /// Whether all automatic moves are suspended. Drains continue.
     package var isPaused = false
+    /// For how many milliseconds a host must be dead before it is removed; 0 to keep it.
+    package var removeAfter: Int64 = Self.defaultRemovalDelay
+    /// The leader zone of `default`; empty for none.
+    package var leaderZone: String = ""
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&repairAfter)
-        try f.hidden(&isPaused)
+        try f.hidden(
+            &isPaused, extendedBy: &removeAfter, unless: Self.defaultRemovalDelay, and: &leaderZone,
+            unless: "")
     }
 }
 
@@ -100,6 +107,11 @@ package struct NodeReport: FieldCodable, Equatable {
         try f.hidden(&ports)
     }
 
+    /// Whether `zone` is `parent` or a part of it.
+    package static func isZone(_ zone: String, within parent: String) -> Bool {
+        zone == parent || zone.hasPrefix(parent + "/")
+    }
+
     package static func isValidZone(_ zone: String) -> Bool {
         let parts = zone.split(separator: "/", omittingEmptySubsequences: false)
         return parts.count <= 4 && parts.allSatisfy { ClusterMember.isValidName(String($0)) }
@@ -127,6 +139,17 @@ extension Keyspace {
 
     package func placement(of node: NodeID) -> NodePlacement {
         coordination.value(Self.placementKey(of: node)) ?? NodePlacement()
+    }
+
+    /// Whether a node is in a leader zone. Without one, every node is.
+    package func isNode(_ node: NodeID, inLeaderZone zone: String) -> Bool {
+        zone.isEmpty || NodeReport.isZone(placement(of: node).report.zone, within: zone)
+    }
+
+    func checkLeaderZone(_ zone: String?, among members: [ClusterMember]) throws(Rejection) {
+        guard let zone, !members.contains(where: { isNode($0.id, inLeaderZone: zone) }) else { return }
+        let known: Set<String> = Set(members.map { placement(of: $0.id).report.zone }).subtracting([""])
+        throw .namespace(.unknownZone(zone, known: known.sorted()))
     }
 
     /// Stores a member's placement state. The default state needs no row.

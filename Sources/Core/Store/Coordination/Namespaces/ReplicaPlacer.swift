@@ -14,6 +14,7 @@ struct ReplicaPlacer {
         let member: ClusterMember
         /// A number for each prefix of the node's zone. Nodes in the same failure domain have equal numbers.
         var domains: [Int] = []
+        var zone: String = ""
         var isDraining = false, isReachable = true
         /// The number of replicas and the memory in use, once all moves in flight have finished.
         var load = 0, memoryUsed = 0
@@ -38,8 +39,16 @@ struct ReplicaPlacer {
         }
 
         /// Rates the node's ports for a namespace. An API that the others lack outweighs all shared ones.
-        func portScore(for namespace: Namespace, beside others: [Candidate]) -> Int {
-            4 * uniquePorts(for: namespace, beside: others).count + ports(for: namespace).count
+        /// Being the only one in the leader zone counts less than any port.
+        func affinity(for namespace: Namespace, beside others: [Candidate]) -> Int {
+            func isInLeaderZone(_ node: Candidate) -> Bool {
+                !namespace.leaderZone.isEmpty && NodeReport.isZone(node.zone, within: namespace.leaderZone)
+            }
+            let score: Int =
+                4 * uniquePorts(for: namespace, beside: others).count + ports(for: namespace).count
+            let isNeeded: Bool =
+                isInLeaderZone(self) && !others.contains { $0.id != id && isInLeaderZone($0) }
+            return 2 * score + (isNeeded ? 1 : 0)
         }
 
         /// Returns whether `bytes` more would take the memory in use above `percent` of the limit.
@@ -94,7 +103,8 @@ struct ReplicaPlacer {
         var domains: [[Substring]: Int] = [:]
         for (index, member) in members.enumerated() {
             indices[member.id] = index
-            let parts: [Substring] = zone(member).split(separator: "/")
+            candidates[index].zone = zone(member)
+            let parts: [Substring] = candidates[index].zone.split(separator: "/")
             for prefix in parts.indices.map({ Array(parts[...$0]) }) {
                 domains[prefix] = domains[prefix] ?? domains.count
                 candidates[index].domains.append(domains[prefix, default: 0])
@@ -202,7 +212,7 @@ struct ReplicaPlacer {
         var best: (rank: (Int, Int, Int, Int, Int), node: Candidate)?
         for node in candidates where !node.isDraining && !node.isFull && isEligible(node) {
             guard !others.contains(where: { $0.id == node.id }) else { continue }
-            let ports: Int = namespace.map { node.portScore(for: $0, beside: others) } ?? 0
+            let ports: Int = namespace.map { node.affinity(for: $0, beside: others) } ?? 0
             let rank = (
                 node.isReachable ? 0 : 1,
                 node.exceeds(percent: Self.fullMemoryMark, adding: size) ? 0 : -ports,
@@ -227,7 +237,7 @@ struct ReplicaPlacer {
             func rank(_ node: Candidate) -> (Int, Int, Int, Int, NodeID) {
                 let isUnwanted = !node.isReachable || node.isDraining
                 return (
-                    isUnwanted ? 1 : 0, -node.portScore(for: namespace, beside: hosts),
+                    isUnwanted ? 1 : 0, -node.affinity(for: namespace, beside: hosts),
                     Self.overlap(of: node, with: hosts), node.load, node.id
                 )
             }
@@ -276,6 +286,12 @@ extension Keyspace {
         return nil
     }
 
+    /// A bootstrap needs all initial replicas, so it starts over. No client has used the group yet.
+    mutating func restartCreation(of namespace: inout Namespace, on nodes: [ClusterMember]) {
+        namespace.group = nextGroupID()
+        namespace.reset(to: nodes)
+    }
+
     /// Replaces the replicas on removed nodes, and adds those for which the cluster had too few nodes.
     mutating func repairNamespaces(unreachable: [NodeID] = []) {
         let all = namespaces()
@@ -290,11 +306,9 @@ extension Keyspace {
                 namespace.assign(
                     to: placer.nodes(for: namespace, addsUnreachable: addsUnreachable), because: .request)
             } else if old.replicas.contains(where: { memberList.hasRemoved($0.node) }) {
-                // A bootstrap needs all initial replicas, so start over. No client has used the group yet.
                 let nodes = placer.nodes(for: namespace)
                 guard !nodes.isEmpty else { continue }
-                namespace.group = nextGroupID()
-                namespace.reset(to: nodes)
+                restartCreation(of: &namespace, on: nodes)
             }
             if namespace != old { set(namespace) }
         }

@@ -3,23 +3,20 @@
 
 package import Primitives
 
-/// The locks of one namespace or shard whose group has left the catalogue.
+/// The locks of one group that has left the catalogue.
 package struct DeletedLocks: FieldCodable, Equatable {
     /// For how long the record waits for a node that is down. Changing it would make replicas diverge.
     fileprivate static let reportTimeout: Int64 = 86_400_000
 
     package fileprivate(set) var name: String = ""
-    /// The last group of this name.
     package fileprivate(set) var group: GroupID = .first
-    /// Nil if the groups of this name had different layouts.
-    fileprivate var sharding: Sharding?
+    fileprivate var sharding: Sharding = Sharding()
     /// The nodes that have yet to report the locks of their replicas.
     package fileprivate(set) var awaitedNodes: [NodeID] = []
-    /// The nodes of the last group's voters, before and after any move, and those that have reported data.
+    /// The nodes of the group's voters, before and after any move, and those that have reported data.
     fileprivate var oldVoters: [NodeID] = []
     fileprivate var newVoters: [NodeID] = []
     fileprivate var reporters: [NodeID] = []
-    fileprivate var deletedAt: WallTime = WallTime(milliseconds: 0)
     fileprivate var delay: LockDelay = LockDelay()
     /// Whether restored groups already have the delay, so that they need each further report at once.
     package fileprivate(set) var isInherited: Bool = false
@@ -34,7 +31,6 @@ package struct DeletedLocks: FieldCodable, Equatable {
         try f.hidden(&oldVoters)
         try f.hidden(&newVoters)
         try f.hidden(&reporters)
-        try f.hidden(&deletedAt)
         try f.hidden(&isInherited)
         try f.hidden(&delay)
         try f.hidden(&timer)
@@ -45,8 +41,11 @@ package struct DeletedLocks: FieldCodable, Equatable {
         [oldVoters, newVoters].allSatisfy { $0.count(where: reporters.contains) * 2 >= $0.count }
     }
 
-    fileprivate static func row(of name: String) -> RowKey {
-        RowKey(.deletedLocks, names: [Namespace.split(name).namespace, name])
+    /// With another layout, a lock may belong to any shard.
+    fileprivate func precedes(_ entry: Namespace) -> Bool { entry.sharding != sharding || entry.name == name }
+
+    fileprivate static func row(of name: String, _ group: GroupID) -> RowKey {
+        RowKey(.deletedLocks, Namespace.split(name).namespace, UInt64(group.rawValue))
     }
 }
 
@@ -83,13 +82,11 @@ package struct ReportDeletedLocks: Action {
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
-        guard var record: DeletedLocks = state.coordination.value(DeletedLocks.row(of: name)) else {
+        guard var record: DeletedLocks = state.coordination.value(DeletedLocks.row(of: name, group)) else {
             return NamespaceChange()
         }
-        if record.group == group {
-            record.awaitedNodes.removeAll { $0 == node }
-            if hasData, !record.reporters.contains(node) { record.reporters.append(node) }
-        }
+        record.awaitedNodes.removeAll { $0 == node }
+        if hasData, !record.reporters.contains(node) { record.reporters.append(node) }
         if record.isInherited { passOn(after: record, in: &state) }
         record.delay.formUnion(delay)
         state.keep(record)
@@ -97,11 +94,11 @@ package struct ReportDeletedLocks: Action {
     }
 
     private func passOn(after record: DeletedLocks, in state: inout Keyspace) {
-        let elapsed: Int64 = max(0, state.lastTime.milliseconds - record.deletedAt.milliseconds)
-        let added: LockDelay = delay.subtracting(record.delay, elapsed: elapsed)
+        // The TTLs start now, because a partitioned group may have served until this report.
+        let added: LockDelay = delay.subtracting(record.delay)
         guard added != LockDelay() else { return }
         for var entry in state.shards(of: Namespace.split(name).namespace)
-        where entry.sharding != record.sharding || entry.name == name {
+        where record.precedes(entry) {
             entry.restored.lockDelay.formUnion(added)
             // A group adopts the delay together with a version of its replicas.
             entry.version += 1
@@ -143,7 +140,7 @@ package struct InheritLocks: Action {
         // With another layout, a lock may belong to any new shard.
         var common: LockDelay = LockDelay()
         let records: [DeletedLocks] = state.deletedLocks(of: name).filter { !$0.isInherited }
-        let unknown: [String] = records.filter { !$0.isComplete }.map(\.name)
+        let unknown: [String] = Set(records.filter { !$0.isComplete }.map(\.name)).sorted()
         if let first = unknown.first, var job = state.restoreJob(of: name) {
             let others: String = unknown.count > 1 ? " and \(unknown.count - 1) other shards" : ""
             job.warnings.append(
@@ -153,7 +150,11 @@ package struct InheritLocks: Action {
         }
         for var record in records {
             let hasSameLayout: Bool = record.sharding == layout
-            if hasSameLayout { own[record.name] = record.delay } else { common.formUnion(record.delay) }
+            if hasSameLayout {
+                own[record.name, default: LockDelay()].formUnion(record.delay)
+            } else {
+                common.formUnion(record.delay)
+            }
             // From here on the new groups hold the delay, so an operator can end it for good.
             if hasSameLayout ? heirs.contains(where: { $0.name == record.name }) : heirs.count == shards.count
             {
@@ -187,34 +188,50 @@ extension Keyspace {
         deletedLocks().filter { $0.awaitedNodes.contains(node) }
     }
 
-    /// Asks the nodes of a group that is leaving the catalogue for its locks.
-    mutating func awaitLocks(of entry: Namespace) {
-        guard agreedLevel >= .safeRestore else { return }
-        let earlier: DeletedLocks? = coordination.value(DeletedLocks.row(of: entry.name))
-        var record: DeletedLocks = earlier ?? DeletedLocks()
-        // An operator may have ended an inherited delay. What remains of it is in the group's own report.
-        if record.isInherited { record.delay = LockDelay() }
-        record.isInherited = false
-        record.sharding = earlier == nil || earlier?.sharding == entry.sharding ? entry.sharding : nil
-        // A group that has never served has granted no lock, so its predecessor's reports still count.
-        if entry.servesClients || earlier == nil {
+    /// Asks the nodes of a namespace's groups that are leaving the catalogue for their locks.
+    mutating func awaitLocks(of entries: [Namespace]) {
+        guard agreedLevel >= .safeRestore, let namespace = entries.first?.baseName else { return }
+        let earlier: [DeletedLocks] = deletedLocks(of: namespace)
+        for var record in earlier where record.isInherited && entries.contains(where: record.precedes) {
+            // An operator may have ended an inherited delay. What remains is in the successor's own report.
+            record.delay = LockDelay()
+            record.isInherited = false
+            keep(record)
+        }
+        for entry in entries {
+            var record: DeletedLocks = DeletedLocks()
             record.name = entry.name
             record.group = entry.group
-            record.oldVoters = entry.servesClients ? entry.voters.map(\.node) : []
-            record.newVoters = entry.servesClients ? entry.desiredReplicas.map(\.node) : []
-            record.reporters = []
-            record.deletedAt = lastTime
-            record.awaitedNodes = Set(record.awaitedNodes + entry.replicas.map(\.node))
-                .filter { !memberList.hasRemoved($0) }.sorted()
+            record.sharding = entry.sharding
+            // A group that has never served has granted no lock.
+            if entry.servesClients {
+                record.oldVoters = entry.voters.map(\.node)
+                record.newVoters = entry.desiredReplicas.map(\.node)
+            }
+            if entry.servesClients || !earlier.contains(where: { $0.name == entry.name }) {
+                record.awaitedNodes = Set(entry.replicas.map(\.node)).filter { !memberList.hasRemoved($0) }
+                    .sorted()
+            }
+            // The group of an unfinished restore may not have started its own delay.
+            record.delay = entry.restored.lockDelay
+            keep(record)
         }
-        // The group of an unfinished restore may not have started its own delay.
-        record.delay.formUnion(entry.restored.lockDelay)
-        keep(record)
+    }
+
+    /// A host that returns under a new ID still has its old replicas.
+    mutating func awaitLocks(from new: NodeID, insteadOf old: NodeID) {
+        func replacing(_ nodes: [NodeID]) -> [NodeID] { nodes.map { $0 == old ? new : $0 } }
+        for var record in deletedLocks(awaiting: old) {
+            record.awaitedNodes = replacing(record.awaitedNodes)
+            record.oldVoters = replacing(record.oldVoters)
+            record.newVoters = replacing(record.newVoters)
+            keep(record)
+        }
     }
 
     /// Stores the record until its nodes have reported, and its delay has ended or been inherited.
     fileprivate mutating func keep(_ record: DeletedLocks) {
-        let row: RowKey = DeletedLocks.row(of: record.name)
+        let row: RowKey = DeletedLocks.row(of: record.name, record.group)
         let timeout: Int64 = record.awaitedNodes.isEmpty ? 0 : DeletedLocks.reportTimeout
         var record: DeletedLocks = record
         coordination.disarm(record.timer)

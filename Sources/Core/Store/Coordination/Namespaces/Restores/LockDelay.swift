@@ -80,12 +80,12 @@ package struct LockDelay: FieldCodable, Equatable {
         keys.formUnion(other.keys)
     }
 
-    /// Returns what `known` does not cover, and has not ended after `elapsed` milliseconds.
-    func subtracting(_ known: LockDelay, elapsed: Int64) -> LockDelay {
+    /// Returns what `known` does not cover.
+    func subtracting(_ known: LockDelay) -> LockDelay {
         var rest: LockDelay = LockDelay()
-        if milliseconds > known.milliseconds { rest.milliseconds = max(0, milliseconds - elapsed) }
-        rest.holders = holders.subtracting(known.holders, elapsed: elapsed)
-        rest.keys = keys.subtracting(known.keys, elapsed: elapsed)
+        if milliseconds > known.milliseconds { rest.milliseconds = milliseconds }
+        rest.holders = holders.subtracting(known.holders)
+        rest.keys = keys.subtracting(known.keys)
         return rest
     }
 

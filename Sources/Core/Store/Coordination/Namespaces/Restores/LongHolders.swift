@@ -58,13 +58,10 @@ struct LongHolders: FieldCodable, Equatable {
         omittedMilliseconds = max(omittedMilliseconds, milliseconds)
     }
 
-    func subtracting(_ known: LongHolders, elapsed: Int64) -> LongHolders {
+    func subtracting(_ known: LongHolders) -> LongHolders {
         var rest: LongHolders = LongHolders()
-        for var holder in listed where holder.milliseconds > elapsed && !known.listed.contains(holder) {
-            holder.milliseconds -= elapsed
-            rest.insert(holder)
-        }
-        if omitted != known.omitted { rest.omit(omitted, milliseconds: omittedMilliseconds - elapsed) }
+        for holder in listed where !known.listed.contains(holder) { rest.insert(holder) }
+        if omitted != known.omitted { rest.omit(omitted, milliseconds: omittedMilliseconds) }
         return rest
     }
 

@@ -69,6 +69,7 @@ package struct BeginRestore: AuthorizedAction {
         if let live = namesake ?? replaced.first {
             entry.replicaCount = live.replicaCount
             entry.maxBytes = live.maxBytes
+            entry.leaderZone = live.leaderZone
         }
         entry.isPinned = namesake?.isPinned ?? false
         if let namesake, entry.name != job.name, entry.sharding.count == 1 {
@@ -169,9 +170,7 @@ package struct AdvanceRestore: Action, Equatable {
             job.failure = failure
         case .install:
             let entries: [Namespace] = try state.entries(installing: job, unreachable: unreachable)
-            for old in state.shards(of: name) where job.replaced.contains(old.group) {
-                state.awaitLocks(of: old)
-            }
+            state.awaitLocks(of: state.shards(of: name).filter { job.replaced.contains($0.group) })
             for entry in entries { state.set(entry) }
             // The old namespace may have had other shards than the new one.
             for old in state.namespaces() where job.replaced.contains(old.group) { state.remove(old) }

@@ -1,8 +1,8 @@
 package import Primitives
 import Synchronization
 
-/// Passes the durations of the namespaces' log syncs from their event loops to the node's doctor and metrics.
-package final class SyncDurations: Sendable {
+/// Passes durations from any event loop to the node's doctor and metrics.
+package final class DurationQueue: Sendable {
     /// They are taken every second.
     private static let maxPending: Int = 32_768
 

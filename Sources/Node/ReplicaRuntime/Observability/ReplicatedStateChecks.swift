@@ -1,23 +1,27 @@
 // Diagnostic checks of the replicated state.
-import API
-import Diagnostics
-import Primitives
-import ReplicaRuntime
-import Store
+package import API
+package import Diagnostics
+package import Primitives
+package import Store
 
 /// Inspects a bounded part of the replicated state.
-struct ReplicatedStateChecks {
-    typealias ScopedCheck = (need: RequiredPermission, figures: any DiagnosticCheck)
+package struct ReplicatedStateChecks {
+    package typealias ScopedCheck = (need: RequiredPermission, figures: any DiagnosticCheck)
 
     /// The maximum number of resources of each kind that are inspected.
     private static let maxResources = 1_000
 
-    let keyspace: Keyspace
-    let time: WallTime
+    private let keyspace: Keyspace
+    private let time: WallTime
+
+    package init(keyspace: Keyspace, time: WallTime) {
+        self.keyspace = keyspace
+        self.time = time
+    }
 
     /// Returns all checks, each with the permission required to see it. `tasks` are the recent task
     /// transitions, and `growth` returns a queue's growth.
-    func all(
+    package func all(
         _ tasks: [TransitionRecord], growth: (String) -> (count: Int, span: Instant.TimeAmount)?
     ) -> [ScopedCheck] {
         locks() + queues(growth) + failures(tasks) + schedules() + keys() + services()

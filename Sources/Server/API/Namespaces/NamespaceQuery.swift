@@ -1,0 +1,88 @@
+package import HTTP
+import JSON
+package import Primitives
+package import Store
+
+/// A request for one namespace, or for a page of them.
+public struct NamespaceQuery: Sendable, Equatable {
+    fileprivate enum Selection: Equatable {
+        case one(String)
+        case page(after: String?, limit: Int, PageLink)
+    }
+
+    fileprivate static let fingerprint: UInt64 = fnv1a("ns".utf8)
+
+    fileprivate let selection: Selection
+
+    init(name: String) { selection = .one(name) }
+
+    init(pageOf request: RequestContext, _ api: HTTPAPI) throws(Problem) {
+        selection = .page(
+            after: try api.cursorName(request.parameters, in: Self.fingerprint),
+            limit: try api.limit(request.parameters) ?? api.settings.limits.pageCount, PageLink(request.http))
+    }
+
+    /// Returns the shards of each selected namespace, and of the next one after a page.
+    package func namespaces(in keyspace: borrowing Keyspace) -> [[Namespace]] {
+        switch selection {
+        case .one(let name): [keyspace.shards(of: name)]
+        case .page(let cursor, let limit, _):
+            // The catalogue's order separates "a.0" from "a.1" by "a.10", and puts "a-b" before both.
+            Dictionary(grouping: keyspace.namespaces(), by: \.baseName).filter { $0.key > cursor ?? "" }
+                .sorted { $0.key < $1.key }.prefix(limit + 1)
+                .map { $0.value.sorted { ($0.name.utf8.count, $0.name) < ($1.name.utf8.count, $1.name) } }
+        }
+    }
+
+    func plan(_ request: RequestContext, _ api: HTTPAPI) throws(Problem) -> Plan {
+        let freshness: ReadConsistency = try api.freshness(request.parameters)
+        if try request.parameters.flag(.health) {
+            guard request.parameters[.maxLag] == nil else {
+                throw Problem(.badRequest, "max_lag can't be combined with health")
+            }
+            return .local(
+                LocalPlan(
+                    view: .namespaces(self), freshness: freshness, traits: request.traits,
+                    target: request.target))
+        }
+        let query: ReadQuery = .response { api, keyspace, traits, context in
+            api.render(
+                self, namespaces(in: keyspace), statuses: [:], in: keyspace, traits: traits, context: context)
+        }
+        return .read(ReadPlan(target: .query(query), freshness: freshness, wait: nil, traits: request.traits))
+    }
+}
+
+extension HTTPAPI {
+    package func render(
+        _ query: NamespaceQuery, _ namespaces: [[Namespace]], statuses: [GroupID: ShardStatus],
+        in keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
+    ) -> HTTP.Response {
+        let writer: NamespaceWriter = NamespaceWriter(statuses: statuses)
+        switch query.selection {
+        case .one(let name):
+            guard let shards = namespaces.first, !shards.isEmpty else {
+                return problem(
+                    Self.problem(NamespaceRejection.notFound(name)), traits: traits, context: context)
+            }
+            return json(revision: keyspace.revision, traits: traits, context: context) { json in
+                json.beginObject()
+                writer.write(shards, withGroups: true, to: &json)
+                if shards[0].maxBytes > 0 {
+                    let usage: [GroupID: Int] = keyspace.reportedUsage()
+                    json.field("used_bytes", shards.compactMap { usage[$0.group] }.reduce(0, +))
+                }
+                json.endObject()
+            }
+        case .page(_, let limit, let link):
+            let last: String? = namespaces.count > limit ? namespaces[limit - 1][0].baseName : nil
+            return page(last, NamespaceQuery.fingerprint, link, keyspace.revision, traits, context) { json in
+                for shards in namespaces.prefix(limit) {
+                    json.beginObject()
+                    writer.write(shards, withGroups: !statuses.isEmpty, to: &json)
+                    json.endObject()
+                }
+            }
+        }
+    }
+}

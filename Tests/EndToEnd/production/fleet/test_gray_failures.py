@@ -1,0 +1,142 @@
+"""While one of nine nodes or one link works only in part, the clients of the others must not notice."""
+
+import contextlib
+import http.client
+import itertools
+import signal
+import socket
+import statistics
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from fixture import programs
+from fixture.client import StatusError
+from fixture.cluster import ADMIN, SHARDED
+
+pytestmark = pytest.mark.cluster(hosts=6, isolated=True, election_timeout=None)
+NORMAL_SECONDS = 8
+# Longer than the TTL of the locks.
+CHECKED_SECONDS = 12
+PAUSE_SECONDS = 0.1
+MAX_SLOWDOWN = 3
+NAMESPACES = ("", f"/ns/{SHARDED}")
+
+
+@contextlib.contextmanager
+def switch(file):
+    file.touch()
+    yield
+    file.unlink()
+
+
+@contextlib.contextmanager
+def pauses(node, stopped, running):
+    done = threading.Event()
+
+    def repeat():
+        while not done.wait(running):
+            node.process.send_signal(signal.SIGSTOP)
+            done.wait(stopped)
+            node.process.send_signal(signal.SIGCONT)
+
+    thread = threading.Thread(target=repeat)
+    thread.start()
+    try:
+        time.sleep(running)
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
+@contextlib.contextmanager
+def cut(first, second, is_one_way):
+    """TCP needs both directions, so only datagrams pass a one-way cut."""
+    assert [name for _, name in socket.if_nameindex() if name.startswith(("eth", "en"))] == [], "run fleet.sh"
+    a, b = first.ports["native"], second.ports["native"]
+    rules = f"meta skgid {a} th dport {b} drop; meta skgid {b} {'tcp' if is_one_way else 'th'} dport {a} drop;"
+    programs.run("nft", "table ip cut { chain out { type filter hook output priority 0; " + rules + " }; }")
+    try:
+        yield
+    finally:
+        programs.run("nft", "delete table ip cut")
+
+
+# The injection, the seconds until the cluster must have adapted, and the findings that name the cause.
+FAULTS = {
+    "hung": (lambda node, _: switch(node.hung_disk), 5, {"disk_stalled"}),
+    "slow": (lambda node, _: switch(node.slow_disk), 30, {"disk_slow"}),
+    "starved": (lambda node, _: pauses(node, 0.3, 0.02), 30, {"node_starved"}),
+    "flapping": (lambda node, _: pauses(node, 7, 2), 5, {"node_flapping", "node_paused", "node_silent"}),
+    "cut": (lambda node, peer: cut(node, peer, is_one_way=False), 5, {"link_cut"}),
+    "oneway": (lambda node, peer: cut(node, peer, is_one_way=True), 5, {"link_cut"}),
+}
+
+
+def access_keys(client, name, namespace, done):
+    """Returns the start, the duration and the error of each request."""
+    results = []
+    for number in itertools.takewhile(lambda _: not done.wait(PAUSE_SECONDS), itertools.count()):
+        for method in ("PUT", "GET"):
+            start = time.monotonic()
+            try:
+                client.request(method, f"{namespace}/kv/app/{name}/{number}")
+                results.append((start, time.monotonic() - start, None))
+            except (StatusError, OSError, http.client.HTTPException) as error:
+                results.append((start, time.monotonic() - start, f"{name}: {error}"))
+                client.close()
+                break
+    return results
+
+
+def hold_lock(client, name, namespace, done):
+    for line in client.stream("POST", f"{namespace}/locks/{name}/acquire?ttl=10s&hold"):
+        assert b'"error"' not in line, f"the hold in '{namespace}' at {name}"
+        if done.is_set():
+            return
+    raise AssertionError(f"the hold in '{namespace}' at {name} has ended")
+
+
+def p99(results):
+    return statistics.quantiles([duration for _, duration, _ in results], n=100)[-1]
+
+
+@pytest.mark.parametrize("role", ["voter", "host"])
+@pytest.mark.parametrize("fault", FAULTS)
+def test_healthy_nodes_keep_serving(cluster, checks, fault, role):
+    """Every node leads some shards and follows in others. The voter leads `default`, or is cut from its leader."""
+    inject, detection_seconds, codes = FAULTS[fault]
+    checks.keep_data()
+    cluster.declare_fault()
+    leader = cluster.leader()
+    voter = next(node for node in cluster.voters if (node is leader) != ("link_cut" in codes))
+    victim = voter if role == "voter" else cluster.hosts[0]
+    healthy = [node for node in cluster.nodes if node is not victim]
+    clients = list(itertools.product(healthy, NAMESPACES))
+    done = threading.Event()
+    with ThreadPoolExecutor(2 * len(clients)) as pool:
+        holds = [pool.submit(hold_lock, cluster.client(node, ADMIN), node.name, path, done) for node, path in clients]
+        loads = [pool.submit(access_keys, cluster.client(node), node.name, path, done) for node, path in clients]
+        try:
+            time.sleep(NORMAL_SECONDS)
+            normal_end = time.monotonic() - 1
+            with inject(victim, leader):
+                time.sleep(detection_seconds)
+                checked_start = time.monotonic()
+                time.sleep(CHECKED_SECONDS)
+                done.set()
+                results = [result for load in loads for result in load.result()]
+                findings = cluster.client(healthy[-1], ADMIN).get("/doctor").json()["findings"]
+        finally:
+            done.set()
+    # The first requests open connections and wake groups.
+    normal = [result for result in results if normal_end - NORMAL_SECONDS / 2 < result[0] < normal_end]
+    checked = [result for result in results if result[0] > checked_start]
+    print(f"{fault} {role}: p99 is {p99(checked):.3f} s in {len(checked)} requests, normally {p99(normal):.3f} s")
+    for hold in holds:
+        hold.result()
+    assert [error for _, _, error in checked if error] == []
+    assert p99(checked) < MAX_SLOWDOWN * p99(normal)
+    assert codes & {finding["code"] for finding in findings if victim.name in finding["nodes"]}, findings

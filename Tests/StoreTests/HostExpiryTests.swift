@@ -1,0 +1,67 @@
+import Primitives
+import Testing
+
+@testable import Store
+
+struct HostExpiryTests {
+    private var catalogue = Catalogue(nodes: 3)
+    private var names: [String] { catalogue.store.keyspace.memberList.active.map(\.name) }
+    private var expired: [UInt64] {
+        (1...9).filter { catalogue.store.keyspace.expiredHost(NodeID($0)) != nil }
+    }
+
+    init() {
+        _ = catalogue.store.apply(.coordinate(.agree(.fleet)))
+        for name in ["n4", "n5", "n6"] { addHost(name, at: name) }
+        catalogue.create("single", on: ["n4"])
+    }
+
+    private mutating func addHost(_ name: String, at host: String) {
+        var spec = MemberSpec()
+        spec.name = name
+        spec.url = "http://\(host):1"
+        spec.role = .learner
+        var change = ChangeMembers()
+        change.specs = [spec]
+        change.reusesURL = true
+        _ = catalogue.run(change)
+    }
+
+    @Test mutating func `neither a voter nor a host with a replica expires`() {
+        #expect(catalogue.remove("n6") == nil)
+        #expect(catalogue.run(ExpireHosts { $0.nodes = (1...6).map { NodeID($0) } }) == nil)
+        #expect(names == ["n1", "n2", "n3", "n4"] && expired == [5])
+    }
+
+    @Test mutating func `only an expired host is added again, and only once`() {
+        #expect(catalogue.remove("n6") == nil)
+        _ = catalogue.run(ExpireHosts { $0.nodes = [NodeID(5)] })
+        for (port, node) in [5, 5, 6].enumerated() {
+            var action = ReadmitHost()
+            action.node = NodeID(UInt64(node))
+            action.url = "http://new:\(port)"
+            _ = catalogue.run(action)
+        }
+        let member = catalogue.store.keyspace.memberList.active.last
+        #expect(member?.id == NodeID(7) && member?.name == "n5" && member?.url == "http://new:0")
+    }
+
+    @Test mutating func `a returning host keeps its drain, and reports the locks of its old replicas`() {
+        #expect(catalogue.run(DeleteNamespace { $0.name = "single" }) == nil)
+        catalogue.store.keyspace.setPlacement(NodePlacement { $0.isDraining = true }, of: NodeID(4))
+        _ = catalogue.run(ExpireHosts { $0.nodes = [NodeID(4)] })
+        var action = ReadmitHost()
+        action.node = NodeID(4)
+        action.url = "http://n5:1"
+        action.reusesURL = true
+        _ = catalogue.run(action)
+        #expect(names == ["n1", "n2", "n3", "n6", "n4"])
+        #expect(catalogue.store.keyspace.placement(of: NodeID(7)).isDraining)
+        #expect(catalogue.store.keyspace.deletedLocks().map(\.awaitedNodes) == [[NodeID(7)]])
+    }
+
+    @Test mutating func `a new host displaces neither a voter nor the last replica`() {
+        for host in ["n1", "n4", "n5"] { addHost("after-\(host)", at: host) }
+        #expect(names == ["n1", "n2", "n3", "n4", "n6", "after-n5"] && expired == [5])
+    }
+}
