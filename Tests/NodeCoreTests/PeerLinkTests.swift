@@ -103,22 +103,6 @@ private final class Window {
         #expect(link.roundTrip == nil)
     }
 
-    @Test(arguments: [(1, true, 3), (150, false, 3), (150, true, 64)])
-    func `a distant peer with a channel has more requests in flight`(
-        roundTrip: Int, hasChannel: Bool, expected: Int
-    ) {
-        var link = PeerLink(NodeID(2))
-        let now = Instant.zero + .milliseconds(roundTrip)
-        _ = link.enqueue(note(1), at: .zero)
-        let first = link.nextBatch(at: .zero)
-        link.responded(first?.batch ?? 0, at: now)
-        for number in UInt64(2)...100 {
-            _ = link.enqueue(note(number), at: now)
-            _ = link.nextBatch(at: now, hasChannel: hasChannel)
-        }
-        #expect(link.inFlight.count == expected)
-    }
-
     // MARK: Held responses
 
     @Test func `a leadership transfer bypasses slow requests through one reserved slot`() {

@@ -59,7 +59,7 @@ import TLS
         sharedAllowance.meter(&node) { $0.step(event, at: now, wall: logTime) }
     }
 
-    /// The peers that this replica does not contact unasked. Two hosts need nothing from each other in the root
+    /// The peers that this replica never contacts first. Two hosts need nothing from each other in the root
     /// group, and a TLS handshake for each pair would overwhelm a large cluster while hosts join.
     package var otherHosts: Set<NodeID> {
         guard memberList.members.count > Self.maxFullMeshSize, keyspace.agreedLevel >= .fleet,

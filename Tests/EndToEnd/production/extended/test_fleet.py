@@ -114,7 +114,8 @@ def test_dead_host_is_removed_and_joins_again(cluster, checks, is_paused):
 
 
 @pytest.mark.cluster(hosts=6, spares=1, shards=4)
-def test_hosts_of_a_large_cluster_find_a_moved_one(cluster):
+def test_hosts_of_a_large_cluster_find_a_moved_one(cluster, checks):
+    checks.allow_moves()
     moved, *others = cluster.hosts
     cluster.create_namespace("single", nodes=[moved.name])
     cluster.kill(moved)

@@ -1,0 +1,28 @@
+import Primitives
+import Replication
+import Testing
+
+@testable import NodeCore
+
+struct DistantLinkTests {
+    private func note(_ number: UInt64) -> PeerMessage {
+        let id = RequestID(high: 0, low: number)
+        return .inbox(InboxMessage(sender: "n1", recipient: "n2", channel: "c", id: id, body: [0]))
+    }
+
+    @Test(arguments: [(1, true, 3), (150, false, 3), (150, true, 64)])
+    func `a distant peer with a channel has more requests in flight`(
+        roundTrip: Int, hasChannel: Bool, expected: Int
+    ) {
+        var link = PeerLink(NodeID(2))
+        let now = Instant.zero + .milliseconds(roundTrip)
+        _ = link.enqueue(note(1), at: .zero)
+        let first = link.nextBatch(at: .zero)
+        link.responded(first?.batch ?? 0, at: now)
+        for number in UInt64(2)...100 {
+            _ = link.enqueue(note(number), at: now)
+            _ = link.nextBatch(at: now, hasChannel: hasChannel)
+        }
+        #expect(link.inFlight.count == expected)
+    }
+}
