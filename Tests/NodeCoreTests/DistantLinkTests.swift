@@ -5,14 +5,17 @@ import Testing
 @testable import NodeCore
 
 struct DistantLinkTests {
-    private func note(_ number: UInt64) -> PeerMessage {
+    private func note(_ number: UInt64, bytes: Int = 1) -> PeerMessage {
         let id = RequestID(high: 0, low: number)
-        return .inbox(InboxMessage(sender: "n1", recipient: "n2", channel: "c", id: id, body: [0]))
+        let body = [UInt8](repeating: 0, count: bytes)
+        return .inbox(InboxMessage(sender: "n1", recipient: "n2", channel: "c", id: id, body: body))
     }
 
-    @Test(arguments: [(1, true, 3), (150, false, 3), (150, true, 64)])
+    @Test(arguments: [
+(1, true, 1, 3), (150, false, 1, 3), (150, true, 1, 64), (150, true, 64 << 10, 24), (150, true, 1 << 20, 2),
+])
     func `a distant peer with a channel has more requests in flight`(
-        roundTrip: Int, hasChannel: Bool, expected: Int
+        roundTrip: Int, hasChannel: Bool, bytes: Int, expected: Int
     ) {
         var link = PeerLink(NodeID(2))
         let now = Instant.zero + .milliseconds(roundTrip)
@@ -20,7 +23,7 @@ struct DistantLinkTests {
         let first = link.nextBatch(at: .zero)
         link.responded(first?.batch ?? 0, at: now)
         for number in UInt64(2)...100 {
-            _ = link.enqueue(note(number), at: now)
+            _ = link.enqueue(note(number, bytes: bytes), at: now)
             _ = link.nextBatch(at: now, hasChannel: hasChannel)
         }
         #expect(link.inFlight.count == expected)

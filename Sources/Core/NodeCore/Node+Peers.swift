@@ -8,7 +8,7 @@ extension Node {
     /// Sends the messages queued in this event loop iteration. They are piggybacked on responses to the
     /// peers' HTTP requests if possible, and otherwise sent in new requests.
     mutating func exchange(at now: Instant) {
-        let hasChannel: Bool = replica.keyspace.agreedLevel >= .fleet
+        let hasChannel: Bool = replica.keyspace.agreedLevel >= .peerChannels
         for index in links.indices {
             while let (request, messages, batch) = links[index].nextResponse(durable: durable, at: now) {
                 let envelope = envelope(messages, batch, to: links[index].id)

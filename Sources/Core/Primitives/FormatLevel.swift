@@ -77,6 +77,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let safeRestore: FormatLevel = FormatLevel(5)
     /// Adds the steps of the clock, and the time of the compact revision.
     public static let clockSteps: FormatLevel = FormatLevel(5)
+    /// From this level on, a node accepts channels.
+    public static let peerChannels: FormatLevel = FormatLevel(5)
     /// Adds leader zones, and the removal of dead hosts.
     public static let fleet: FormatLevel = FormatLevel(5)
     /// The highest level that this build reads.

@@ -34,6 +34,10 @@ package final class Discovery: Sendable {
         _ configuration: NodeConfiguration, _ keyring: PeerKeyring, admit: @escaping JoinHandler,
         report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws(StartError) {
+        var configuration: NodeConfiguration = configuration
+        if let url = RejoinMarker(in: configuration.dataDirectory).url {
+            configuration.joinURLs = [url] + configuration.joinURLs.filter { $0 != url }
+        }
         planner = try StartPlanner(configuration)
         self.keyring = keyring
         (self.configuration, self.admit, self.report) = (configuration, admit, report)

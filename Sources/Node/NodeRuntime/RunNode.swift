@@ -51,7 +51,8 @@ public func runNode(
         switch try start(configuration, discovery, secrets, isRestart: isRestart, report) {
         case .exited(let exit): return exit
         case .needsRestart(.reload): Memory.trim()
-        case .needsRestart(.rejoin):
+        case .needsRestart(.rejoin(let url)):
+            try withStartError { try RejoinMarker(in: configuration.dataDirectory).write(url: url) }
             try withStartError { try DataDirectory.disown(configuration.dataDirectory, on: PosixDisk()) }
             // The first join has removed that member.
             configuration.replaces = nil
@@ -123,6 +124,7 @@ private func start(
     let seed = Entropy.seed()
     let opened = try openDataDirectory(
         configuration, disk: PosixDisk.waitingForDescriptors, seed: seed, now: Clock.now())
+    RejoinMarker(in: configuration.dataDirectory).remove()
     let memberList = opened.memberList
     let restored = opened.restored
     // Release the memory used during recovery.

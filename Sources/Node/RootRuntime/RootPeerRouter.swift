@@ -8,11 +8,6 @@ package import PeerTransport
 package import Primitives
 package import ReplicaRuntime
 
-extension FormatLevel {
-    /// From this level on, a node accepts channels.
-    package static let peerChannels: FormatLevel = FormatLevel(5)
-}
-
 /// Routes the peer requests that concern the node as a whole, and the replies to them.
 package final class RootPeerRouter: PeerDelegate {
     private let environment: NodeEnvironment

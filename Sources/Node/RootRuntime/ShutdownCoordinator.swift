@@ -52,7 +52,7 @@ final class ShutdownCoordinator: LoopComponent {
 
     private func beginRestart() {
         let reason: String =
-            environment.restart == .rejoin
+            environment.restart != .reload
             ? "it was removed while it was unreachable, and joins again" : NodeEnvironment.reloadReason
         report(.notice("restarting this node: \(reason)"))
         begin()

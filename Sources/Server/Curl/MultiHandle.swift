@@ -56,7 +56,7 @@ public struct MultiHandle: ~Copyable {
 
     private let multi: UnsafeMutableRawPointer
     private let callbackState: UnsafeMutablePointer<CallbackState>
-    private let settings: Settings
+    package let settings: Settings
     // Manually allocated, because slots hold noncopyable easy handles and can't be stored in an array.
     private var slots: UnsafeMutablePointer<Slot>
     private var capacity = 8

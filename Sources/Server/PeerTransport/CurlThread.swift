@@ -20,6 +20,8 @@ final class CurlThread {
         case acknowledge(UInt64, count: Int)
         /// Closes a transfer's connection without a report.
         case cancel(UInt64)
+        /// Has no effect while a transfer runs.
+        case closeIdleConnections
         case stop
     }
 
@@ -144,6 +146,13 @@ private struct CurlLoop: ~Copyable {
             }
             running[slot] = nil
             _ = multi.cancel(slot)
+        case .closeIdleConnections:
+            guard running.isEmpty else { break }
+            // libcurl has no call that empties its pool.
+            sockets.update(poller, from: &multi)
+            multi = MultiHandle(multi.settings)
+            sockets = CurlSockets()
+            for address in Array(queues.keys) { queues[address]?.idleConnections = 0 }
         case .stop: return false
         }
         return true

@@ -38,6 +38,8 @@ package final class PeerClient {
     @exclusivity(unchecked) private var nextCheck: Instant = .never
     @exclusivity(unchecked) private var now: Instant = Clock.now()
     private var lastNumber: UInt64 = 0
+    /// Nil while libcurl has no pooled connections.
+    private var lastTransferAt: Instant?
 
     package init(cluster: ClusterID, localID: NodeID, limits: PeerLimits, files: ClientFiles)
         throws(SystemError)
@@ -286,6 +288,7 @@ package final class PeerClient {
             slot.route.recordSuccess()
             slot.replaceCurrent()
             slot.current = channel
+            slot.route.lacksChannels = false
             slot.needsReplacement = false
             use(channel) {
                 try poller.add(number: stream.socket, token: UInt64(stream.socket), for: .read)
@@ -294,7 +297,8 @@ package final class PeerClient {
         case .refused(let status):
             slot.route.recordSuccess()
             slot.usesTransfers = true
-            if ![403, 421, 503].contains(status) { slot.nextAttemptAt = now + Self.upgradeRetry }
+            slot.route.lacksChannels = ![403, 421, 503].contains(status)
+            if slot.route.lacksChannels { slot.nextAttemptAt = now + Self.upgradeRetry }
         case .failed(let reason):
             slot.route.recordFailure(limits, at: now)
             guard slot.current == nil else { return }
@@ -342,6 +346,7 @@ package final class PeerClient {
 
     private func checkTimeouts() {
         nextCheck = channels.isEmpty ? .never : now + min(Self.idleInterval, limits.idleTimeout)
+        closeIdleConnections()
         for slot in slots.values.joined() {
             // The attempt goes on, for the sake of later calls.
             for call in slot.takePending() {
@@ -388,8 +393,18 @@ package final class PeerClient {
             headers: call.template.headers,
             body: call.template.isGet ? nil : exchange(&call.body, with: []), timeout: call.timeout)
         call.isSent = true
+        lastTransferAt = now
         transfers[call.number] = (call, slot, thread)
         thread.post(.start(call.number, transfer))
+    }
+
+    /// Only a new transfer makes libcurl close old connections, and none follows once all peers have started.
+    private func closeIdleConnections() {
+        guard let lastTransferAt, now - lastTransferAt >= Self.idleInterval, transfers.isEmpty,
+            !slots.values.joined().contains(where: \.route.lacksChannels)
+        else { return }
+        self.lastTransferAt = nil
+        for thread in [thread] + transferThreads.values { thread.post(.closeIdleConnections) }
     }
 
     private func receiveReports() {

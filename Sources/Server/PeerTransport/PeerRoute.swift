@@ -9,6 +9,8 @@ final class PeerRoute {
     var origin: String = ""
     /// Whether a connection has failed or stalled, and none has been opened since.
     var isFailing: Bool = false
+    /// Whether the peer runs a release that has no channels.
+    var lacksChannels: Bool = false
     private(set) var addresses: [String] = []
     private(set) var backoffUntil: Instant = .zero
     private var backoff: Instant.TimeAmount = .zero

@@ -32,5 +32,5 @@ struct RecordFile {
         try Files.syncDirectory(directory)
     }
 
-    private var path: String { "\(directory)/\(name)" }
+    var path: String { "\(directory)/\(name)" }
 }

@@ -170,9 +170,10 @@ package final class PeerValidator: EnvironmentAccess {
         guard !core.isRemoved else { return }
         core.node.handleRemoval(reportedBy: peer, at: now, wall: logTime)
         guard !policy.isMovable else { return }
-        let findsCluster: Bool = !configuration.joinURLs.isEmpty || configuration.members.count > 1
-        if findsCluster, String(decoding: response, as: UTF8.self).contains(Self.expiryMessage) {
-            if !environment.isStopping { environment.restart = .rejoin }
+        if String(decoding: response, as: UTF8.self).contains(Self.expiryMessage),
+            let url = memberList.member(peer)?.url
+        {
+            if !environment.isStopping { environment.restart = .rejoin(through: url) }
             return
         }
         report(

@@ -15,10 +15,10 @@ import Store
         case draining
     }
 
-    package enum Restart {
+    package enum Restart: Equatable {
         case reload
-        /// The cluster has removed this host in its absence.
-        case rejoin
+        /// The cluster has removed this host in its absence, according to the member at this URL.
+        case rejoin(through: String)
     }
 
     /// Why an intact replica must be opened again at once. It is the ``failure`` of a namespace's replica.

@@ -177,12 +177,22 @@ package final class DiagnosticsCollector: LoopComponent {
             }
             stats.append(
                 LinkStats(
-                    to: peer.name, at: peer.host, blocked: member.cut,
+                    to: peer.name, at: peer.host, blocked: member.cut ?? heartbeatLoss(to: member),
                     roundTrip: doctor.roundTrip(to: member.id),
                     bytesPerSecond: bandwidth, fastestRoundTrip: doctor.fastestRoundTrips[member.id] ?? .zero)
             )
         }
         return stats
+    }
+
+    /// A leader notices a cut link long before gossip does, which probes only one member in each period.
+    private func heartbeatLoss(to member: MemberView) -> LinkStats.BlockedDirection? {
+        let threshold: Instant.TimeAmount = .seconds(5)
+        guard core.isLeader, member.state == .alive, member.reachability != .none,
+            let link = core.node.links.first(where: { $0.id == member.id }), link.isFailing,
+            let lastContact = link.lastContact, now - lastContact > threshold
+        else { return nil }
+        return member.lastHeard.map { now - $0 < threshold } == true ? .outbound : .inbound
     }
 
     /// Returns the members' status, based on their responses to the health query.

@@ -2,6 +2,7 @@
 
 import json
 import signal
+from unittest import mock
 
 import pytest
 from fixture.cluster import ADMIN, SHARDED
@@ -108,7 +109,9 @@ def test_dead_host_is_removed_and_joins_again(cluster, checks, is_paused):
     if is_paused:
         host.process.send_signal(signal.SIGCONT)
     else:
-        cluster.start_nodes(host)
+        options = [option for option in cluster.options(host) if not option.startswith(("--join", "--as"))]
+        with mock.patch.object(cluster, "options", return_value=options):
+            cluster.start_nodes(host)
     wait_until("it has replicas", lambda: any(host.name in s["nodes"] and not s["joining"] for s in shards(cluster)))
     cluster.wait_until_available(host, "/readyz")
 
