@@ -64,6 +64,8 @@ def statuses():
     connection, key = Connection(), b"\x0a\x01k"
     cases = [
         (0, RANGE, message(key), 1),
+        # A watch that is created, cancelled and half-closed, as by jetcd.
+        (0, "/etcdserverpb.Watch/Watch", message(b"\x0a\x03" + key) + message(b"\x12\x00"), 99),
         (12, "/etcdserverpb.KV/RangeStream", message(key), 99),
         (12, RANGE, message(key, flag=1), 99),
         (13, RANGE, message(b"\x0a\x09k"), 99),

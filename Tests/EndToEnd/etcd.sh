@@ -22,7 +22,7 @@ for i in $NODES; do start_etcd "$i"; done
 wait_ready
 check "the member list has every node's etcd URL" within 15 has_client_urls
 same "endpoint status names one leader" 1 "$(ctl endpoint status | cut -d, -f5 | grep -c true)"
-same "the version" '{"etcdserver":"3.5.21","etcdcluster":"3.5.0"}' "$(get "$(etcd_url 1)/version")"
+same "the version" '{"etcdserver":"3.5.24","etcdcluster":"3.5.0"}' "$(get "$(etcd_url 1)/version")"
 same "the health" '{"health":"true","reason":""}' "$(get "$(etcd_url 2)/health")"
 same "metrics have etcd's names" 1 "$(get "$(etcd_url 1)/metrics" | grep -c '^etcd_server_has_leader 1')"
 same "history is kept for clients to compact" 1 "$(get "$(url 1)/compaction" | grep -c 10000000)"

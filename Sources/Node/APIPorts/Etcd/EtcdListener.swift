@@ -114,6 +114,7 @@ final class EtcdListener: EventSource {
         if let binding {
             let (replica, server) = (binding.replica, binding.server)
             port.retryDelayed()
+            server.expireCalls(at: now)
             if context.status.isDraining { server.stop() }
             if server.hasLongCalls, port.takeReview() { server.reauthorize() }
             if server.hasLongCalls || server.hasWork(at: replica.core.keyspace.revision),

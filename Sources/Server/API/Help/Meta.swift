@@ -47,7 +47,7 @@ extension HTTPAPI {
         case .version:
             return document(request) { json in
                 json.beginObject()
-                json.field("etcdserver", "3.5.21")
+                json.field("etcdserver", "3.5.24")
                 json.field("etcdcluster", "3.5.0")
                 json.endObject()
             }

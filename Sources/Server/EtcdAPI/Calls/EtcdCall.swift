@@ -102,6 +102,13 @@ package final class EtcdCall: Ticket {
     /// Ends the call because its client is gone.
     package func cancel() { end(EtcdError(.canceled, "context canceled"), isCancelled: true) }
 
+    /// Ends the call at its deadline, because the client's cancellation may never arrive.
+    func expire() {
+        let error: EtcdError = EtcdError(.deadlineExceeded, "context deadline exceeded")
+        if !isFinished { channel.finish(error) }
+        end(error, isCancelled: true)
+    }
+
     // MARK: Services
 
     func nextRequest() throws(EtcdError) -> MessageReader? {

@@ -5,7 +5,7 @@ package import Store
 /// Serves the etcd API from one replica. It does no I/O.
 package final class EtcdServer {
     /// The etcd release whose behaviour is implemented. Kubernetes enables features by this number.
-    package static let version = "3.5.21", clusterVersion = "3.5.0"
+    package static let version = "3.5.24", clusterVersion = "3.5.0"
 
     private let executor: CallExecutor
     private let hub = WatchHub()
@@ -20,6 +20,9 @@ package final class EtcdServer {
     private let unauthenticated: UnauthenticatedWatches
     /// The calls that may stay open for long.
     private var longCalls: [ObjectIdentifier: EtcdCall] = [:]
+    /// Those of them that have a deadline.
+    private var timedCalls: [ObjectIdentifier: EtcdCall] = [:]
+    private var nextExpiry: Instant = .never
 
     package init(
         replica: any EtcdReplica, authority: any EtcdAuthority, admission: AdmissionControl,
@@ -70,8 +73,13 @@ package final class EtcdServer {
 
     private func track(_ call: EtcdCall) {
         longCalls[ObjectIdentifier(call)] = call
+        if call.deadline != .never {
+            timedCalls[ObjectIdentifier(call)] = call
+            nextExpiry = min(nextExpiry, call.deadline)
+        }
         call.onFinish = { [weak self, next = call.onFinish] call, error in
             self?.longCalls[ObjectIdentifier(call)] = nil
+            self?.timedCalls[ObjectIdentifier(call)] = nil
             next?(call, error)
         }
     }
@@ -95,8 +103,15 @@ package final class EtcdServer {
         maintenance.continueSnapshots()
     }
 
-    /// When ``tick(at:)`` is due.
-    package var deadline: Instant { watches.progressDeadline }
+    /// When ``tick(at:)`` or ``expireCalls(at:)`` is due.
+    package var deadline: Instant { min(watches.progressDeadline, nextExpiry) }
+
+    /// Call it before ``deliver()``, which could grant a lock to a client that has given up.
+    package func expireCalls(at now: Instant) {
+        guard nextExpiry <= now else { return }
+        for call in timedCalls.values.filter({ $0.deadline <= now }) { call.expire() }
+        nextExpiry = timedCalls.values.map(\.deadline).min() ?? .never
+    }
 
     /// Sends the periodic progress notifications.
     package func tick(at now: Instant) { watches.notifyProgress(at: now) }

@@ -14,6 +14,7 @@ final class WatchService {
         var isAuthorizing = false
         /// The first create request was counted with the call itself.
         var hasCreated: Bool = false
+        var hasCancelled: Bool = false
 
         init(_ call: EtcdCall) { self.call = call }
     }
@@ -75,6 +76,7 @@ final class WatchService {
                     try create(fields, on: stream)
                 } else if let fields = try request.message(2, "cancel_request") {
                     let id = try fields.int64(1, "watch_id")
+                    stream.hasCancelled = true
                     if remove(id, from: stream) { send(on: stream, id) { $0.bool(4, "canceled", true) } }
                 } else if try request.message(3, "progress_request") != nil {
                     if !answerProgress(on: stream) { progressRequests[ObjectIdentifier(call)] = stream }
@@ -83,6 +85,12 @@ final class WatchService {
             // The gateway's requests are complete, so such a stream would stay silent forever.
             if call.encoding == .json, !stream.isAuthorizing, !call.hasSent {
                 throw .invalidArgument("the request creates no watch")
+            }
+            // jetcd closes a watcher in this way, and would run out of streams.
+            if call.isGRPCWatch, call.isHalfClosed, stream.hasCancelled, stream.watches.isEmpty,
+                !stream.isAuthorizing
+            {
+                call.finish()
             }
         } catch { call.finish(error) }
     }
