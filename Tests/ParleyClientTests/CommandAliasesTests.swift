@@ -21,7 +21,8 @@ import Testing
         ("--ns", "--ns"), ("--ns a lock status -- false", "lock status --ns a -- false"),
         ("kv put k @f", "put k --file=f"), ("lock deploy echo -n hi", "lock deploy -- echo -n hi"),
         ("lock unlock reboot", "lock unlock reboot"), ("lock relase reboot", "lock relase reboot"),
-        ("kv", "kv"),
+        ("kv", "kv"), ("kv export app", "export --prefix app"), ("kv import @f", "import f"),
+        ("cron ls", "schedule list"), ("completion bash", "--generate-completion-script bash"),
     ])
     func `the habits of other tools are translated`(typed: String, meant: String) {
         let words = typed.split(separator: " ").map(String.init)

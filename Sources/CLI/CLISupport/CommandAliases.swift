@@ -11,7 +11,7 @@ enum CommandAliases {
     private static let commands: [String: String] = [
         "ls": "list", "del": "delete", "rm": "delete", "set": "put", "incr": "increment", "member": "members",
         "namespace": "ns", "namespaces": "ns", "compaction": "compact", "move-leader": "transfer",
-        "election": "elect", "elections": "elect", "health": "status",
+        "election": "elect", "elections": "elect", "health": "status", "cron": "schedule",
     ]
     private static let phrases: [[String]: [String]] = [
         ["endpoint", "status"]: ["status"], ["endpoint", "health"]: ["status"],
@@ -67,9 +67,16 @@ enum CommandAliases {
         words.replace(["--prefix=true"], with: ["--prefix"])
         for option in jsonOptions { words.replace(option, with: ["--json"]) }
         let connection: [String] = removeConnectionOptions(from: &words)
+        if words.first == "completion" { return ["--generate-completion-script"] + words.dropFirst() }
         if words == ["version"] { return ["--version"] }
         if words.starts(with: ["kv", "put"]), words.count > 3, words[3].hasPrefix("@") {
             words[3] = "--file=" + words[3].dropFirst()
+        }
+        if words.starts(with: ["kv", "export"]), words.count > 2, !words[2].hasPrefix("-") {
+            words.insert("--prefix", at: 2)
+        }
+        if words.starts(with: ["kv", "import"]), words.count > 2, words[2].hasPrefix("@") {
+            words[2].removeFirst()
         }
         if words.first == "kv" { words.removeFirst() }
         guard !words.isEmpty else { return arguments }

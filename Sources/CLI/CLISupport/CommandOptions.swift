@@ -61,3 +61,22 @@ package enum RepeatedOptions {
         }
     }
 }
+
+/// Finds `--ns` on a command that applies to the whole cluster. It is only a warning, because scripts pass
+/// the same connection options to all commands.
+enum UnusedNamespace {
+    private static let clusterCommands: Set<String> = [
+        "user", "role", "token", "login", "logout", "limit", "doctor", "placement", "gossip", "clock",
+        "fault",
+    ]
+
+    static func warnings(for arguments: [String]) -> [String] {
+        let options: [(name: String, value: String)] = RepeatedOptions.occurrences(in: arguments)
+        guard let command = arguments.first, options.contains(where: { $0.name == "ns" }),
+            clusterCommands.contains(command)
+                || command == "auth" && arguments.contains(where: ["enable", "disable"].contains),
+            !options.contains(where: { ["allow", "deny", "prefix"].contains($0.name) })
+        else { return [] }
+        return ["--ns has no effect: this command applies to the whole cluster"]
+    }
+}

@@ -21,6 +21,12 @@ package enum KnownVariables {
     ]
 
     private static let prefix = "PARLEY_"
+    /// The names that similar programs use.
+    private static let synonyms: [String: String] = [
+        "PORT": "LISTEN", "ADDR": "ENDPOINTS", "ADDRESS": "ENDPOINTS", "HTTP_ADDR": "ENDPOINTS",
+        "HOST": "ENDPOINTS", "SERVER": "ENDPOINTS", "URL": "ENDPOINTS", "NAMESPACE": "NS",
+        "HTTP_TOKEN": "AUTH_TOKEN", "CACERT": "CA",
+    ]
 
     /// Returns a warning for each unknown variable among the `NAME=value` lines. Values may be secrets, and
     /// are not shown. `nodeOptions` is called only if some variable is not a client setting.
@@ -51,7 +57,7 @@ package enum KnownVariables {
 
     private static func suggestion(for name: String, among settings: [String]) -> String? {
         let arguments = name.split(separator: "_").dropFirst()
-        if arguments == ["PORT"] { return "PARLEY_LISTEN" }
+        if let synonym = synonyms[arguments.joined(separator: "_")] { return prefix + synonym }
         // Suggest settings whose names have the same words, or differ by one extra or missing word. This
         // catches mistakes such as PARLEY_CLUSTER_KEY and PARLEY_TLS_CERT_FILE.
         let similar = settings.filter { setting in

@@ -78,7 +78,9 @@ package enum Program {
             }
             // Skip the warnings for a hidden subcommand. Only another `parley` command starts one, and that
             // command has already printed them.
-            var warnings = type(of: command).configuration.shouldDisplay ? warnings + repeated : []
+            var warnings =
+                type(of: command).configuration.shouldDisplay
+                ? warnings + repeated + UnusedNamespace.warnings(for: arguments) : []
             func printWarnings() { for text in warnings { errors("parley: warning: \(text)\n") } }
             if let command = command as? any LogsWarnings {
                 defer { printWarnings() }

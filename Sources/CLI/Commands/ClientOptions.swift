@@ -69,6 +69,20 @@ package final class ClientOptions: ParsableArguments {
         try client(environment, tokenFile: tokenFile, waiting: waiting)
     }
 
+    /// Puts the resource of a grant into this command's namespace, unless it names one.
+    func qualify(_ resource: String) throws(CommandFailure) -> String {
+        guard let name = try client().endpoints[0].namespace, name != "default",
+            !resource.prefix(while: { $0 != ":" }).contains("/")
+        else { return resource }
+        if namespace == nil {
+            let shown: String = Terminal.printable(resource.rawBytes)
+            Terminal.write(
+                "parley: warning: '\(shown)' applies to the current namespace, \(name); "
+                    + "--ns selects one explicitly\n", to: STDERR_FILENO)
+        }
+        return "\(name)/\(resource)"
+    }
+
     /// Creates a client that ignores `--token-file`, and uses this file instead.
     func client(
         _ environment: Environment, tokenFile: String?, waiting: Instant.TimeAmount = .zero

@@ -87,7 +87,7 @@ struct RoleSubcommand: ParsableCommand {
               parley role remove reader
 
             The permissions are read, write, watch, acquire and admin. A deny rule overrides an allow \
-            rule. The role admin is built in.
+            rule. The role admin is built in. A resource without NAMESPACE/ is in the namespace of --ns.
             """,
         subcommands: [List.self, Show.self, Change.self, GrantPermission.self, Remove.self],
         defaultSubcommand: List.self)
@@ -127,22 +127,19 @@ struct RoleSubcommand: ParsableCommand {
             for text in allow + deny where !text.contains("=") {
                 throw CommandFailure.usage("'\(text)' is not of the form read,write=kv:app/*")
             }
-            let json = jsonObject { json in
-                json.name("grants")
-                json.beginArray()
-                for (texts, isDenial) in [(allow, false), (deny, true)] {
-                    for text in texts {
-                        let parts = text.split(separator: "=", maxSplits: 1).map(String.init)
-                        json.beginObject()
-                        json.field("resource", parts.last ?? "")
-                        json.texts("actions", (parts.first ?? "").split(separator: ",").map(String.init))
-                        if isDenial { json.field("deny", true) }
-                        json.endObject()
-                    }
-                }
-                json.endArray()
-            }
+            let grants: [JSONValue] =
+                try allow.map { try grant($0, isDenial: false) } + deny.map { try grant($0, isDenial: true) }
+            let json: [UInt8] = JSONValue.object([.init("grants", .array(grants))]).serialized()
             try sendAndPrint(.json("PUT", ParleyRequest.path("/auth/roles", name), json), connection)
+        }
+
+        private func grant(_ text: String, isDenial: Bool) throws -> JSONValue {
+            let parts: [String] = text.split(separator: "=", maxSplits: 1).map(String.init)
+            let actions: [JSONValue] = (parts.first ?? "").split(separator: ",").map { .string(String($0)) }
+            return .object([
+                .init("resource", .string(try connection.qualify(parts.last ?? ""))),
+                .init("actions", .array(actions)), .init("deny", .bool(isDenial)),
+            ])
         }
     }
 
@@ -205,6 +202,7 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
         var ttl: DurationArgument?
 
         func createToken(_ connection: ClientOptions) throws {
+            let prefix: String? = try prefix.map(connection.qualify)
             let json = jsonObject { json in
                 for (member, text) in [("name", name), ("user", user), ("prefix", prefix)] {
                     if let text { json.field(member, text) }

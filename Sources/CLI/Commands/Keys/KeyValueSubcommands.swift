@@ -64,6 +64,11 @@ struct Put: ParsableCommand, AcceptsRawBytes {
     }
 
     private func bytes() throws(CommandFailure) -> [UInt8] {
+        if let value, value.hasPrefix("@"), access(String(value.dropFirst()), F_OK) == 0 {
+            Terminal.write(
+                "parley: warning: the value is stored as typed; to store the file, use --file\n",
+                to: STDERR_FILENO)
+        }
         if let value, value != "-" { return value.rawBytes }
         let name = file ?? "standard input"
         do throws(SystemError) {
