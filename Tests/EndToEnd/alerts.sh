@@ -18,7 +18,8 @@ told() { sed -nE 's/^# TYPE ([^ ]+).*/\1/p; s/^([a-z_]+).*/\1/p' "$1" | sort -u;
 told "$WORK/m1.first" >"$WORK/there"
 names "$WORK/alerts.yaml" "$WORK/panels" >"$WORK/named"
 check "series are named" [ "$(wc -l <"$WORK/named")" -gt 50 ]
-no_output "each of them is there before anybody has asked for anything" comm -23 "$WORK/named" "$WORK/there"
+get "$P/metrics/work" >"$WORK/work"
+no_output "each of them is there before anybody has asked for anything" comm -23 "$WORK/named" <(told "$WORK/work" | sort -u - "$WORK/there")
 
 promtool=$(tool promtool)/usr/bin/promtool
 clean() { "$promtool" check metrics <"$1" >"$WORK/told" 2>&1 || { cat "$WORK/told"; return 1; }; }

@@ -139,6 +139,7 @@ def tasks():
     for verb in ("pause", "trigger", "resume"):
         call(f"POST /schedules/s/{verb}")
     call("POST /tasks/retry")
+    call("POST /tasks/cancel", status=[400])
     call("GET /schedules")
     call("GET /schedules/missing", status=[404])
 

@@ -168,7 +168,7 @@ view namespaces
 press Create
 fill '[name=name]' shop
 confirm
-sees "a namespace is created" 'text("[data-key=shop] .badge") === "ready"'
+sees "a namespace is created" '/^ready\W*available/.test(text("[data-key=shop] .badge"))'
 send POST '/ns/shop/locks/stock/acquire?owner=carol&ttl=1h'
 page go "$PROXY/ui/?ns=shop#coordination"
 press Break stock

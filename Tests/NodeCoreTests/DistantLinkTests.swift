@@ -12,8 +12,9 @@ struct DistantLinkTests {
     }
 
     @Test(arguments: [
-(1, true, 1, 3), (150, false, 1, 3), (150, true, 1, 64), (150, true, 64 << 10, 24), (150, true, 1 << 20, 2),
-])
+        (1, true, 1, 3), (150, false, 1, 3), (150, true, 1, 64), (150, true, 64 << 10, 24),
+        (150, true, 1 << 20, 2),
+    ])
     func `a distant peer with a channel has more requests in flight`(
         roundTrip: Int, hasChannel: Bool, bytes: Int, expected: Int
     ) {

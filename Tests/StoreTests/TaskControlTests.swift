@@ -20,8 +20,8 @@ import Testing
         store.task(CompleteTask(claim.id, token: claim.token, result: [UInt8](repeating: 1, count: bytes)))
     }
 
-    private mutating func retry(kind: String? = nil, _ cursor: RetryCursor? = nil) -> (
-        count: Int, next: RetryCursor?
+    private mutating func retry(kind: String? = nil, _ cursor: TaskCursor? = nil) -> (
+        count: Int, next: TaskCursor?
     ) {
         var action = RetryFailedTasks()
         action.kind = kind

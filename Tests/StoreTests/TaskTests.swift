@@ -128,7 +128,7 @@ extension TimedStore {
         let other = store.add()
         store.task(FailTask(other, token: store.claim()[0].token, reason: [], isFinal: true))
         #expect(store.state(other) == .failed, "said to be final")
-        #expect(Limits.retryDelay(after: 1_000) == 300_000)
+        #expect(TaskBackoff().delay(after: 1_000) == 300_000)
     }
 
     @Test func `a timed-out claim is retried until the attempt limit, then the task fails`() {

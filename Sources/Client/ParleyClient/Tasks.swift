@@ -19,6 +19,8 @@ public struct TaskClaim: Sendable {
     public var timeout: Instant.TimeAmount
     /// How long the attempt may last despite heartbeats.
     public var timeLimit: Instant.TimeAmount?
+    /// Whether the task may have crashed a worker, and should run alone.
+    public var needsIsolation: Bool = false
 }
 
 extension TaskClaim {
@@ -32,7 +34,8 @@ extension TaskClaim {
             maximumAttempts: try json.requiredNumber("max_attempts", in: response),
             token: try json.requiredNumber("token", in: response),
             timeout: .milliseconds(Int(try json.requiredNumber("timeout_ms", in: response))),
-            timeLimit: json.number("time_limit_ms").map { .milliseconds(Int(clamping: $0)) })
+            timeLimit: json.number("time_limit_ms").map { .milliseconds(Int(clamping: $0)) },
+            needsIsolation: json["isolate"] == .bool(true))
     }
 
     /// Returns the raw JSON text of an object's field. Parsing and re-encoding the value could change its
@@ -109,6 +112,13 @@ extension ClusterClient {
     public mutating func report(
         _ report: TaskReport, of task: TaskClaim, idempotencyKey: String
     ) throws(ClientError) {
+        try self.report(report, of: task, isFinal: false, idempotencyKey: idempotencyKey)
+    }
+
+    /// With `isFinal`, a failed task is not retried.
+    package mutating func report(
+        _ report: TaskReport, of task: TaskClaim, isFinal: Bool, idempotencyKey: String
+    ) throws(ClientError) {
         let (action, body): (String, [UInt8]?) =
             switch report {
             case .heartbeat: ("/heartbeat", nil)
@@ -123,6 +133,7 @@ extension ClusterClient {
         case .heartbeat, .complete: break
         case .fail, .release: request.headers = [("Idempotency-Key", idempotencyKey)]
         }
+        if isFinal { request.query.append(("final", nil)) }
         request.body = body
         request.isIdempotent = true
         _ = try sendChecked(request)

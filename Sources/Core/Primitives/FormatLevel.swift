@@ -79,6 +79,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let clockSteps: FormatLevel = FormatLevel(5)
     /// From this level on, a node accepts channels.
     public static let peerChannels: FormatLevel = FormatLevel(5)
+    /// Adds the backoff of a task, its isolation after a lost attempt, and bulk cancellation.
+    public static let taskFailures: FormatLevel = FormatLevel(5)
     /// Adds leader zones, and the removal of dead hosts.
     public static let fleet: FormatLevel = FormatLevel(5)
     /// The highest level that this build reads.

@@ -5,7 +5,7 @@ package import NodeServices
 import NodeSettings
 import PeerAuthentication
 package import PeerTransport
-package import Primitives
+import Primitives
 package import ReplicaRuntime
 
 /// Routes the peer requests that concern the node as a whole, and the replies to them.

@@ -21,7 +21,8 @@ struct TaskSubcommand: ParsableCommand {
               parley task complete t-7 --token 9 done
             """,
         subcommands: [
-            Add.self, Batch.self, List.self, Counts.self, Show.self, Wait.self, Cancel.self, TaskRetry.self,
+            Add.self, Batch.self, List.self, Counts.self, Show.self, Wait.self, TaskCancel.self,
+            TaskRetry.self,
             Claim.self, Heartbeat.self, Complete.self, Fail.self, Release.self,
         ])
 
@@ -38,6 +39,10 @@ struct TaskSubcommand: ParsableCommand {
         var claimTime: DurationArgument?
         @Option(help: ArgumentHelp("Stop and fail an attempt after this time.", valueName: "time"))
         var timeLimit: DurationArgument?
+        @Option(help: ArgumentHelp("The delay after the first failure. (default: 1s)", valueName: "time"))
+        var backoff: DurationArgument?
+        @Option(help: ArgumentHelp("The delay doubles up to this time. (default: 5m)", valueName: "time"))
+        var maxBackoff: DurationArgument?
         @Option(help: ArgumentHelp("Delay the task by this time.", valueName: "time")) var delay:
             DurationArgument?
 
@@ -47,6 +52,8 @@ struct TaskSubcommand: ParsableCommand {
             if let maxAttempts { json.field("max_attempts", maxAttempts) }
             if let claimTime { json.field("timeout_ms", claimTime.span.milliseconds) }
             if let timeLimit { json.field("time_limit_ms", timeLimit.span.milliseconds) }
+            if let backoff { json.field("backoff_ms", backoff.span.milliseconds) }
+            if let maxBackoff { json.field("max_backoff_ms", maxBackoff.span.milliseconds) }
             if let delay { json.field("delay_ms", delay.span.milliseconds) }
         }
     }
@@ -182,16 +189,6 @@ struct TaskSubcommand: ParsableCommand {
                     if remaining <= 0 { throw CommandFailure(.notAcquired, "\(id) is still \(state)") }
                 }
             }
-        }
-    }
-
-    struct Cancel: ParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "cancel", abstract: "Cancel a task, even if it is claimed.")
-        @Argument(help: "The task's id.") var id: String
-        @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/tasks", id)), connection)
         }
     }
 

@@ -26,6 +26,8 @@ struct WorkerSettings: Sendable {
     /// The idle time after which the worker exits; nil for no limit.
     var idleTimeout: Instant.TimeAmount?
     var endpoints: [Endpoint]
+    /// The exit codes after which a task is not retried.
+    var finalExitCodes: [Int32] = []
 }
 
 /// Wakes a waiting thread.
@@ -56,6 +58,7 @@ final class WorkerControl: Sendable {
     }
 
     let settings: WorkerSettings
+    let isolation: TaskIsolation = TaskIsolation()
     /// Terminates the worker's commands if this process is killed.
     let reaper: ProcessReaper
     /// Wakes the signal-handling thread.
@@ -101,6 +104,8 @@ final class WorkerControl: Sendable {
             return true
         }
     }
+
+    func cancelReservation() { state.withLock { $0.remaining += 1 } }
 
     /// Records that a thread has finished its task.
     func taskFinished(_ code: Int32?) {

@@ -52,9 +52,18 @@ struct WorkerSlot: ~Copyable {
 
     private mutating func run() {
         while control.reserveTask() {
+            while !control.isolation.enter() {
+                pause(until: Clock.now() + .milliseconds(TaskIsolation.pollMilliseconds))
+            }
+            defer { control.isolation.leave() }
             do throws(CommandFailure) {
                 guard let (task, requestedAt) = try claim() else { return }
                 guard !control.isStopping else { return _ = report(.release, of: task) }
+                guard control.isolation.admit(needsIsolation: task.needsIsolation) else {
+                    _ = report(.release, of: task)
+                    control.cancelReservation()
+                    continue
+                }
                 control.taskFinished(work(on: task, since: requestedAt))
             } catch { return control.stop(.init(message: error.message, code: error.code.rawValue)) }
         }
@@ -172,14 +181,18 @@ struct WorkerSlot: ~Copyable {
             if process.output.isTruncated {
                 let reason: String = "the output exceeds the \(TaskReport.maxResultBytes) bytes of a result"
                 log("task \(task.id): \(reason)")
-                return (report(.fail(Array(reason.utf8)), of: task) ? ExitStatus.failure : .lost).rawValue
+                return
+                    (report(.fail(Array(reason.utf8)), of: task, isFinal: true) ? ExitStatus.failure : .lost)
+                    .rawValue
             }
             return report(.complete(process.output.suffix()), of: task) ? 0 : ExitStatus.lost.rawValue
         }
         var reason = Array("\(termination.description)\n".utf8)
         reason += process.errors.suffix(TaskReport.maxReasonBytes - reason.count)
         log("\(task.id) \(termination.description)")
-        return report(.fail(reason), of: task) ? termination.shellExitCode : ExitStatus.lost.rawValue
+        let isFinal: Bool = settings.finalExitCodes.contains(termination.shellExitCode)
+        return report(.fail(reason), of: task, isFinal: isFinal)
+            ? termination.shellExitCode : ExitStatus.lost.rawValue
     }
 
     // MARK: Reporting
@@ -232,7 +245,7 @@ struct WorkerSlot: ~Copyable {
 
     /// Reports a task's outcome, retrying until a node accepts it. Returns false if it is rejected or the
     /// retries time out.
-    private mutating func report(_ report: TaskReport, of task: TaskClaim) -> Bool {
+    private mutating func report(_ report: TaskReport, of task: TaskClaim, isFinal: Bool = false) -> Bool {
         let key = newIdempotencyKey()
         var end = Instant.never
         while true {
@@ -241,7 +254,7 @@ struct WorkerSlot: ~Copyable {
                 let left: Instant.TimeAmount = .milliseconds(Int(task.timeout.milliseconds * 2 / 3))
                 try client.renewing(within: control.isStopping ? min(left, Self.shutdownTimeout) : left) {
                     client throws(ClientError) in
-                    try client.report(report, of: task, idempotencyKey: key)
+                    try client.report(report, of: task, isFinal: isFinal, idempotencyKey: key)
                 }
                 return true
             } catch {

@@ -62,12 +62,17 @@ struct WorkerSubcommand: ParsableCommand, ListedResource {
                 "The time to finish when the worker stops, and then from SIGTERM to SIGKILL.",
                 valueName: "time"))
         var grace = DurationArgument(.seconds(5))
+        @Option(
+            help: ArgumentHelp(
+                "An exit code that fails a task without retries; may be repeated.", valueName: "code"))
+        var finalExitCode: [UInt8] = []
         @Argument(parsing: .postTerminator, help: "The command to run, after --.") var command: [String] = []
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func validate() throws {
             guard !command.isEmpty else { throw ValidationError("there is no command after --") }
             guard 1...256 ~= parallel else { throw ValidationError("--parallel must be from 1 to 256") }
+            guard !finalExitCode.contains(0) else { throw ValidationError("--final-exit-code can't be 0") }
             guard max ?? 1 > 0 else { throw ValidationError("--max must be at least 1") }
             guard !once || max == nil else { throw ValidationError("--once and --max exclude each other") }
             guard ttl.span >= .seconds(1), ttl.span <= .seconds(86_400) else {
@@ -82,7 +87,8 @@ struct WorkerSubcommand: ParsableCommand, ListedResource {
             let settings = WorkerSettings(
                 command: command, name: name ?? LockedCommandOptions.defaultOwner, kinds: Self.list(kinds),
                 labels: Self.list(labels), parallel: parallel, timeToLive: ttl.span, grace: grace.span,
-                maxTasks: once ? 1 : max, isOnce: once, idleTimeout: idle?.span, endpoints: client.endpoints)
+                maxTasks: once ? 1 : max, isOnce: once, idleTimeout: idle?.span, endpoints: client.endpoints,
+                finalExitCodes: finalExitCode.map { Int32($0) })
             let code = try WorkerRun.run(settings, client)
             if code != 0 { throw ExitCode(code) }
         }

@@ -47,6 +47,18 @@ extension AsyncParley {
         after: [String] = [], maxAttempts: Int? = nil, timeout: Duration? = nil, dedupe: String? = nil,
         timeLimit: Duration?
     ) async throws -> String {
+        try await addTask(
+            kind, payload: payload, priority: priority, delay: delay, after: after, maxAttempts: maxAttempts,
+            timeout: timeout, dedupe: dedupe, timeLimit: timeLimit, backoff: nil)
+    }
+
+    /// Adds a task whose delay between failed attempts doubles from one end of `backoff` to the other.
+    @discardableResult
+    public func addTask(
+        _ kind: String, payload: some Encodable, priority: Int? = nil, delay: Duration? = nil,
+        after: [String] = [], maxAttempts: Int? = nil, timeout: Duration? = nil, dedupe: String? = nil,
+        timeLimit: Duration? = nil, backoff: ClosedRange<Duration>?
+    ) async throws -> String {
         let payload = try Value.json(payload)
         let request = ParleyRequest("POST", "/tasks") { json in
             json.field("kind", kind)
@@ -59,6 +71,10 @@ extension AsyncParley {
             if let maxAttempts { json.field("max_attempts", maxAttempts) }
             if let timeout { json.field("timeout_ms", timeout.span.milliseconds) }
             if let timeLimit { json.field("time_limit_ms", timeLimit.span.milliseconds) }
+            if let backoff {
+                json.field("backoff_ms", backoff.lowerBound.span.milliseconds)
+                json.field("max_backoff_ms", backoff.upperBound.span.milliseconds)
+            }
             if let dedupe { json.field("dedupe", dedupe) }
         }
         return try await write(request).text("id")

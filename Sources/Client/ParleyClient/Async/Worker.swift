@@ -13,6 +13,15 @@ extension AsyncParley {
         public let token: UInt64
     }
 
+    /// Thrown by a handler to fail its task without further attempts.
+    public struct FinalFailure: Error, CustomStringConvertible {
+        /// The reason, which is stored with the task.
+        public let description: String
+
+        /// Creates a failure with this reason.
+        public init(_ reason: String) { description = reason }
+    }
+
     /// Runs tasks of these kinds, up to `concurrency` at a time, until the calling task is cancelled.
     ///
     /// The handler's value completes a task, and an error fails the attempt. The handler is cancelled if the
@@ -57,6 +66,7 @@ private struct TaskRunner: Sendable {
     let claimRequest: ParleyRequest
     let grace: Duration
     let handler: @Sendable (AsyncParley.ClaimedTask) async throws -> AsyncParley.Value
+    let isolation: TaskIsolation = TaskIsolation()
 
     private var sender: RequestSender { client.sender }
 
@@ -64,6 +74,10 @@ private struct TaskRunner: Sendable {
         var (hasConnected, isDisconnected) = (false, false)
         while true {
             try Task.checkCancellation()
+            while !isolation.enter() {
+                try await Task.sleep(for: .milliseconds(TaskIsolation.pollMilliseconds))
+            }
+            defer { isolation.leave() }
             let sentAt = ContinuousClock.now
             do {
                 // The first claim does not wait, to distinguish wrong settings from a later outage.
@@ -91,17 +105,20 @@ private struct TaskRunner: Sendable {
             id: claim.id, kind: claim.kind, payload: .binary(claim.payload),
             attempt: Int(clamping: claim.attempt), token: claim.token)
         let ttl = claim.timeout.duration
+        guard isolation.admit(needsIsolation: claim.needsIsolation) else {
+            return try await report(request("/release"), until: sentAt + ttl)
+        }
         let renewal = Renewal(
             of: "the task \(claim.id)", request("/heartbeat"), sender, ttl: ttl, sentAt: sentAt,
             timeLimit: claim.timeLimit?.duration)
-        let outcome: ParleyRequest
+        var outcome: ParleyRequest
         do {
             try Task.checkCancellation()
             let result: [UInt8] = try await delayingCancellation(by: grace) {
                 try await renewal.run { try await handler(task) }
             }.bytes
             guard result.count <= TaskReport.maxResultBytes else {
-                throw AsyncParley.UsageError(
+                throw AsyncParley.FinalFailure(
                     "the result has \(result.count) bytes; the limit is \(TaskReport.maxResultBytes)")
             }
             outcome = client.fenced(request("/complete", result))
@@ -113,6 +130,10 @@ private struct TaskRunner: Sendable {
                 Task.isCancelled && error is CancellationError
                 ? request("/release")
                 : request("/fail", Array("\(error)".utf8.prefix(TaskReport.maxReasonBytes)))
+            // A result that can't be encoded would make each attempt repeat the work.
+            if error is AsyncParley.FinalFailure || error is EncodingError {
+                outcome.query.append(("final", nil))
+            }
         }
         try await report(outcome, until: renewal.sentAt + ttl)
     }

@@ -34,7 +34,11 @@ final class NamespaceRouter: EnvironmentAccess {
 
     func route(_ request: Request, on handle: RequestHandle) {
         if let path = NamespacePath(request.path) { return routeClient(request, path, on: handle) }
-        guard request.hasPathPrefix("/peer/") else { return rootRouter.route(request, on: handle) }
+        guard request.hasPathPrefix("/peer/") else {
+            if request.body.isEmpty { return rootRouter.route(request, on: handle) }
+            return rootRouter.route(
+                root.responder.api.movingBodyParameters(of: request) ?? request, on: handle)
+        }
         if let group = request.fieldText("parley-group") {
             return routePeer(request, group: UInt64(group).map { GroupID($0) }, on: handle)
         }
@@ -151,6 +155,7 @@ final class NamespaceRouter: EnvironmentAccess {
         if RestorePlan.isRoute(path.rest) { return rootRouter.route(original, on: handle) }
         var request = original
         request.path = Array(path.rest)
+        if let moved = root.responder.api.movingBodyParameters(of: request) { request = moved }
         var name = String(decoding: PercentEncoding.decode(path.name) ?? [], as: UTF8.self)
         if let shard = path.shard { name += "." + String(decoding: shard, as: UTF8.self) }
         let scope = RouteScope(request.method, path.rest)

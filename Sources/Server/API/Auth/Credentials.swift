@@ -10,8 +10,7 @@ extension HTTPAPI {
     /// Returns the credentials in the `Authorization` header, or in the body of a login request.
     package func credentials(of request: HTTP.Request, on route: RouteIndex) -> Credentials {
         let found = credentials(inHeadOf: request)
-        if case .none = found, route.entry.name == Self.login { return credentials(inLogin: request) }
-        return found
+        return route.entry.name == Self.login ? credentials(inLogin: request, header: found) : found
     }
 
     /// The credentials in `Authorization`.
@@ -62,12 +61,17 @@ extension HTTPAPI {
         (try? timeout(Parameters(request.query, of: route.entry))) ?? settings.limits.timeout
     }
 
-    private func credentials(inLogin request: HTTP.Request) -> Credentials {
+    /// The user in the body takes precedence, because a client may send its own token with every request.
+    private func credentials(inLogin request: HTTP.Request, header: Credentials) -> Credentials {
         guard 1...Self.maxAnonymousBody ~= request.body.count,
             let json = try? JSONValue(parsing: request.body),
-            let user = json["user"]?.string, let password = json["password"]?.string
-        else { return .none }
-        return .password(user: user, Redacted(Array(password.utf8)))
+            let user = json["user"]?.string
+        else { return header }
+        if let password = json["password"]?.string {
+            return .password(user: user, Redacted(Array(password.utf8)))
+        }
+        guard case .password(user, _) = header else { return .malformed }
+        return header
     }
 
     /// Checks the host and origin of a request to another API, and returns the origin if CORS allows it.

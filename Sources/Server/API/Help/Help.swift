@@ -242,6 +242,7 @@ enum Help {
             curl "$P/tasks/t-7?wait=60s" ; curl "$P/tasks?state=failed"           wait until it finishes; list tasks
             curl -X POST $P/tasks/t-7/retry ; curl $P/tasks/counts                rerun a failed task; count by kind
             curl -X POST "$P/tasks/retry?kind=thumb"                              rerun all failed tasks of a kind
+            curl -X POST "$P/tasks/cancel?kind=thumb"                             cancel its unfinished tasks
             curl -N $P/tasks/watch                                                stream every task's state changes
             curl -X PUT "$P/workers/w1?ttl=30s&capacity=4&labels=gpu"             requeues its tasks if its lease ends
 

@@ -62,7 +62,7 @@ extension ReadPlan {
         let after: Revision?
         let waits: Bool
         let maxBytes: Int
-        let flags: UInt8
+        let flags: UInt16
         let origin: String?
     }
 

@@ -117,6 +117,10 @@ extension HTTPAPI {
         }
         if let servedBy = context.servedBy { response.setField("Parley-Served-By", servedBy) }
         if traits.allowedOrigin != nil { addCORSHeaders(to: &response, traits: traits) }
+        if traits.flags.contains(.hasUnusedBody) {
+            response.setField(
+                "Parley-Warning", "the body was ignored, apart from parameters that the query lacks")
+        }
         if traits.flags.contains(.explain) { explain(to: &response, context: context) }
     }
 
@@ -144,7 +148,7 @@ extension HTTPAPI {
     /// has no prefix patterns such as `Parley-*` (Fetch standard).
     static let exposedHeaders =
         "ETag, Retry-After, Link, Location, Parley-Node, Parley-Revision, Parley-Request-Id, "
-        + "Parley-Revision-Time, Parley-Consistency, Parley-Lag-Ms, Parley-Served-By, "
+        + "Parley-Revision-Time, Parley-Consistency, Parley-Lag-Ms, Parley-Served-By, Parley-Warning, "
         + "Parley-Create-Revision, Parley-Key-Version, Parley-Lease, Parley-Leader, Parley-Term, "
         + "Parley-Message-Id, Parley-Receipt, Parley-Attempt, Parley-Enqueued-At, "
         + "Parley-Shard, Idempotent-Replayed, Server-Timing, traceparent"

@@ -242,6 +242,12 @@ public struct HTTPAPI: Sendable {
         traits: inout RequestTraits
     ) throws(Problem) -> Plan {
         let entry = routeIndex.entry
+        if !entry.readsBody, !request.body.isEmpty {
+            var moved: HTTP.Request = request
+            try BodyParameters.move(in: &moved, on: entry)
+            if !exchange(&moved.body, with: []).isEmpty { traits.flags.insert(.hasUnusedBody) }
+            return try plan(routeIndex, capture: capture, second: second, request: moved, traits: &traits)
+        }
         let parameters = try accept(request, on: entry, traits: &traits)
         let requestContext = RequestContext(
             http: request, capture: capture, second: second, parameters: parameters, traits: traits)
@@ -275,6 +281,7 @@ public struct HTTPAPI: Sendable {
         case .deleteSchedule, .pauseSchedule, .resumeSchedule, .triggerSchedule:
             return try planScheduleChange(route, requestContext)
         case .retryTasks: return try planRetryFailedTasks(requestContext)
+        case .cancelTasks: return try planCancelTasks(requestContext)
         case .addTask: return try planAddTask(requestContext)
         case .claimTasks: return try planClaimTasks(requestContext)
         case .cancelTask: return try planCancelTask(requestContext)

@@ -52,9 +52,9 @@ public struct RequestTraits: Sendable, Equatable {
     /// Boolean response preferences.
     public struct Flags: OptionSet, Sendable {
         /// The bit mask.
-        public let rawValue: UInt8
+        public let rawValue: UInt16
         /// Creates a set from a bit mask.
-        public init(rawValue: UInt8) { self.rawValue = rawValue }
+        public init(rawValue: UInt16) { self.rawValue = rawValue }
         /// The method is HEAD, so the response body is not sent.
         public static let isHead = Flags(rawValue: 1)
         /// `Accept: text/plain`: errors are rendered as one line of text.
@@ -72,6 +72,8 @@ public struct RequestTraits: Sendable, Equatable {
         /// `Sec-Fetch-Dest: empty`: a script sent the request, so the browser should not prompt for a
         /// password.
         public static let isFromScript = Flags(rawValue: 128)
+        /// The response warns that some of the body had no effect.
+        public static let hasUnusedBody: Flags = Flags(rawValue: 256)
     }
 
     /// The response preferences.

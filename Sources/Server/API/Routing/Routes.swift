@@ -25,6 +25,7 @@ enum RouteID: UInt8, CaseIterable {
     case listLeases, grantLease, getLease, revokeLease, renewLease, holdLease
     case getRequest, cancelRequest
     case listTasks, addTask, watchTasks, countTasks, claimTasks, getTask, cancelTask, retryTask, retryTasks
+    case cancelTasks
     case heartbeatTask, progressTask, completeTask, failTask, releaseTask
     case listWorkers, registerWorker, removeWorker
     case listSchedules, putSchedule, getSchedule, deleteSchedule, pauseSchedule, resumeSchedule,
@@ -75,6 +76,8 @@ public final class RouteEntry: Sendable {
     public let parameters: [Parameter]
     /// Whether the path pattern has a placeholder such as `{name}`. No pattern has more than two.
     let hasCapture: Bool
+    /// If not, the body may carry the parameters.
+    let readsBody: Bool
     /// The class of all the route's requests, unless their operation or their `wait` changes it.
     package let callClass: CallClass
     /// Whether the route only renews a lease, lock or claim that the client already holds.
@@ -100,6 +103,7 @@ public final class RouteEntry: Sendable {
         self.documentation = documentation
         parameterNames = self.parameters.map { Array($0.rawValue.utf8) }
         hasCapture = pattern.contains("{")
+        readsBody = BodyParameters.exemptRoutes.contains(name)
         callClass = RouteClassifier.callClass(method, pattern, authorization)
         isRenewal = RouteClassifier.onlyRenews(pattern)
         isAuthRoute = pattern == "/auth" || pattern.hasPrefix("/auth/")

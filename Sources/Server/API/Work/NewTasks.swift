@@ -106,7 +106,7 @@ struct TaskReader {
         var names: [String] {
             let names = [
                 "kind", "payload", "labels", "priority", "delay_ms", "max_attempts", "timeout_ms",
-                "time_limit_ms",
+                "time_limit_ms", "backoff_ms", "max_backoff_ms",
             ]
             return switch self {
             case .single: names + ["run_at", "after", "dedupe"]
@@ -127,6 +127,8 @@ struct TaskReader {
 
     private let context: Context
     private var task = NewTask(kind: "", payload: Array("null".utf8))
+    private var initialBackoff: Int64?
+    private var maxBackoff: Int64?
     /// The client's name for the task.
     private(set) var name: String?
     /// The client's names for the task's dependencies.
@@ -137,6 +139,15 @@ struct TaskReader {
     /// Returns the task, or throws if a required field is missing.
     func finish() throws(Problem) -> NewTask {
         guard !task.kind.isEmpty else { throw invalid("kind", "is missing") }
+        guard initialBackoff != nil || maxBackoff != nil else { return task }
+        var backoff: TaskBackoff = TaskBackoff()
+        backoff.initial = initialBackoff ?? min(backoff.initial, maxBackoff ?? .max)
+        backoff.maximum = maxBackoff ?? max(backoff.maximum, backoff.initial)
+        guard backoff.initial <= backoff.maximum else {
+            throw invalid("max_backoff_ms", "must be at least backoff_ms")
+        }
+        var task: NewTask = task
+        task.backoff = backoff
         return task
     }
 
@@ -167,6 +178,8 @@ struct TaskReader {
             task.maximumAttempts = UInt32(try number(from: 1, to: Int64(Store.Limits.taskAttempts)))
         case "timeout_ms": task.timeout = try number(from: 1, to: maximum)
         case "time_limit_ms": task.timeLimit = try number(from: 1, to: maximum)
+        case "backoff_ms": initialBackoff = try number(from: 1, to: maximum)
+        case "max_backoff_ms": maxBackoff = try number(from: 1, to: maximum)
         case "run_at", "delay_ms":
             guard task.start == .after(0) else {
                 throw invalid(name, "is not allowed here: run_at and delay_ms are mutually exclusive")

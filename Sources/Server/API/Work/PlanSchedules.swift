@@ -154,6 +154,7 @@ extension HTTPAPI {
         json.field("max_attempts", UInt64(task.maximumAttempts))
         json.field("timeout_ms", task.timeout)
         if let limit = task.timeLimit { json.field("time_limit_ms", limit) }
+        task.backoff?.write(to: &json)
         json.endObject()
     }
 }

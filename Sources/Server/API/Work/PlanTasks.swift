@@ -106,26 +106,49 @@ extension HTTPAPI {
         .write(try task(RetryTask(try taskID(request)), request))
     }
 
-    /// Parses `POST /tasks/retry`.
-    func planRetryFailedTasks(_ request: RequestContext) throws(Problem) -> Plan {
-        let parameters: Parameters = request.parameters
-        var action: RetryFailedTasks = RetryFailedTasks()
-        // A filter in an ignored body would retry every task.
-        guard request.http.body.isEmpty else {
-            throw Problem(.badRequest, "this request has no body: pass kind and since in the query")
+    private func taskState(_ parameters: Parameters) throws(Problem) -> TaskState? {
+        guard let text = try parameters.text(.state) else { return nil }
+        guard let state = TaskState(rawValue: text), state != .absent else {
+            let states: String = TaskState.allCases.dropFirst().map(\.rawValue).joined(separator: ", ")
+            throw parameters.invalid(.state, Array(text.utf8), "must be one of \(states)")
         }
-        action.kind = try parameters.text(.kind)
-        if let kind = action.kind, !Store.Limits.isValidName(kind) {
+        return state
+    }
+
+    private func bulkSelection(_ request: RequestContext) throws(Problem) -> (String?, TaskCursor?) {
+        let parameters: Parameters = request.parameters
+        // An ignored filter would select every task.
+        guard !request.traits.flags.contains(.hasUnusedBody) else {
+            throw Problem(.badRequest, "the body may only contain parameters that the query lacks")
+        }
+        let kind: String? = try parameters.text(.kind)
+        if let kind, !Store.Limits.isValidName(kind) {
             throw parameters.invalid(
                 .kind, Array(kind.utf8), "must be a name of 1 to \(Store.Limits.nameBytes) bytes")
         }
-        action.since = try parameters.instant(.since)?.milliseconds ?? 0
-        if let text = try parameters.text(.cursor) {
-            guard let cursor = RetryCursor(text) else {
-                throw parameters.invalid(
-                    .cursor, Array(text.utf8), "must be the 'next' value of the last response")
-            }
-            action.cursor = cursor
+        guard let text = try parameters.text(.cursor) else { return (kind, nil) }
+        guard let cursor = TaskCursor(text) else {
+            throw parameters.invalid(
+                .cursor, Array(text.utf8), "must be the 'next' value of the last response")
+        }
+        return (kind, cursor)
+    }
+
+    /// Parses `POST /tasks/retry`.
+    func planRetryFailedTasks(_ request: RequestContext) throws(Problem) -> Plan {
+        var action: RetryFailedTasks = RetryFailedTasks()
+        (action.kind, action.cursor) = try bulkSelection(request)
+        action.since = try request.parameters.instant(.since)?.milliseconds ?? 0
+        return .write(try task(action, request))
+    }
+
+    /// Parses `POST /tasks/cancel`.
+    func planCancelTasks(_ request: RequestContext) throws(Problem) -> Plan {
+        var action: CancelTasks = CancelTasks()
+        (action.kind, action.cursor) = try bulkSelection(request)
+        action.taskState = try taskState(request.parameters)
+        guard try request.parameters.flag(.all) || action.kind != nil || action.taskState != nil else {
+            throw request.parameters.missing(.kind, "name a kind or a state, or pass all")
         }
         return .write(try task(action, request))
     }
@@ -162,16 +185,7 @@ extension HTTPAPI {
         case .getSchedule: target = .schedule(try resourceName("schedule", request))
         case .getTask: target = .one(try taskID(request))
         default:
-            let kind = try parameters.text(.kind)
-            guard let text = try parameters.text(.state) else {
-                target = .all(state: nil, kind: kind)
-                break
-            }
-            guard let state = TaskState(rawValue: text), state != .absent else {
-                let states = TaskState.allCases.dropFirst().map(\.rawValue).joined(separator: ", ")
-                throw parameters.invalid(.state, Array(text.utf8), "must be one of \(states)")
-            }
-            target = .all(state: state, kind: kind)
+            target = .all(state: try taskState(parameters), kind: try parameters.text(.kind))
         }
         let list =
             switch route {

@@ -80,6 +80,11 @@ extension HTTPAPI {
                 json.field("skipped", skipped)
                 if let next { json.field("next", next.description) }
             }
+        case .cancelledMany(let count, let next):
+            return respond { json in
+                json.field("cancelled", count)
+                if let next { json.field("next", next.description) }
+            }
         case .failed(let id, let retryAfter):
             return respond { json in
                 Self.write(id, retryAfter == nil ? .failed : .waiting, to: &json)
@@ -156,6 +161,7 @@ extension HTTPAPI {
         json.field("deadline", task.deadline.rfc3339)
         json.field("timeout_ms", task.timeout)
         if let limit = task.timeLimit { json.field("time_limit_ms", limit) }
+        if task.needsIsolation { json.field("isolate", true) }
         json.endObject()
     }
 
@@ -259,6 +265,7 @@ extension HTTPAPI {
         json.field("max_attempts", UInt64(task.maximumAttempts))
         json.field("timeout_ms", task.timeout)
         if let limit = task.timeLimit { json.field("time_limit_ms", limit) }
+        task.backoff?.write(to: &json)
         if !task.after.isEmpty { json.field("after", task.after.map(\.description)) }
         if let dedupe = task.dedupe { json.field("dedupe", dedupe) }
         json.field("created_at", task.createdAt.rfc3339)
@@ -277,5 +284,12 @@ extension HTTPAPI {
         case .waiting, .ready, .completed, .cancelled: break
         }
         if let finished = task.finishedAt { json.field("finished_at", finished.rfc3339) }
+    }
+}
+
+extension TaskBackoff {
+    func write(to json: inout JSONWriter) {
+        json.field("backoff_ms", initial)
+        json.field("max_backoff_ms", maximum)
     }
 }

@@ -28,6 +28,9 @@ extension RouteEntry {
             [.kind, .since, .cursor] + Parameter.fenced
         )
         .parameter(.since, .init(.instant)),
+        route(
+            .cancelTasks, .post, "/tasks/cancel", .of(CancelTasks.self, .parameter(.kind)),
+            [.kind, .state, .all, .cursor] + Parameter.fenced),
         route(.getTask, .get, "/tasks/{task}", .read(.tasks, .task), Parameter.freshness + [.wait])
             .errors(.taskNotFound),
         route(.cancelTask, .delete, "/tasks/{task}", .of(CancelTask.self, .task), Parameter.fenced)

@@ -390,6 +390,16 @@ groups:
           summary: "The clock of {{ $labels.instance }} is far from the clocks of most other nodes."
           impact: None, because the node compensates. But its log timestamps are wrong, and certificates may appear expired.
           action: Check NTP on the machine. GET /clock/skew compares all clocks.
+      - alert: ParleyTasksFailed
+        # The second series comes from /metrics/work, and also covers the namespaces that are scraped.
+        expr: >-
+          max without (instance) (delta(parley_tasks{state="failed"}[15m])) > 0
+          or max without (instance) (delta(parley_kind_tasks{state="failed"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Tasks have failed within 15 minutes, and are not retried.
+          impact: Their work is not done, and the tasks that depend on them have failed too.
+          action: parley task list --state failed shows the reasons. Fix the cause, and run parley task retry.
       - alert: ParleyFaultsActive
         expr: parley_faults_active > 0
         for: 10m

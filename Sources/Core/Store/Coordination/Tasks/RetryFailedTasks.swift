@@ -1,31 +1,5 @@
 package import Primitives
 
-/// The part of the failed tasks that a bulk retry has yet to examine.
-public struct RetryCursor: Sendable, Equatable, CustomStringConvertible {
-    var after: UInt64
-    /// Excludes the tasks that fail again, so that the retry ends.
-    let before: UInt64
-
-    /// The cursor as text.
-    public var description: String { "\(after)-\(before)" }
-}
-
-extension RetryCursor: BinaryCodable {
-    package init?(_ text: String) {
-        let parts: [Substring] = text.split(separator: "-")
-        guard parts.count == 2, let after = UInt64(parts[0]), let before = UInt64(parts[1]) else {
-            return nil
-        }
-        self.init(after: after, before: before)
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        self.init(after: try reader.varint(), before: try reader.varint())
-    }
-
-    package func encode(into writer: inout ByteWriter) { writer.values(after, before) }
-}
-
 /// Retries a bounded number of failed tasks, in the order in which they failed. A task therefore follows
 /// the dependency that made it fail.
 package struct RetryFailedTasks: TaskAction {
@@ -39,7 +13,7 @@ package struct RetryFailedTasks: TaskAction {
     package var kind: String?
     /// The earliest time of failure, in milliseconds since 1970.
     package var since: Int64 = 0
-    package var cursor: RetryCursor?
+    package var cursor: TaskCursor?
 
     package init() {}
 
@@ -54,7 +28,7 @@ package struct RetryFailedTasks: TaskAction {
     }
 
     package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> TaskOutcome {
-        var next: RetryCursor = cursor ?? RetryCursor(after: 0, before: state.coordination.nextNumber())
+        var next: TaskCursor = cursor ?? TaskCursor(after: 0, before: state.coordination.nextNumber())
         let page: [TaskRecord] = Self.page(at: next, in: state.coordination)
         var count: Int = 0
         var skipped: Int = 0
@@ -93,7 +67,7 @@ package struct RetryFailedTasks: TaskAction {
             && kind?.utf8.elementsEqual(task.kind.utf8) ?? true
     }
 
-    private static func page(at cursor: RetryCursor, in rows: Coordination) -> [TaskRecord] {
+    private static func page(at cursor: TaskCursor, in rows: Coordination) -> [TaskRecord] {
         var tasks: [TaskRecord] = []
         rows.forEach(RowKey(.retryableTask), after: RowKey(.retryableTask, cursor.after)) { key, value in
             let entry: FinishedTask = Coordination.decode(value)

@@ -7,7 +7,7 @@ enum TaskActions {
         AddTask.self, AddTaskBatch.self, ClaimTasks.self, HeartbeatTask.self, ReportTaskProgress.self,
         CompleteTask.self, FailTask.self, ReleaseTask.self, CancelTask.self, RegisterWorker.self,
         RemoveWorker.self, PutSchedule.self, DeleteSchedule.self, RetryTask.self, RetryFailedTasks.self,
-        PauseSchedule.self, TriggerSchedule.self, RegisterPassiveWorker.self,
+        PauseSchedule.self, TriggerSchedule.self, RegisterPassiveWorker.self, CancelTasks.self,
     ]
 }
 

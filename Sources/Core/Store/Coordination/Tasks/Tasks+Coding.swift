@@ -10,6 +10,8 @@ extension TaskID: BinaryCodable {
 extension NewTask: BinaryCodable {
     /// Set in the tag of `start` if a time limit follows the other fields.
     private static let timeLimitFlag: UInt8 = 0x10
+    /// The same for a backoff, which comes last.
+    private static let backoffFlag: UInt8 = 0x20
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         kind = try reader.name()
@@ -17,7 +19,7 @@ extension NewTask: BinaryCodable {
         labels = try reader.names(Limits.taskLabels)
         priority = try reader.byte()
         let tag: UInt8 = try reader.byte()
-        switch tag & ~Self.timeLimitFlag {
+        switch tag & ~(Self.timeLimitFlag | Self.backoffFlag) {
         case 1: start = .after(try reader.milliseconds(from: 0))
         case 2: start = .at(WallTime(milliseconds: try reader.signed()))
         default: throw .malformed
@@ -27,6 +29,7 @@ extension NewTask: BinaryCodable {
         timeout = try reader.milliseconds(from: 1)
         dedupe = try reader.next()
         if tag & Self.timeLimitFlag != 0 { timeLimit = try reader.milliseconds(from: 1) }
+        if tag & Self.backoffFlag != 0 { backoff = try TaskBackoff(reading: &reader) }
         guard payload.count <= Limits.taskPayloadBytes, 1...Limits.taskAttempts ~= maximumAttempts,
             dedupe.map(Limits.isValidDedupeID) ?? true
         else { throw .malformed }
@@ -38,7 +41,8 @@ extension NewTask: BinaryCodable {
         writer.sized(payload)
         writer.list(labels) { $1.string($0) }
         writer.byte(priority)
-        let flags: UInt8 = timeLimit == nil ? 0 : Self.timeLimitFlag
+        let flags: UInt8 =
+            (timeLimit == nil ? 0 : Self.timeLimitFlag) | (backoff == nil ? 0 : Self.backoffFlag)
         switch start {
         case .after(let milliseconds): writer.tagged(1 | flags, milliseconds)
         case .at(let time): writer.tagged(2 | flags, time.milliseconds)
@@ -48,6 +52,7 @@ extension NewTask: BinaryCodable {
         writer.signed(timeout)
         writer.optional(dedupe) { $1.string($0) }
         if let timeLimit { writer.signed(timeLimit) }
+        backoff?.encode(into: &writer)
     }
 }
 
@@ -113,6 +118,9 @@ extension TaskRecord: BinaryCodable {
         timeLimit = try reader.next()
         limitTimer = try reader.varint()
         retryableEntry = try reader.varint()
+        guard !reader.isAtEnd else { return }
+        backoff = try reader.next()
+        hasLostWorker = try reader.bool()
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -132,7 +140,10 @@ extension TaskRecord: BinaryCodable {
         writer.varint(lane)
         writer.varint(lastToken)
         writer.byte(parts.rawValue)
-        if timeLimit != nil || retryableEntry != 0 { writer.values(timeLimit, limitTimer, retryableEntry) }
+        let hasFailureFields: Bool = backoff != nil || hasLostWorker
+        guard timeLimit != nil || retryableEntry != 0 || hasFailureFields else { return }
+        writer.values(timeLimit, limitTimer, retryableEntry)
+        if hasFailureFields { writer.values(backoff, hasLostWorker) }
     }
 }
 

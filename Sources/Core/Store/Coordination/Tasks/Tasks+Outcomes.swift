@@ -6,11 +6,15 @@ extension TaskOutcome: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .added(let id, let state, let isNew): writer.tagged(1, id, state, isNew)
+        case .claimed(let tasks) where tasks.contains(where: \.needsIsolation):
+            writer.tagged(13, tasks)
+            for task in tasks { writer.values(task.timeLimit, task.needsIsolation) }
         case .claimed(let tasks) where tasks.allSatisfy { $0.timeLimit == nil }: writer.tagged(2, tasks)
         case .claimed(let tasks):
             writer.tagged(11, tasks)
             for task in tasks { writer.values(task.timeLimit) }
         case .requeuedMany(let count, let skipped, let next): writer.tagged(12, count, skipped, next)
+        case .cancelledMany(let count, let next): writer.tagged(14, count, next)
         case .extended(let id, let deadline): writer.tagged(3, id, deadline.milliseconds)
         case .completed(let id): writer.tagged(4, id)
         case .failed(let id, let retryAfter): writer.tagged(5, id, retryAfter)
@@ -53,6 +57,14 @@ extension TaskOutcome: BinaryCodable {
         case 12:
             self = .requeuedMany(
                 count: try reader.count(), skipped: try reader.count(), next: try reader.next())
+        case 13:
+            var tasks: [ClaimedTask] = try reader.next()
+            for index in tasks.indices {
+                tasks[index].timeLimit = try reader.next()
+                tasks[index].needsIsolation = try reader.bool()
+            }
+            self = .claimed(tasks)
+        case 14: self = .cancelledMany(count: try reader.count(), next: try reader.next())
         case 20:
             var tasks: [AddedTask] = []
             for _ in 0..<(try reader.count()) { tasks.append(try AddedTask(reading: &reader)) }

@@ -174,7 +174,7 @@ extension Coordination {
             id: id, kind: new.kind, labels: new.labels, priority: new.priority,
             maximumAttempts: new.maximumAttempts, timeout: new.timeout, after: new.after,
             dedupe: new.dedupe, createdAt: time, due: WallTime(milliseconds: time.milliseconds + delay),
-            status: .ready, lane: lane, timeLimit: new.timeLimit)
+            status: .ready, lane: lane, timeLimit: new.timeLimit, backoff: new.backoff)
         set(.payload, of: &task, new.payload)
         if let dedupe = new.dedupe {
             if let old = self.task(deduplicating: new), hasExpiredDedupeID(old) { removeDedupeID(of: old) }
@@ -325,7 +325,9 @@ extension Coordination {
         return ClaimedTask(
             id: task.id, kind: task.kind, payload: payload, attempt: task.attempts,
             maximumAttempts: task.maximumAttempts, token: claim.token, deadline: claim.deadline,
-            timeout: task.timeout, timeLimit: task.timeLimit)
+            timeout: task.timeout, timeLimit: task.timeLimit,
+            needsIsolation: task.hasLostWorker
+                && task.attempts >= min(task.maximumAttempts, Limits.firstIsolatedAttempt))
     }
 
     /// Restarts a claim's timeout and returns the new deadline.
@@ -353,6 +355,10 @@ extension Coordination {
         transition(&task, to: .ready, cause)
     }
 
+    private func recordLostWorker(of task: inout TaskRecord) {
+        task.hasLostWorker = value(RowKey(.agreedLevel)) ?? FormatLevel.first >= .taskFailures
+    }
+
     /// Records a failed attempt. Returns the retry delay in milliseconds, or nil if the task failed
     /// permanently.
     mutating func fail(_ task: inout TaskRecord, isFinal: Bool, at time: WallTime) -> Int64? {
@@ -360,7 +366,7 @@ extension Coordination {
             finish(&task, .failed(.reported), .givenUp, at: time)
             return nil
         }
-        let delay = Limits.retryDelay(after: task.attempts)
+        let delay = (task.backoff ?? TaskBackoff()).delay(after: task.attempts)
         task.due = WallTime(milliseconds: time.milliseconds + delay)
         let timer = arm(.task(.start(task.id.number)), milliseconds: delay)
         transition(&task, to: .waiting(timer: timer, blockers: 0), .retried)
@@ -405,6 +411,7 @@ extension Coordination {
         for key in claims {
             if isPlanted(.deadWorkerKeepsTasks) { break }
             guard var task = task(TaskID(key.lastNumber)), task.state == .claimed else { continue }
+            recordLostWorker(of: &task)
             reclaim(&task, .workerGone, at: time)
         }
         notifications.append(.changed(RowKey(.worker, name)))
@@ -429,6 +436,7 @@ extension Coordination {
                 return
             }
             guard task.state == .claimed else { return }
+            recordLostWorker(of: &task)
             reclaim(&task, .timedOut, at: time)
         case .timeLimit(let number):
             guard var task = task(TaskID(number)), task.state == .claimed, let limit = task.timeLimit else {

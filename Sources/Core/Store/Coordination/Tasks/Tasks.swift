@@ -58,6 +58,8 @@ public struct NewTask: Sendable, Equatable {
     public var timeout: Int64 = 30_000
     /// How long an attempt may last despite heartbeats, in milliseconds.
     public var timeLimit: Int64?
+    /// Nil for the default.
+    package var backoff: TaskBackoff?
     /// The deduplication id. A later task with the same id is not added while this task is retained.
     public var dedupe: String?
 
@@ -67,7 +69,10 @@ public struct NewTask: Sendable, Equatable {
         self.payload = payload
     }
 
-    var requiredLevel: FormatLevel { timeLimit == nil ? .first : .taskControl }
+    var requiredLevel: FormatLevel {
+        if backoff != nil { return .taskFailures }
+        return timeLimit == nil ? .first : .taskControl
+    }
 }
 
 /// A worker's time-limited claim on a task.
@@ -158,6 +163,10 @@ public struct TaskRecord: Sendable, Equatable {
     package internal(set) var limitTimer: UInt64 = 0
     /// The number of the task's `retryableTask` row, or zero.
     var retryableEntry: UInt64 = 0
+    /// Nil for the default.
+    package internal(set) var backoff: TaskBackoff?
+    /// Whether a worker has vanished during an attempt, which this task or one beside it may have caused.
+    var hasLostWorker: Bool = false
 
     /// The status without its associated data.
     public var state: TaskState {
@@ -209,7 +218,9 @@ public enum TaskOutcome: Sendable, Equatable {
     /// The task was retried, and is now in this state.
     case requeued(TaskID, TaskState)
     /// Failed tasks were retried. If more may remain, `next` continues with them.
-    indirect case requeuedMany(count: Int, skipped: Int, next: RetryCursor?)
+    indirect case requeuedMany(count: Int, skipped: Int, next: TaskCursor?)
+    /// Tasks were cancelled. If more may remain, `next` continues with them.
+    indirect case cancelledMany(count: Int, next: TaskCursor?)
     /// The worker is registered.
     indirect case registered(Worker, isNew: Bool)
     /// The worker was removed. `claims` is the number of tasks that it had claimed.
@@ -241,6 +252,8 @@ public struct ClaimedTask: Sendable, Equatable {
     public let timeout: Int64
     /// How long the attempt may last despite heartbeats, in milliseconds.
     public internal(set) var timeLimit: Int64?
+    /// Whether the worker should run no other task beside it.
+    public internal(set) var needsIsolation: Bool = false
 }
 
 /// The reason that a task command was rejected.
@@ -355,10 +368,6 @@ extension Limits {
     static let finishedTaskTicks: UInt64 = 8
     /// Failed and cancelled tasks are retained for a week.
     static let retryableTaskTicks: UInt64 = 7 * 24 * finishedTaskTicks
-
-    /// Returns the retry delay in milliseconds after this many failed attempts: exponential backoff from one
-    /// second to five minutes.
-    public static func retryDelay(after attempts: UInt32) -> Int64 {
-        min(300_000, 1_000 << Int64(min(attempts, 20) - min(attempts, 1)))
-    }
+    /// Isolation reduces a worker's throughput, so one lost machine should not cause it.
+    static let firstIsolatedAttempt: UInt32 = 3
 }

@@ -1,0 +1,26 @@
+package import Primitives
+
+/// The delay after a task's failed attempt, in milliseconds. It doubles with each failure.
+package struct TaskBackoff: Sendable, Equatable {
+    package var initial: Int64 = 1_000
+    package var maximum: Int64 = 300_000
+
+    package init() {}
+
+    func delay(after attempts: UInt32) -> Int64 {
+        let doublings: Int = Int(max(1, attempts) - 1)
+        return initial > maximum >> doublings ? maximum : initial << doublings
+    }
+}
+
+extension TaskBackoff: BinaryCodable {
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        initial = try reader.milliseconds(from: 1)
+        maximum = try reader.milliseconds(from: 1)
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.signed(initial)
+        writer.signed(maximum)
+    }
+}

@@ -1,0 +1,45 @@
+import HTTP
+import JSON
+import Testing
+
+@testable import API
+
+struct BodyParameterTests {
+    @Test func `every route reads a documented body, or takes parameters from it`() throws {
+        let paths = try #require(immediate(.get, "/openapi.json")?.json["paths"]?.members)
+        let operations = paths.flatMap { $0.value.members ?? [] }.map(\.value)
+        for route in RouteEntry.all {
+            let operation = try #require(operations.first { $0["operationId"]?.string == route.name })
+            #expect(route.readsBody == (operation["requestBody"] != nil), "\(route.name)")
+            guard !route.readsBody else { continue }
+            let target = try #require(operation["x-parley-examples"]?.elements?.first?["target"]?.string)
+            let response = immediate(route.method, target, body: #"{"prety":true}"#)
+            #expect(response?.code == "unknown_parameter", "\(route.name)")
+        }
+    }
+
+    @Test(arguments: [
+        ("/locks/a/acquire", #"{"ttl":"5m","hold":true,"owner":null}"#, "ttl=5m&hold=true", ""),
+        ("/locks/a/acquire?wait=1s", #"{"ttl_ms":500}"#, "wait=1s&ttl=500ms", ""),
+        ("/locks/a/acquire", "ttl=5m&owner=a+b\r\n", "ttl=5m&owner=a%20b", ""),
+        ("/locks/a/acquire", #"{"owner":"a&ttl=1"}"#, "owner=a%26ttl%3D1", ""),
+        ("/tasks/claim", #"{"kinds":["a","b"]}"#, "kinds=a%2Cb", ""),
+        ("/leases?ttl=1s", #"{"ttl":"2s"}"#, "ttl=1s", #"{"ttl":"2s"}"#),
+        ("/leases", #"{"ttl":5,"comment":1}"#, "ttl=5", #"{"comment":1}"#),
+    ])
+    func `parameters move to the query`(target: String, body: String, query: String, rest: String) throws {
+        let moved = try #require(api.movingBodyParameters(of: request(.post, target, body: body)))
+        #expect(String(decoding: moved.query, as: UTF8.self) == query)
+        #expect(String(decoding: moved.body, as: UTF8.self) == rest)
+    }
+
+    @Test(arguments: [#"{"if_revision":9}"#, #"{"if_rev":9"#, #"{"if_rev":{}}"#, #"{"if_rev":[]}"#])
+    func `an unreadable condition deletes nothing`(body: String) {
+        #expect(immediate(.delete, "/kv/a", body: body)?.status == 400)
+    }
+
+    @Test(arguments: [("{}", false), ("text", true), (#"{"comment":1}"#, true)])
+    func `other content causes a warning`(body: String, warns: Bool) throws {
+        #expect(try write(.delete, "/kv/a", body: body).traits.flags.contains(.hasUnusedBody) == warns)
+    }
+}

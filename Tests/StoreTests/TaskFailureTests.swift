@@ -1,0 +1,60 @@
+import Primitives
+import Testing
+
+@testable import Store
+
+struct TaskFailureTests {
+    private var store = TimedStore()
+
+    init() { _ = store.keyspace.agree(on: .taskFailures) }
+
+    @Test mutating func `a backoff doubles up to its maximum`() throws {
+        var backoff = TaskBackoff()
+        backoff.initial = 60_000
+        backoff.maximum = 200_000
+        let id = store.add {
+            $0.backoff = backoff
+            $0.maximumAttempts = 4
+        }
+        for delay: Int64 in [60_000, 120_000, 200_000] {
+            let claim = try #require(store.claim().first)
+            #expect(!claim.needsIsolation)
+            let outcome = store.task(FailTask(id, token: claim.token, reason: [], isFinal: false))
+            #expect(outcome == .coordinated(.task(.failed(id, retryAfter: delay))))
+            store.advance(delay + 1)
+        }
+    }
+
+    @Test(arguments: [FormatLevel.taskControl, .taskFailures])
+    func `the third attempt after a lost worker is isolated`(level: FormatLevel) throws {
+        var store = TimedStore()
+        _ = store.keyspace.agree(on: level)
+        _ = store.add { $0.maximumAttempts = 5 }
+        for attempt in 1...4 {
+            let claim = try #require(store.claim().first)
+            #expect(claim.needsIsolation == (attempt >= 3 && level == .taskFailures))
+            var writer = ByteWriter()
+            TaskOutcome.claimed([claim]).encode(into: &writer)
+            #expect(Coordination.decode(writer.take()) == TaskOutcome.claimed([claim]))
+            store.advance(claim.timeout + 1)
+        }
+    }
+
+    @Test mutating func `a bulk cancellation spares other kinds and later tasks`() {
+        let other = store.add("other")
+        let first = store.add()
+        let dependent = store.add { $0.after = [first] }
+        for _ in 0..<CancelTasks.pageSize { _ = store.add() }
+        var action = CancelTasks()
+        action.kind = "k"
+        var counts: [Int] = []
+        while case .coordinated(.task(.cancelledMany(let count, let next))) = store.task(action) {
+            counts.append(count)
+            _ = store.add()
+            guard let next else { break }
+            action.cursor = next
+        }
+        #expect(counts == [CancelTasks.pageSize - 1, 3])
+        #expect(store.state(other) == .ready && store.state(dependent) == .cancelled)
+    }
+}
