@@ -3,7 +3,15 @@
 from . import txn
 from ._async_client import AsyncClient
 from ._client import Client
-from ._errors import APIError, ClosedError, LostError, OutcomeUnknownError, ParleyError, UnavailableError
+from ._errors import (
+    APIError,
+    ClosedError,
+    FinalError,
+    LostError,
+    OutcomeUnknownError,
+    ParleyError,
+    UnavailableError,
+)
 from ._holds import Claim, Hold, Lease, Lock
 from ._models import Change, Instance, Item, Leader, Message, Task
 
@@ -14,6 +22,7 @@ __all__ = [
     "Claim",
     "Client",
     "ClosedError",
+    "FinalError",
     "Hold",
     "Instance",
     "Item",

@@ -353,8 +353,8 @@ class AsyncClient:
     ) -> None:
         """Runs `handler` for each task until this call is cancelled.
 
-        The handler returns bytes or a JSON value, and an exception fails the attempt. The handler is
-        cancelled if its claim is lost, or `grace` after this call, which releases its task.
+        The handler returns bytes or a JSON value. An exception fails the attempt, and `FinalError` the task.
+        The handler is cancelled if its claim is lost, or `grace` after this call, which releases its task.
         """
         kinds = [kinds] if isinstance(kinds, str) else kinds
         await Worker(self._transport, name or _process_name(), kinds, handler).run(concurrency, grace)

@@ -130,8 +130,8 @@ class Client:
     ) -> None:
         """Runs `handler` in a thread for each task, until the client is closed and `grace` has passed.
 
-        The handler returns bytes or a JSON value, and an exception fails the attempt. A long handler should
-        call its claim's `check` or `sleep`, which raise `LostError` when it must stop.
+        The handler returns bytes or a JSON value. An exception fails the attempt, and `FinalError` the task.
+        A long handler should call its claim's `check` or `sleep`, which raise `LostError` when it must stop.
         """
         if inspect.iscoroutinefunction(handler):
             raise TypeError("an async handler needs AsyncClient.work")
@@ -141,7 +141,7 @@ class Client:
             try:
                 with self._loop.finishing():
                     return handler(claim)
-            except (SystemExit, KeyboardInterrupt, StopIteration) as error:
+            except (SystemExit, KeyboardInterrupt, GeneratorExit, StopIteration) as error:
                 # These would end the event loop, or leave the future unresolved.
                 raise RuntimeError(f"the handler raised {error!r}") from error
 

@@ -40,3 +40,7 @@ class LostError(ParleyError):
 
 class ClosedError(ParleyError):
     """The client was closed."""
+
+
+class FinalError(Exception):
+    """A handler raises this to fail its task without further attempts."""

@@ -2,13 +2,14 @@
 
 import asyncio
 import logging
+import traceback
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from http import HTTPStatus
 
 from . import _sigterm
 from ._encoding import segment, to_json
-from ._errors import APIError, OutcomeUnknownError, ParleyError, UnavailableError
+from ._errors import APIError, FinalError, OutcomeUnknownError, ParleyError, UnavailableError
 from ._holds import Claim, now, renewing
 from ._retry import is_transient
 from ._transport import POLL_SECONDS, Request, Transport
@@ -144,19 +145,46 @@ class Worker:
 
     async def _run_handler(self, claim: Claim) -> Request:
         try:
-            result = await self._handler(claim)
-            body = result if isinstance(result, bytes) else to_json(result)
-            if len(body) > _MAX_RESULT_BYTES:
-                raise ValueError(f"the result has {len(body)} bytes; the limit is {_MAX_RESULT_BYTES}")
-        except (Exception, SystemExit, asyncio.CancelledError) as error:
+            body = _encode_result(await self._handler(claim))
+        except (KeyboardInterrupt, GeneratorExit):
+            raise
+        except BaseException as error:
             # Only a cancellation of the worker itself stops it, and the handler may have converted that.
             if _is_cancelling():
                 raise asyncio.CancelledError from error
             claim.check()
             logger.exception("the task %s failed", claim.id)
-            reason = f"{type(error).__name__}: {error}".encode(errors="replace")
-            return _report(claim, "fail", reason[:_MAX_REASON_BYTES])
+            return _report(claim, "fail", _reason(error), final=isinstance(error, FinalError))
         return _report(claim, "complete", body)
+
+
+def _encode_result(result: object) -> bytes:
+    """A failure is final, because a retry would repeat work that has succeeded."""
+    try:
+        body = result if isinstance(result, bytes) else to_json(result)
+    except Exception as error:
+        raise FinalError(f"the result cannot be stored: {error}") from error
+    if len(body) > _MAX_RESULT_BYTES:
+        raise FinalError(f"the result has {len(body)} bytes; the limit is {_MAX_RESULT_BYTES}")
+    return body
+
+
+def _reason(error: BaseException) -> bytes:
+    """Returns the error's type and message, followed by its traceback."""
+    details = traceback.TracebackException.from_exception(error)  # Tolerates a `__str__` that raises.
+    summary = _shorten(f"{type(error).__name__}: {details}", _MAX_REASON_BYTES // 2) + b"\n\n"
+    # A long message must not displace the frames.
+    trace = b"".join(_shorten(part, _MAX_REASON_BYTES // 8) for part in details.format())
+    return summary + _shorten(trace.decode().rstrip(), _MAX_REASON_BYTES - len(summary))
+
+
+def _shorten(text: str, limit: int) -> bytes:
+    """Omits the middle of a long text. The result is valid UTF-8."""
+    data, gap = text.encode(errors="replace"), b" [...] "
+    if len(data) <= limit:
+        return data
+    half = (limit - len(gap)) // 2
+    return (data[:half] + gap + data[-half:]).decode(errors="ignore").encode()
 
 
 def _is_cancelling() -> bool:
@@ -164,5 +192,5 @@ def _is_cancelling() -> bool:
     return task is not None and task.cancelling() > 0
 
 
-def _report(claim: Claim, action: str, body: bytes | None = None) -> Request:
-    return Request("POST", f"/tasks/{claim.id}/{action}", {"token": claim.token}, body)
+def _report(claim: Claim, action: str, body: bytes | None = None, *, final: bool = False) -> Request:
+    return Request("POST", f"/tasks/{claim.id}/{action}", {"token": claim.token, "final": final}, body)
