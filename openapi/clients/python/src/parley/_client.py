@@ -14,12 +14,10 @@ from ._holds import Claim
 from ._loop import LoopThread
 from ._settings import FilePath
 from ._threads import HandlerThreads
-from ._worker import DEFAULT_GRACE
+from ._worker import DEFAULT_GRACE, HANDLER_GRACE
 
 P = ParamSpec("P")
 T = TypeVar("T")
-
-_HANDLER_GRACE = 5.0
 
 
 def _call(
@@ -135,7 +133,7 @@ class Client:
         """
         if inspect.iscoroutinefunction(handler):
             raise TypeError("an async handler needs AsyncClient.work")
-        threads = HandlerThreads(concurrency)
+        threads = HandlerThreads()
 
         def run_handler(claim: Claim) -> object:
             try:
@@ -151,14 +149,14 @@ class Client:
                 return await asyncio.wrap_future(call)
             except asyncio.CancelledError:
                 if claim.lost:
-                    # The slot must not claim again before its thread is free.
+                    # The slot stays occupied until the handler returns, or the worker abandons it.
                     with suppress(Exception):
                         await asyncio.wrap_future(call)
                     raise
                 claim._end("the worker is stopping")
                 # Give the handler time to stop before another worker gets the task.
                 with suppress(Exception):
-                    await asyncio.wait_for(asyncio.wrap_future(call), _HANDLER_GRACE)
+                    await asyncio.wait_for(asyncio.wrap_future(call), HANDLER_GRACE)
                 raise
 
         try:

@@ -9,14 +9,18 @@ from queue import SimpleQueue
 class HandlerThreads:
     """Unlike those of `ThreadPoolExecutor`, a thread whose handler hangs does not keep the process alive."""
 
-    def __init__(self, count: int) -> None:
-        self._count = count
+    def __init__(self) -> None:
+        self._count = 0
+        self._idle = threading.Semaphore(0)
         self._calls: SimpleQueue[tuple[Callable[[], object], Future[object]] | None] = SimpleQueue()
-        for number in range(count):
-            threading.Thread(target=self._run, name=f"parley-task_{number}", daemon=True).start()
 
     def submit(self, call: Callable[[], object]) -> Future[object]:
+        """Starts a thread if none is idle."""
+        if not self._idle.acquire(blocking=False):
+            threading.Thread(target=self._run, name=f"parley-task_{self._count}", daemon=True).start()
+            self._count += 1
         future: Future[object] = Future()
+        future.add_done_callback(lambda _: self._idle.release())
         self._calls.put((call, future))
         return future
 

@@ -16,6 +16,9 @@ from ._transport import POLL_SECONDS, Request, Transport
 
 logger = logging.getLogger("parley")
 DEFAULT_GRACE = 5.0
+# The time that an interrupted handler gets to stop.
+HANDLER_GRACE = 5.0
+_MAX_ABANDONED = 100
 _MAX_RESULT_BYTES = 128 << 10
 _MAX_REASON_BYTES = 4096
 _LISTING_INTERVAL = 5.0
@@ -34,6 +37,7 @@ class Worker:
         self._path = f"/workers/{segment(name)}"
         self._is_stopping = False
         self._running: set[asyncio.Task[None]] = set()
+        self._abandoned: set[asyncio.Task[None]] = set()
 
     async def run(self, concurrency: int, grace: float) -> None:
         if concurrency < 1:
@@ -86,28 +90,43 @@ class Worker:
         """Lets the handlers finish, unless the worker is cancelled again."""
         self._is_stopping = True
         try:
-            await asyncio.wait(slots, timeout=grace)
+            await asyncio.wait([*slots, *self._running], timeout=grace)
             for task in self._running:
                 task.cancel()
             # A poll that is abandoned may just have claimed a task.
-            await asyncio.wait(slots, timeout=POLL_SECONDS + self._transport.timeout)
+            await asyncio.wait([*slots, *self._running], timeout=POLL_SECONDS + self._transport.timeout)
         finally:
-            for slot in slots:
-                slot.cancel()
-            await asyncio.gather(*slots, return_exceptions=True)
+            for task in (*slots, *self._running, *self._abandoned):
+                task.cancel()
+            await asyncio.gather(*slots, *self._running, return_exceptions=True)
 
     async def _run_slot(self) -> None:
         while not self._is_stopping:
             if not (claim := await self._claim()):
                 continue
-            task = asyncio.create_task(self._process(claim))
+            task = asyncio.create_task(self._attempt(claim))
             self._running.add(task)
-            try:
-                await task
-            except ParleyError as error:
-                logger.warning("gave up the task %s: %s", claim.id, error)
-            finally:
-                self._running.discard(task)
+            task.add_done_callback(self._running.discard)
+            await asyncio.wait([task], timeout=claim._deadline + HANDLER_GRACE - now())
+            if task.done():
+                task.result()
+            else:
+                self._abandon(task, claim)
+
+    def _abandon(self, task: asyncio.Task[None], claim: Claim) -> None:
+        """Frees the slot of a handler that hangs. Only the end of the process can free its resources."""
+        logger.error("abandoned the handler of the task %s, which ignores its time limit", claim.id)
+        self._running.discard(task)
+        self._abandoned.add(task)
+        task.add_done_callback(self._abandoned.discard)
+        if len(self._abandoned) >= _MAX_ABANDONED:
+            raise RuntimeError(f"{len(self._abandoned)} task handlers hang; restart the process")
+
+    async def _attempt(self, claim: Claim) -> None:
+        try:
+            await self._process(claim)
+        except ParleyError as error:
+            logger.warning("gave up the task %s: %s", claim.id, error)
 
     async def _claim(self) -> Claim | None:
         sent_at = now()
