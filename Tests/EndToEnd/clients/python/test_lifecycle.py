@@ -1,6 +1,9 @@
 """Bad tasks, stops and other events in the life of a Python program, against a real cluster."""
 
 import asyncio
+import signal
+import subprocess
+import sys
 import threading
 import unittest
 from contextlib import suppress
@@ -9,6 +12,42 @@ from unittest import mock
 import parley
 from nodes import DEADLINE, same
 from test_api import ClusterTest
+
+TERMINATED_PROGRAM = """
+import asyncio, atexit, os, signal, sys, threading
+atexit.register(print, "atexit")
+import parley
+url, mode = sys.argv[1:]
+parley._sigterm._UNWIND_SECONDS = 0.1 if mode == "stuck" else 600
+
+def handle(task):
+    os.kill(os.getpid(), signal.SIGTERM)
+
+async def handle_async(task):
+    handle(task)
+
+async def main():
+    async with parley.AsyncClient(url, timeout=60) as client, client.lock(mode, ttl=600):
+        try:
+            if mode == "coroutine":
+                await client.work(mode, handle_async, grace=60)
+            else:
+                await asyncio.gather(*(client.work(mode, handle_async, grace=60) for _ in range(2)))
+        finally:
+            print(await client.increment(mode))
+
+if mode == "stuck":
+    threading.Thread(target=threading.Event().wait).start()
+if mode in ("thread", "stuck"):
+    with parley.Client(url, timeout=60) as client, client.lock(mode, ttl=600):
+        try:
+            client.work(mode, handle, grace=60)
+        finally:
+            print(client.increment(mode))
+else:
+    asyncio.run(main())
+print("continued")
+"""
 
 
 class Lifecycle(ClusterTest):
@@ -96,6 +135,20 @@ class Lifecycle(ClusterTest):
         for worker, task in zip(workers, healthy, strict=True):
             same(client.task(task).state, "completed")
             self.assertRaisesRegex(RuntimeError, "2 task handlers hang", worker.result)
+
+    def test_sigterm_unwinds_the_program(self) -> None:
+        client, runs = self.connect(timeout=DEADLINE), []
+        for mode in ("thread", "coroutine", "gather", "stuck"):
+            command = [sys.executable, "-c", TERMINATED_PROGRAM, ",".join(self.cluster.urls), mode]
+            process = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
+            self.addCleanup(process.kill)
+            runs.append((mode, process, client.add_task(mode)))
+        for mode, process, task in runs:
+            with self.subTest(mode):
+                output, _ = process.communicate(timeout=DEADLINE)
+                same((process.returncode, client.task(task).state), (-signal.SIGTERM, "completed"))
+                if mode != "stuck":
+                    same((output, self.cluster.call("GET", f"/locks/{mode}")["held"]), ("1\natexit\n", False))
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Self
 
-from . import _services, _settings, _watch, txn
+from . import _services, _settings, _sigterm, _watch, txn
 from ._encoding import (
     JSONObject,
     bytes_field,
@@ -355,9 +355,14 @@ class AsyncClient:
 
         The handler returns bytes or a JSON value. An exception fails the attempt, and `FinalError` the task.
         The handler is cancelled if its claim is lost, or `grace` after this call, which releases its task.
+        After SIGTERM, the worker stops in the same way and raises `SystemExit`.
         """
+        await self._worker(kinds, handler, name).run(concurrency, grace)
+        await _sigterm.unwind_loop()
+
+    def _worker(self, kinds: str | Sequence[str], handler: Handler, name: str | None) -> Worker:
         kinds = [kinds] if isinstance(kinds, str) else kinds
-        await Worker(self._transport, name or _process_name(), kinds, handler).run(concurrency, grace)
+        return Worker(self._transport, name or _process_name(), kinds, handler)
 
     # Namespaces
 

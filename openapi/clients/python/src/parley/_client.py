@@ -130,6 +130,7 @@ class Client:
 
         The handler returns bytes or a JSON value. An exception fails the attempt, and `FinalError` the task.
         A long handler should call its claim's `check` or `sleep`, which raise `LostError` when it must stop.
+        After SIGTERM, the worker stops and raises `SystemExit`.
         """
         if inspect.iscoroutinefunction(handler):
             raise TypeError("an async handler needs AsyncClient.work")
@@ -160,10 +161,11 @@ class Client:
                 raise
 
         try:
-            work = functools.partial(self._client.work, name=name, concurrency=concurrency, grace=grace)
+            worker = self._client._worker(kinds, in_thread, name)
             with _sigterm.handling():
-                self._loop.run(lambda: work(kinds, in_thread))
+                self._loop.run(lambda: worker.run(concurrency, grace))
         except ClosedError:
             self.close()  # Waits for the reports, which the end of the process would lose.
         finally:
             threads.close()
+        _sigterm.unwind_thread()

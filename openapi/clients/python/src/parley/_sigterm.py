@@ -1,11 +1,17 @@
-"""Delays the default effect of SIGTERM until the workers have stopped."""
+"""Delays the default effect of SIGTERM until the workers have stopped and the program has unwound."""
 
+import asyncio
+import atexit
 import os
 import signal
+import sys
 import threading
 from collections.abc import Callable, Generator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from weakref import WeakSet
 
+_UNWIND_SECONDS = 10.0
+_unwinding: WeakSet[asyncio.AbstractEventLoop] = WeakSet()
 _stops: set[Callable[[], object]] = set()
 received = threading.Event()
 
@@ -28,7 +34,7 @@ def handling() -> Generator[None, None, None]:
 
 @contextmanager
 def delaying(stop: Callable[[], object]) -> Generator[None, None, None]:
-    """Calls `stop` on SIGTERM. The process then ends with the last such block."""
+    """Calls `stop` on SIGTERM. After the last such block, the program has a limited time to unwind."""
     _stops.add(stop)
     try:
         if received.is_set():
@@ -36,18 +42,52 @@ def delaying(stop: Callable[[], object]) -> Generator[None, None, None]:
         yield
     finally:
         _stops.discard(stop)
-        _exit_if_due()
+        if received.is_set() and not _stops:
+            # Another thread, or code that catches `SystemExit`, must not keep the process alive.
+            timer = threading.Timer(_UNWIND_SECONDS, _terminate)
+            timer.daemon = True
+            timer.start()
+
+
+async def wait_for_workers() -> None:
+    while _stops:  # They may run on other loops.
+        await asyncio.sleep(0.05)
+
+
+def unwind_thread() -> None:
+    if received.is_set():
+        raise SystemExit(128 + signal.SIGTERM)
+
+
+async def unwind_loop() -> None:
+    """Raises once per loop, since a second `SystemExit` would interrupt the cleanup after the first."""
+    loop = asyncio.get_running_loop()
+    if loop in _unwinding:
+        await loop.create_future()
+    _unwinding.add(loop)
+    unwind_thread()
 
 
 def _handle(*_: object) -> None:
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     received.set()
-    for stop in list(_stops):
+    if not (stops := list(_stops)):
+        _terminate()
+    atexit.register(_finish)
+    for stop in stops:
         stop()
-    _exit_if_due()
 
 
-def _exit_if_due() -> None:
-    if received.is_set() and not _stops:
-        signal.raise_signal(signal.SIGTERM)
-        os._exit(128 + signal.SIGTERM)  # The first process of a container ignores the signal.
+def _finish() -> None:
+    """Ends the process by the signal, because systemd counts the exit code 143 as a failure."""
+    atexit.unregister(_finish)
+    atexit._run_exitfuncs()
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(Exception):
+            stream.flush()
+    _terminate()
+
+
+def _terminate() -> None:
+    signal.raise_signal(signal.SIGTERM)
+    os._exit(128 + signal.SIGTERM)  # The first process of a container ignores the signal.

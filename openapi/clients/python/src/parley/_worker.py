@@ -40,6 +40,7 @@ class Worker:
         self._abandoned: set[asyncio.Task[None]] = set()
 
     async def run(self, concurrency: int, grace: float) -> None:
+        """Returns only after SIGTERM, when all workers of the process have stopped."""
         if concurrency < 1:
             raise ValueError(f"concurrency must be at least 1, not {concurrency}")
         if not grace >= 0:
@@ -48,8 +49,7 @@ class Worker:
         terminated: asyncio.Future[None] = loop.create_future()
         with _sigterm.handling(), _sigterm.delaying(lambda: loop.call_soon_threadsafe(terminated.cancel)):
             await self._run_until(terminated, concurrency, grace)
-        # Other workers are still stopping, and the last one ends the process.
-        await loop.create_future()
+        await _sigterm.wait_for_workers()
 
     async def _run_until(self, terminated: asyncio.Future[None], concurrency: int, grace: float) -> None:
         stopped = asyncio.Event()
