@@ -150,6 +150,12 @@ class Lifecycle(ClusterTest):
                 if mode != "stuck":
                     same((output, self.cluster.call("GET", f"/locks/{mode}")["held"]), ("1\natexit\n", False))
 
+    def test_duplicates_are_reported(self) -> None:
+        client = self.connect(timeout=DEADLINE)
+        for add in (client.add_task, client.send):
+            first, second = (add("twice", "x", dedupe="d") for _ in range(2))
+            same((first.duplicate, second.duplicate, second), (False, True, str(first)))
+
 
 if __name__ == "__main__":
     unittest.main()

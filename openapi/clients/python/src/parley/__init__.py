@@ -13,10 +13,11 @@ from ._errors import (
     UnavailableError,
 )
 from ._holds import Claim, Hold, Lease, Lock
-from ._models import Change, Instance, Item, Leader, Message, Task
+from ._models import AddedID, Change, Instance, Item, Leader, Message, Task
 
 __all__ = [
     "APIError",
+    "AddedID",
     "AsyncClient",
     "Change",
     "Claim",

@@ -21,7 +21,7 @@ from ._encoding import (
 from ._errors import APIError
 from ._holds import Lease, Lock
 from ._locks import hold_lease, hold_lock
-from ._models import Change, Instance, Item, Leader, Message, Task
+from ._models import AddedID, Change, Instance, Item, Leader, Message, Task
 from ._settings import FilePath
 from ._tokens import TokenSource
 from ._transport import Query, Request, Transport, polls
@@ -263,7 +263,7 @@ class AsyncClient:
         ttl: float | None = None,
         dedupe: str | None = None,
         fence: Lock | None = None,
-    ) -> str:
+    ) -> AddedID:
         """Adds a message to a queue, and returns its ID."""
         query: Query = {
             "priority": priority,
@@ -272,7 +272,7 @@ class AsyncClient:
             "dedupe": dedupe,
         }
         fields = await self._write("POST", f"/queues/{segment(queue)}", query, to_bytes(body), fence=fence)
-        return str(fields["id"])
+        return AddedID._parse(fields)
 
     async def receive(
         self, queue: str, *, wait: float = 0, visibility: float | None = None
@@ -315,7 +315,7 @@ class AsyncClient:
         time_limit: float | None = None,
         dedupe: str | None = None,
         fence: Lock | None = None,
-    ) -> str:
+    ) -> AddedID:
         """Adds a task with a JSON payload, and returns its ID. The tasks in `after` must complete first."""
         body = without_none(
             kind=kind,
@@ -328,7 +328,7 @@ class AsyncClient:
             time_limit_ms=milliseconds(time_limit),
             dedupe=dedupe,
         )
-        return str((await self._write("POST", "/tasks", {}, to_json(body), fence=fence))["id"])
+        return AddedID._parse(await self._write("POST", "/tasks", {}, to_json(body), fence=fence))
 
     async def task(self, task_id: str, *, wait: float = 0) -> Task:
         """Returns a task's state, after waiting up to `wait` for it to finish."""

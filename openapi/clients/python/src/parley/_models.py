@@ -7,6 +7,18 @@ from typing import Any, Literal, Self
 from ._encoding import JSONObject, bytes_field, text_field
 
 
+class AddedID(str):
+    """The ID of a task or message. If `duplicate` is true, it is an earlier one's, and nothing was added."""
+
+    duplicate: bool = False
+
+    @classmethod
+    def _parse(cls, fields: JSONObject) -> Self:
+        added = cls(fields["id"])
+        added.duplicate = fields.get("duplicate", False)
+        return added
+
+
 @dataclass(frozen=True, slots=True)
 class Item:
     """A key with its value. `revision` is that of its last write, and `version` counts its writes."""
