@@ -156,6 +156,22 @@ class Lifecycle(ClusterTest):
             first, second = (add("twice", "x", dedupe="d") for _ in range(2))
             same((first.duplicate, second.duplicate, second), (False, True, str(first)))
 
+    def test_schedules(self) -> None:
+        client = self.connect(timeout=DEADLINE)
+        schedule = client.set_schedule(
+            "leap", "0 12 29 2 *", "report", [1], time_zone="Asia/Kolkata", skip_overlap=True, time_limit=5
+        )
+        same((f"{schedule.next:%m-%d %H:%M %Z}", schedule.payload), ("02-29 06:30 UTC", [1]))
+        same((client.schedule("leap"), client.schedules()), (schedule, [schedule]))
+        client.pause_schedule("leap")
+        first, second = (client.trigger_schedule("leap") for _ in range(2))
+        same((client.task(first).kind, first.duplicate, second.duplicate), ("report", False, True))
+        same([(each.paused, each.last_task) for each in client.schedules()], [(True, first)])
+        client.resume_schedule("leap")
+        same(client.schedules()[0].paused, False)
+        client.delete_schedule("leap")
+        same(client.schedule("leap"), None)
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -13,7 +13,7 @@ from ._errors import (
     UnavailableError,
 )
 from ._holds import Claim, Hold, Lease, Lock
-from ._models import AddedID, Change, Instance, Item, Leader, Message, Task
+from ._models import AddedID, Change, Instance, Item, Leader, Message, Schedule, Task
 
 __all__ = [
     "APIError",
@@ -34,6 +34,7 @@ __all__ = [
     "Message",
     "OutcomeUnknownError",
     "ParleyError",
+    "Schedule",
     "Task",
     "UnavailableError",
     "txn",

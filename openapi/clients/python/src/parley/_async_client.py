@@ -21,7 +21,7 @@ from ._encoding import (
 from ._errors import APIError
 from ._holds import Lease, Lock
 from ._locks import hold_lease, hold_lock
-from ._models import AddedID, Change, Instance, Item, Leader, Message, Task
+from ._models import AddedID, Change, Instance, Item, Leader, Message, Schedule, Task
 from ._settings import FilePath
 from ._tokens import TokenSource
 from ._transport import Query, Request, Transport, polls
@@ -363,6 +363,62 @@ class AsyncClient:
     def _worker(self, kinds: str | Sequence[str], handler: Handler, name: str | None) -> Worker:
         kinds = [kinds] if isinstance(kinds, str) else kinds
         return Worker(self._transport, name or _process_name(), kinds, handler)
+
+    # Schedules
+
+    async def set_schedule(
+        self,
+        name: str,
+        cron: str,
+        kind: str,
+        payload: object = None,
+        *,
+        time_zone: str | None = None,
+        skip_overlap: bool = False,
+        priority: int | None = None,
+        max_attempts: int | None = None,
+        claim_timeout: float | None = None,
+        time_limit: float | None = None,
+        fence: Lock | None = None,
+    ) -> Schedule:
+        """Creates or updates a schedule. With `skip_overlap`, it adds no task beside an unfinished one."""
+        task = without_none(
+            kind=kind,
+            payload=payload,
+            priority=priority,
+            max_attempts=max_attempts,
+            timeout_ms=milliseconds(claim_timeout),
+            time_limit_ms=milliseconds(time_limit),
+        )
+        overlap = "skip" if skip_overlap else "allow"
+        body = to_json(without_none(cron=cron, task=task, time_zone=time_zone, overlap=overlap))
+        return Schedule._parse(await self._write("PUT", f"/schedules/{segment(name)}", {}, body, fence=fence))
+
+    async def schedule(self, name: str) -> Schedule | None:
+        """Reads a schedule. Returns None if it does not exist."""
+        fields = await self._find(Request("GET", f"/schedules/{segment(name)}"), "schedule_not_found")
+        return Schedule._parse(fields) if fields else None
+
+    async def schedules(self) -> list[Schedule]:
+        """Returns all schedules, sorted by name."""
+        return [Schedule._parse(fields) async for fields in self._transport.pages("/schedules", {})]
+
+    async def pause_schedule(self, name: str, *, fence: Lock | None = None) -> None:
+        """Stops a schedule from adding tasks."""
+        await self._write("POST", f"/schedules/{segment(name)}/pause", {}, fence=fence)
+
+    async def resume_schedule(self, name: str, *, fence: Lock | None = None) -> None:
+        """Ends a pause. The runs that were due meanwhile are omitted."""
+        await self._write("POST", f"/schedules/{segment(name)}/resume", {}, fence=fence)
+
+    async def trigger_schedule(self, name: str, *, fence: Lock | None = None) -> AddedID:
+        """Adds a schedule's task now. With `skip_overlap`, an unfinished one is returned as a duplicate."""
+        fields = await self._write("POST", f"/schedules/{segment(name)}/trigger", {}, fence=fence)
+        return AddedID._parse(fields)
+
+    async def delete_schedule(self, name: str, *, fence: Lock | None = None) -> None:
+        """Deletes a schedule, and keeps the tasks that it has added."""
+        await self._write("DELETE", f"/schedules/{segment(name)}", {}, fence=fence)
 
     # Namespaces
 

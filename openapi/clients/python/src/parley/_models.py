@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, Literal, Self
 
 from ._encoding import JSONObject, bytes_field, text_field
@@ -140,4 +141,33 @@ class Task:
             fields.get("payload"),
             bytes_field(fields, "result"),
             text_field(fields, "reason"),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Schedule:
+    """A schedule. `time_zone` is None for UTC, and `last_task` is the ID of the latest task that it added."""
+
+    name: str
+    cron: str
+    kind: str
+    payload: Any
+    time_zone: str | None
+    skip_overlap: bool
+    paused: bool
+    next: datetime | None
+    last_task: str | None
+
+    @classmethod
+    def _parse(cls, fields: JSONObject) -> Self:
+        return cls(
+            fields["schedule"],
+            fields["cron"],
+            fields["task"]["kind"],
+            fields["task"].get("payload"),
+            fields.get("time_zone"),
+            fields["overlap"] == "skip",
+            fields.get("paused", False),
+            datetime.fromisoformat(fields["next"]) if fields.get("next") else None,
+            fields.get("last", {}).get("task"),
         )
