@@ -6,11 +6,12 @@ import subprocess
 import sys
 import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from unittest import mock
 
 import parley
-from nodes import DEADLINE, same
+from nodes import DEADLINE, eventually, same
 from test_api import ClusterTest
 
 TERMINATED_PROGRAM = """
@@ -171,6 +172,22 @@ class Lifecycle(ClusterTest):
         same(client.schedules()[0].paused, False)
         client.delete_schedule("leap")
         same(client.schedule("leap"), None)
+
+    def test_close_releases_a_lock_only_after_its_block(self) -> None:
+        def is_held() -> bool:
+            return bool(self.cluster.call("GET", "/locks/closing")["held"])
+
+        pool = self.enterContext(ThreadPoolExecutor())
+        self.enterContext(mock.patch("parley._loop._RELEASE_WAIT", 0.2))
+        for in_other_thread in (False, True):
+            client = self.connect(timeout=DEADLINE)
+            with client.lock("closing", ttl=600) as lock:
+                if in_other_thread:
+                    pool.submit(client.close).result(DEADLINE)
+                else:
+                    client.close()
+                same((lock.lost, is_held()), (True, True))
+            eventually("the release", lambda: not is_held())
 
 
 if __name__ == "__main__":

@@ -85,7 +85,10 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Releases everything that the client holds. Calls in other threads raise `ClosedError`."""
+        """Releases everything that the client holds. Calls in other threads raise `ClosedError`.
+
+        A lease, lock or leadership whose block is still running counts as lost, and is released after it.
+        """
         self._loop.close()
 
     get = _call(AsyncClient.get)

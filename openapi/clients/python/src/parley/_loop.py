@@ -2,16 +2,30 @@
 
 import asyncio
 import os
+import sys
 import threading
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
-from concurrent.futures import CancelledError, Future
-from contextlib import AbstractAsyncContextManager, contextmanager, suppress
+from concurrent.futures import CancelledError, Future, wait
+from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext, suppress
 from typing import Any, TypeVar
 from weakref import WeakSet, finalize
 
 from ._errors import ClosedError
+from ._holds import Hold
 
 T = TypeVar("T")
+_RELEASE_WAIT = 5.0
+
+
+class _Block:
+    """A `with` block that relies on a lease, lock or leadership."""
+
+    def __init__(self, hold: Hold) -> None:
+        self.hold = hold
+        self.thread = threading.get_ident()
+        self.left: Future[None] = Future()
+        # Runs once the closing client waits for the block.
+        self.release: Future[None] = Future()
 
 
 class _Runner:
@@ -22,13 +36,20 @@ class _Runner:
         self.loop = asyncio.new_event_loop()
         self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
         self.generators: WeakSet[AsyncGenerator[Any, None]] = WeakSet()
+        self.blocks: dict[AsyncGenerator[Any, None], _Block] = {}
         self.has_ended = False
+        # Done when only blocks remain.
+        self.drained: Future[None] = Future()
         self._cleanup = cleanup
         self._stop = asyncio.Event()
 
     def run(self) -> None:
-        with asyncio.Runner(loop_factory=lambda: self.loop) as runner:
-            runner.run(self._serve())
+        try:
+            with asyncio.Runner(loop_factory=lambda: self.loop) as runner:
+                runner.run(self._serve())
+        finally:
+            if not self.drained.done():
+                self.drained.set_result(None)
 
     def stop(self) -> None:
         if os.getpid() == self.pid:
@@ -38,8 +59,23 @@ class _Runner:
         await self._stop.wait()
         await asyncio.gather(*self.tasks, return_exceptions=True)
         self.has_ended = True
-        await asyncio.gather(*(generator.aclose() for generator in self.generators), return_exceptions=True)
+        blocks = self.blocks.copy()
+        releases = asyncio.gather(*map(self._release, blocks, blocks.values()), return_exceptions=True)
+        others = set(self.generators) - blocks.keys()
+        for block in blocks.values():
+            block.release.set_running_or_notify_cancel()
+            block.hold._end("the client was closed")
+        await asyncio.gather(*(generator.aclose() for generator in others), return_exceptions=True)
+        self.drained.set_result(None)
+        await releases
         await self._cleanup()
+
+    async def _release(self, generator: AsyncGenerator[Any, None], block: _Block) -> None:
+        try:
+            await asyncio.wrap_future(block.left)
+            await generator.aclose()
+        finally:
+            block.release.set_result(None)
 
 
 class LoopThread:
@@ -105,13 +141,28 @@ class LoopThread:
         generator = entered()
         value = next(self.iterate(generator))
         try:
-            yield value
+            with self._holding(generator, value) if isinstance(value, Hold) else nullcontext():
+                yield value
         except BaseException:
             with suppress(ClosedError):
                 self.run(generator.aclose)
             raise
         with suppress(ClosedError):  # Closing has already left the context.
             self.run(lambda: anext(generator, None))
+
+    @contextmanager
+    def _holding(self, generator: AsyncGenerator[Any, None], hold: Hold) -> Generator[None, None, None]:
+        """Keeps `close` from releasing `hold` before the end of the block."""
+        block = self._runner.blocks[generator] = _Block(hold)
+        try:
+            if self._runner.has_ended:
+                raise ClosedError("the client is closed")
+            yield
+        finally:
+            block.left.set_result(None)
+            del self._runner.blocks[generator]
+            if block.release.running() and not sys.is_finalizing():
+                wait([block.release], _RELEASE_WAIT)
 
     def close(self) -> None:
         """Cancels all calls, and waits until they have cleaned up."""
@@ -125,7 +176,13 @@ class LoopThread:
                 self._finalizer.detach()
                 self._runner.stop()
         # The loop waits for the handlers.
-        if threading.get_ident() not in self._finishing:
+        if (thread := threading.get_ident()) in self._finishing:
+            return
+        self._runner.drained.result()
+        # A block may itself be waiting for this call to return.
+        blocks = self._runner.blocks.copy().values()
+        wait([block.release for block in blocks if block.thread != thread], _RELEASE_WAIT)
+        if not self._runner.blocks:
             self._thread.join()
 
     async def _tracked(self, call: Callable[[], Awaitable[T]], is_finishing: bool) -> T:
