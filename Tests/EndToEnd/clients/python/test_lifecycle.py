@@ -1,6 +1,7 @@
 """Bad tasks, stops and other events in the life of a Python program, against a real cluster."""
 
 import asyncio
+import shutil
 import signal
 import subprocess
 import sys
@@ -11,7 +12,7 @@ from contextlib import suppress
 from unittest import mock
 
 import parley
-from nodes import DEADLINE, eventually, same
+from nodes import DEADLINE, NODES, eventually, same
 from test_api import ClusterTest
 
 TERMINATED_PROGRAM = """
@@ -188,6 +189,31 @@ class Lifecycle(ClusterTest):
                     client.close()
                 same((lock.lost, is_held()), (True, True))
             eventually("the release", lambda: not is_held())
+
+
+class Certificates(ClusterTest):
+    tls = True
+
+    def test_renewed_files_are_used(self) -> None:
+        self.enterContext(mock.patch("parley._tls._CHECK_INTERVAL", 0))
+        self.cluster.command("certs", "certs", "--client=stranger")
+        self.cluster.enable_authentication("read,write,watch=kv")
+        self.cluster.kill(*NODES)
+        self.cluster.start(*NODES, flags=[f"--tls-client-ca={self.cluster.ca}"])
+        certs = self.cluster.directory / "certs"
+        cert, key = (shutil.copy(certs / f"app.{suffix}", certs.parent) for suffix in ("crt", "key"))
+        client = self.connect(cert=cert, key=key, timeout=DEADLINE)
+        same(client.increment("n"), 1)
+
+        shutil.copy(certs / "stranger.crt", cert)
+        with self.assertLogs("parley", "WARNING"):
+            same(client.increment("n"), 2)
+        shutil.copy(certs / "stranger.key", key)
+        self.assertRaises(parley.APIError, client.get, "n")
+
+        shutil.copy(certs / "app.crt", cert)
+        shutil.copy(certs / "app.key", key)
+        same(client.increment("n"), 3)
 
 
 if __name__ == "__main__":

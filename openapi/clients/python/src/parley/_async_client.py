@@ -23,6 +23,7 @@ from ._holds import Lease, Lock
 from ._locks import hold_lease, hold_lock
 from ._models import AddedID, Change, Instance, Item, Leader, Message, Schedule, Task
 from ._settings import FilePath
+from ._tls import TLSSource
 from ._tokens import TokenSource
 from ._transport import Query, Request, Transport, polls
 from ._worker import DEFAULT_GRACE, Handler, Worker
@@ -50,7 +51,7 @@ class AsyncClient:
             _settings.base_urls(endpoints, namespace),
             _settings.call_timeout(timeout),
             TokenSource(token, token_file),
-            _settings.tls_context(ca, cert, key),
+            TLSSource(ca, cert, key),
         )
         self._cancels_on_loss = True
 

@@ -3,7 +3,6 @@
 import math
 import os
 import re
-import ssl
 from collections.abc import Sequence
 
 import httpx
@@ -58,22 +57,3 @@ def call_timeout(seconds: float | None) -> float:
     if not 0 < seconds < math.inf:
         raise ValueError(f"the timeout must be a positive number of seconds, not {seconds}")
     return seconds
-
-
-def tls_context(ca: FilePath | None, cert: FilePath | None, key: FilePath | None) -> ssl.SSLContext:
-    ca = ca or variable("PARLEY_CA")
-    if not cert and not key:
-        cert, key = variable("PARLEY_CLIENT_CERT"), variable("PARLEY_CLIENT_KEY")
-    try:
-        context = ssl.create_default_context(cafile=ca)
-    except OSError as error:
-        raise ValueError(f"cannot load the CA file {ca}, which must be PEM in UTF-8: {error}") from error
-    if cert:
-        try:
-            # Without a password, OpenSSL would prompt on the terminal for an encrypted key.
-            context.load_cert_chain(cert, key, password="")
-        except OSError as error:
-            raise ValueError(f"cannot load the certificate {cert} with the key {key}: {error}") from error
-    elif key:
-        raise ValueError("a client key needs a client certificate")
-    return context

@@ -15,6 +15,7 @@ import httpx
 from ._encoding import JSONObject, duration, to_bytes
 from ._errors import APIError, ClosedError
 from ._retry import Attempts, Failure, is_transient, rejection
+from ._tls import TLSSource
 from ._tokens import TokenSource
 
 # A paused node looks like one that has nothing to report, so long waits are split into short polls.
@@ -82,21 +83,33 @@ def polls(wait: float) -> Iterator[float]:
         yield min(remaining, POLL_SECONDS)
 
 
+class _Pools:
+    """The connections that use one version of the TLS files."""
+
+    def __init__(self, tls: ssl.SSLContext) -> None:
+        # Each request in progress has a connection. With a smaller pool, watches could starve other calls.
+        limits = httpx.Limits(max_connections=None, max_keepalive_connections=32)
+        self.http = httpx.AsyncClient(verify=tls, limits=limits, trust_env=False)
+        # The pool is not fair: a request can lose the race for an idle connection again and again.
+        self.renewal_http = httpx.AsyncClient(verify=tls, limits=limits, trust_env=False)
+        self.requests = 0
+
+    async def close(self) -> None:
+        await self.http.aclose()
+        await self.renewal_http.aclose()
+
+
 class Transport:
     """Uses one endpoint until it fails, and then the next."""
 
-    def __init__(
-        self, endpoints: list[str], timeout: float, tokens: TokenSource, tls: ssl.SSLContext
-    ) -> None:
+    def __init__(self, endpoints: list[str], timeout: float, tokens: TokenSource, tls: TLSSource) -> None:
         self.endpoints = list(dict.fromkeys(endpoints))
         self.endpoint = endpoints[0]
         self.timeout = timeout
         self._tokens = tokens
-        # Each request in progress has a connection. With a smaller pool, watches could starve other calls.
-        limits = httpx.Limits(max_connections=None, max_keepalive_connections=32)
-        self._http = httpx.AsyncClient(verify=tls, limits=limits, trust_env=False)
-        # The pool is not fair: a request can lose the race for an idle connection again and again.
-        self._renewal_http = httpx.AsyncClient(verify=tls, limits=limits, trust_env=False)
+        self._tls = tls
+        self._pools = _Pools(tls.context)
+        self._retired: set[_Pools] = set()
         self._slots = asyncio.Semaphore(_MAX_SHORT_REQUESTS)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._shielded: set[asyncio.Task[None]] = set()
@@ -106,15 +119,28 @@ class Transport:
             if self._shielded:
                 await asyncio.wait(self._shielded)
         finally:
-            await self._http.aclose()
-            await self._renewal_http.aclose()
+            for pools in (self._pools, *self._retired):
+                await pools.close()
 
     async def shield(self, cleanup: Coroutine[None, None, None]) -> None:
         """Runs `cleanup` to its end even if the caller is cancelled. `close` waits for it."""
+        await asyncio.shield(self._start_cleanup(cleanup))
+
+    def _start_cleanup(self, cleanup: Coroutine[None, None, None]) -> asyncio.Task[None]:
         task = asyncio.create_task(cleanup)
         self._shielded.add(task)
         task.add_done_callback(self._shielded.discard)
-        await asyncio.shield(task)
+        return task
+
+    def _current_pools(self) -> _Pools:
+        """After the TLS files change, the old connections serve only the requests in progress."""
+        if self._tls.reload():
+            self._retired.add(self._pools)
+            self._pools = _Pools(self._tls.context)
+        for pools in [each for each in self._retired if not each.requests]:
+            self._retired.remove(pools)
+            self._start_cleanup(pools.close())
+        return self._pools
 
     async def send(self, request: Request, timeout: float | None = None) -> Response:
         # A request with its own timeout must arrive before a TTL ends, so it does not queue.
@@ -174,7 +200,7 @@ class Transport:
         self, request: Request, endpoint: str, limit: float
     ) -> AsyncGenerator[httpx.Response, None]:
         """Makes one attempt, which fails if the node is silent for `limit` beyond the request's wait."""
-        if self._http.is_closed:
+        if self._pools.http.is_closed:
             raise ClosedError("the client is closed")
         # On another loop's connection, a write would be applied and its response lost.
         self._loop = self._loop or asyncio.get_running_loop()
@@ -191,7 +217,9 @@ class Transport:
         # A renewal needs the time more than the report.
         url = endpoint + request.target(timeout=limit if request.is_renewal else limit * 0.75)
         timeout = httpx.Timeout(limit, read=limit + request.wait)
-        http = self._renewal_http if request.is_renewal else self._http
+        pools = self._current_pools()
+        http = pools.renewal_http if request.is_renewal else pools.http
+        pools.requests += 1
         try:
             async with http.stream(
                 request.method, url, content=request.body, headers=headers, timeout=timeout
@@ -206,6 +234,8 @@ class Transport:
             raise httpx.ReadError(str(error)) from error
         except httpx.InvalidURL as error:
             raise ValueError(f"a key or name is not usable: {error}") from error
+        finally:
+            pools.requests -= 1
 
     async def prepare_retry(self, failure: Failure, endpoint: str, attempts: Attempts) -> None:
         """Selects the next endpoint and waits until the retry is due, or raises the final error."""
