@@ -18,6 +18,7 @@ same "a retry waits for level 3" upgrade_unfinished "$(code -X POST "$P/tasks/$i
 same "also with a fence" upgrade_unfinished "$(code -X POST "$P/tasks/$id/retry?fence=l:1")"
 same "so does a time zone" upgrade_unfinished "$(code -X PUT "$P/schedules/s" --json "$(yearly Asia/Tokyo)")"
 same "and a time limit" upgrade_unfinished "$(code "$P/tasks" --json '{"tasks":[{"kind":"k","time_limit_ms":9}]}')"
+same "and a backoff" upgrade_unfinished "$(code "$P/tasks" --json '{"kind":"k","backoff_ms":9}')"
 same "UTC needs neither level 3 nor tzdata" 201 "$(status -X PUT "$(url 2)/schedules/s" --json "$(yearly UTC)")"
 end TERM 3
 TZDIR=$WORK start 3
@@ -41,6 +42,16 @@ for zone in Mars/Olympus Europe Europe/../UTC localtime ''; do
     same "the zone '$zone' is rejected" invalid "$(code -X PUT "$P/schedules/s" --json "$(yearly "$zone")")"
 done
 
+slow=$(parley task add slow --backoff 1h | jq -r .id)
+same "a backoff delays the retry" 3600000 \
+    "$(parley task fail "$slow" --token "$(parley task claim --kinds slow | jq .token)" | jq .retry_after_ms)"
+same "tasks are cancelled by kind" "cancelled 1 task" "$(parley task cancel --kind slow)"
+parley task retry "$slow" >/dev/null
+"$PARLEY_BIN" worker --endpoints "$P" --kinds slow --max 1 --final-exit-code 1 -- false
+same "a final exit code ends the retries" failed "$(parley task show "$slow" | jq -r .state)"
+parley task retry "$slow" >/dev/null
+same "and tasks are cancelled by state" "cancelled 1 task" "$(parley task cancel --kind slow --state ready)"
+
 for queue in mail private; do get -o /dev/null "$P/queues/$queue" -d x; done
 get "$(url 2)/metrics/work" >"$WORK/metrics"
 check "metrics have escaped kinds" grep -qxF 'parley_kind_tasks{kind="a\"b\\c",state="waiting"} 1' "$WORK/metrics"
@@ -60,6 +71,7 @@ same "and name only what it may read" "kind=mail queue=mail" \
     "$(get -H "$user" "$P/metrics/work" | grep -oE '(kind|queue)="[^"]*"' | sort -u | xargs)"
 same "as do the counts" mail "$(get -H "$user" "$P/tasks/counts" | jq -r '.items[].kind')"
 same "a reader cannot retry" 403 "$(status -H "$user" -X POST "$P/tasks/$id/retry")"
+same "nor cancel in bulk" 403 "$(status -H "$user" -X POST "$P/tasks/cancel?kind=mail")"
 same "nor retry in bulk" 403 "$(status -H "$user" -X POST "$P/tasks/retry?kind=mail")"
 export PARLEY_AUTH_TOKEN=${root##* }
 parley task fail "$id" --final --token "$(parley task claim --kinds mail | jq .token)" >/dev/null

@@ -11,6 +11,7 @@ event() { printf '{"id":%s,"event":{"%s":"%s"}}\n' "$0" "$1" "$PARLEY_TASK_ID" >
 trap 'event cancelled; exit 143' TERM
 event started
 read -r payload
+[[ $payload != *large* ]] || exec head -c 200000 /dev/zero
 sleep "${payload//[^0-9]/}e-3" & wait
 [[ $payload != *true* ]] && printf 1
 """
@@ -24,7 +25,7 @@ workers = {}
 for request in map(json.loads, sys.stdin):
     match request["op"]:
         case "work":
-            options = ["--kinds", request["kind"], "--name", request["worker"]]
+            options = ["--kinds", request["kind"], "--name", request["worker"], f"--parallel={request.get('slots', 1)}"]
             command = [PARLEY, "worker", *options, "--", "bash", "-c", HANDLER, str(request["id"])]
             environment = os.environ | {"DRIVER": str(os.getpid())}
             workers[request["id"]] = subprocess.Popen(command, env=environment, stdout=sys.stderr)

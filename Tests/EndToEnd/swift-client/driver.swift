@@ -7,11 +7,12 @@ import Synchronization
 struct Payload: Codable {
     enum CodingKeys: String, CodingKey {
         case sleep = "sleep_ms"
-        case fail
+        case fail, large
     }
 
     let sleep: Int
     let fail: Bool
+    var large: Int?
 }
 
 struct DriverError: Error { let reason: String }
@@ -179,7 +180,8 @@ final class Driver: Sendable {
                 try request.emit(fields(of: instances))
             }
         case "work":
-            try await parley.work(on: [request["kind"]], as: request["worker"]) { task in
+            let slots: Int = try request.optional("slots") ?? 1
+            try await parley.work(on: [request["kind"]], as: request["worker"], concurrency: slots) { task in
                 try request.emit(["started": task.id])
                 let payload = try task.payload.decode(Payload.self)
                 do { try await Task.sleep(for: .milliseconds(payload.sleep)) } catch {
@@ -187,7 +189,7 @@ final class Driver: Sendable {
                     throw error
                 }
                 if payload.fail { throw DriverError(reason: "the payload asks for a failure") }
-                return try .json(1)
+                return try payload.large == nil ? .json(1) : .json(String(repeating: "x", count: 200_000))
             }
         case let other: throw DriverError(reason: "unknown operation \(other)")
         }

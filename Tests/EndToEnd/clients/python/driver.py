@@ -124,14 +124,14 @@ def working(request: Fields, claim: parley.Claim) -> Iterator[float]:
 
 
 async def run_async(client: parley.AsyncClient, request: Fields) -> object:
-    async def handle(claim: parley.Claim) -> int:
+    async def handle(claim: parley.Claim) -> object:
         with working(request, claim) as seconds:
             await asyncio.sleep(seconds)
-        return 1
+        return bytes(200_000) if claim.payload.get("large") else 1
 
     match request["op"]:
         case "work":
-            await client.work(request["kind"], handle, name=request["worker"])
+            await client.work(request["kind"], handle, name=request["worker"], concurrency=request.get("slots", 1))
         case "watch" | "mirror" | "follow":
             async for value in begin(client, request):
                 report(request, value)
@@ -149,14 +149,14 @@ async def run_async(client: parley.AsyncClient, request: Fields) -> object:
 
 
 def run_sync(client: parley.Client, request: Fields) -> object:
-    def handle(claim: parley.Claim) -> int:
+    def handle(claim: parley.Claim) -> object:
         with working(request, claim) as seconds:
             claim.sleep(seconds)
-        return 1
+        return bytes(200_000) if claim.payload.get("large") else 1
 
     match request["op"]:
         case "work":
-            client.work(request["kind"], handle, name=request["worker"])
+            client.work(request["kind"], handle, name=request["worker"], concurrency=request.get("slots", 1))
         case "watch" | "mirror" | "follow":
             for value in begin(client, request):
                 report(request, value)

@@ -1,6 +1,7 @@
 """Task workers."""
 
 import os
+import time
 from typing import Any
 
 from harness import Context, scenario
@@ -62,6 +63,37 @@ def graceful_restarts_run_each_task_once(test: Context) -> None:
     print(f"{restarts} restarts, {count} tasks")
     same(sorted(event.get("started", "cancelled") for event in events), sorted(tasks))
     same({reaches(test, task, "completed")["attempts"] for task in tasks}, {1})
+
+
+@scenario()
+def bad_tasks_harm_only_themselves(test: Context) -> None:
+    """Of 2,000 tasks, 1 % crash the worker, hang, or return too much."""
+
+    def is_done() -> bool:
+        return not any(tasks_in(state) for state in ("waiting", "ready", "claimed"))
+
+    def tasks_in(state: str) -> Any:
+        return test.cluster.call("GET", f"/tasks?kind=mixed&state={state}")["items"]
+
+    good = {"kind": "mixed", "payload": {"sleep_ms": 20, "fail": False}, "timeout_ms": 5000}
+    crashing = good | {"payload": {"sleep_ms": 600000, "fail": False}}
+    bad = [crashing, crashing | {"time_limit_ms": 500}, good | {"payload": {"sleep_ms": 0, "fail": False, "large": 1}}]
+    batches = [{"tasks": [bad[number % 3]] + [good] * 99} for number in range(20)]
+    bad_ids = [test.cluster.call("POST", "/tasks", batch)["tasks"][0]["id"] for batch in batches]
+    crashes = [{"started": task} for task in bad_ids[::3]]
+    deadline = time.monotonic() + 300
+    restarts = 0
+    while not is_done():
+        client = test.driver()
+        worker = client.start("work", kind="mixed", worker=f"w{restarts}", slots=8)
+        while not any(event in crashes for event in worker.events()) and not is_done():
+            assert time.monotonic() < deadline, "the tasks have not finished"
+            time.sleep(0.05)
+        client.kill()
+        restarts += 1
+    failed = tasks_in("failed")
+    print(f"{restarts} restarts; causes: {sorted({task['cause'] for task in failed})}")
+    same([task["id"] for task in failed], bad_ids)
 
 
 @scenario()

@@ -314,6 +314,8 @@ class AsyncClient:
         max_attempts: int | None = None,
         claim_timeout: float | None = None,
         time_limit: float | None = None,
+        backoff: float | None = None,
+        max_backoff: float | None = None,
         dedupe: str | None = None,
         fence: Lock | None = None,
     ) -> AddedID:
@@ -327,6 +329,8 @@ class AsyncClient:
             max_attempts=max_attempts,
             timeout_ms=milliseconds(claim_timeout),
             time_limit_ms=milliseconds(time_limit),
+            backoff_ms=milliseconds(backoff),
+            max_backoff_ms=milliseconds(max_backoff),
             dedupe=dedupe,
         )
         return AddedID._parse(await self._write("POST", "/tasks", {}, to_json(body), fence=fence))
@@ -380,6 +384,8 @@ class AsyncClient:
         max_attempts: int | None = None,
         claim_timeout: float | None = None,
         time_limit: float | None = None,
+        backoff: float | None = None,
+        max_backoff: float | None = None,
         fence: Lock | None = None,
     ) -> Schedule:
         """Creates or updates a schedule. With `skip_overlap`, it adds no task beside an unfinished one."""
@@ -390,6 +396,8 @@ class AsyncClient:
             max_attempts=max_attempts,
             timeout_ms=milliseconds(claim_timeout),
             time_limit_ms=milliseconds(time_limit),
+            backoff_ms=milliseconds(backoff),
+            max_backoff_ms=milliseconds(max_backoff),
         )
         overlap = "skip" if skip_overlap else "allow"
         body = to_json(without_none(cron=cron, task=task, time_zone=time_zone, overlap=overlap))

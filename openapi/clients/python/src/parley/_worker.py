@@ -11,6 +11,7 @@ from . import _sigterm
 from ._encoding import segment, to_json
 from ._errors import APIError, FinalError, OutcomeUnknownError, ParleyError, UnavailableError
 from ._holds import Claim, now, renewing
+from ._isolation import Isolation
 from ._retry import is_transient
 from ._transport import POLL_SECONDS, Request, Transport
 
@@ -36,6 +37,7 @@ class Worker:
         self._handler = handler
         self._path = f"/workers/{segment(name)}"
         self._is_stopping = False
+        self._isolation = Isolation()
         self._running: set[asyncio.Task[None]] = set()
         self._abandoned: set[asyncio.Task[None]] = set()
 
@@ -102,16 +104,20 @@ class Worker:
 
     async def _run_slot(self) -> None:
         while not self._is_stopping:
-            if not (claim := await self._claim()):
-                continue
-            task = asyncio.create_task(self._attempt(claim))
-            self._running.add(task)
-            task.add_done_callback(self._running.discard)
-            await asyncio.wait([task], timeout=claim._deadline + HANDLER_GRACE - now())
-            if task.done():
-                task.result()
-            else:
-                self._abandon(task, claim)
+            async with self._isolation.turn():
+                await self._run_next()
+
+    async def _run_next(self) -> None:
+        if self._is_stopping or not (claim := await self._claim()):
+            return
+        task = asyncio.create_task(self._attempt(claim))
+        self._running.add(task)
+        task.add_done_callback(self._running.discard)
+        await asyncio.wait([task], timeout=claim._deadline + HANDLER_GRACE - now())
+        if task.done():
+            task.result()
+        else:
+            self._abandon(task, claim)
 
     def _abandon(self, task: asyncio.Task[None], claim: Claim) -> None:
         """Frees the slot of a handler that hangs. Only the end of the process can free its resources."""
@@ -143,7 +149,7 @@ class Worker:
         return Claim(response.json, sent_at) if response.json else None
 
     async def _process(self, claim: Claim) -> None:
-        if self._is_stopping:
+        if self._is_stopping or not self._isolation.admit(needs_isolation=claim._needs_isolation):
             await self._transport.send(_report(claim, "release"))
             return
         try:

@@ -1,0 +1,42 @@
+"""Runs a task alone if it may crash the process, so that it uses up only its own attempts."""
+
+import asyncio
+import math
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+
+from ._holds import now
+
+_POLL_SECONDS = 0.05
+# A task that hangs must not stop the other slots for longer.
+_MAX_WAIT = 60.0
+
+
+class Isolation:
+    def __init__(self) -> None:
+        self._active = 0
+        self._serial_until = -math.inf
+
+    @asynccontextmanager
+    async def turn(self) -> AsyncGenerator[None, None]:
+        """Waits until a slot may claim, run and report one task."""
+        while self._active and now() < self._serial_until:
+            await asyncio.sleep(_POLL_SECONDS)
+        self._active += 1
+        try:
+            yield
+        finally:
+            self._active -= 1
+
+    def admit(self, *, needs_isolation: bool) -> bool:
+        """A task that may not run must be released, since a crash during a wait would cost it an attempt."""
+        is_alone = self._active == 1
+        if not needs_isolation:
+            if is_alone:
+                self._serial_until = -math.inf
+            return True
+        if not is_alone and now() < self._serial_until:
+            return False
+        has_waited = now() < self._serial_until + _MAX_WAIT
+        self._serial_until = now() + _MAX_WAIT
+        return is_alone or has_waited
