@@ -13,8 +13,9 @@ struct BodyParameterTests {
             #expect(route.readsBody == (operation["requestBody"] != nil), "\(route.name)")
             guard !route.readsBody else { continue }
             let target = try #require(operation["x-parley-examples"]?.elements?.first?["target"]?.string)
-            let response = immediate(route.method, target, body: #"{"prety":true}"#)
-            #expect(response?.code == "unknown_parameter", "\(route.name)")
+            let response = immediate(
+                route.method, String(target.prefix { $0 != "?" }), body: #"{"pretty":"maybe"}"#)
+            #expect(response?.json["parameter"]?.string == "pretty", "\(route.name)")
         }
     }
 
@@ -24,6 +25,8 @@ struct BodyParameterTests {
         ("/locks/a/acquire", "ttl=5m&owner=a+b\r\n", "ttl=5m&owner=a%20b", ""),
         ("/locks/a/acquire", #"{"owner":"a&ttl=1"}"#, "owner=a%26ttl%3D1", ""),
         ("/tasks/claim", #"{"kinds":["a","b"]}"#, "kinds=a%2Cb", ""),
+        ("/leases", #"{"TTL":5,"time":1}"#, "ttl=5", #"{"time":1}"#),
+        ("/tasks/cancel", #"{"kind":["a"]}"#, "", #"{"kind":["a"]}"#),
         ("/leases?ttl=1s", #"{"ttl":"2s"}"#, "ttl=1s", #"{"ttl":"2s"}"#),
         ("/leases", #"{"ttl":5,"comment":1}"#, "ttl=5", #"{"comment":1}"#),
     ])
@@ -33,7 +36,10 @@ struct BodyParameterTests {
         #expect(String(decoding: moved.body, as: UTF8.self) == rest)
     }
 
-    @Test(arguments: [#"{"if_revision":9}"#, #"{"if_rev":9"#, #"{"if_rev":{}}"#, #"{"if_rev":[]}"#])
+    @Test(arguments: [
+        #"{"if_revision":9}"#, #"{"if_rev":9"#, #"{"if_rev":{}}"#, #"{"if_rev":[]}"#, #"{"revision":9}"#,
+        "if_rev=9&a=1%",
+    ])
     func `an unreadable condition deletes nothing`(body: String) {
         #expect(immediate(.delete, "/kv/a", body: body)?.status == 400)
     }

@@ -23,9 +23,12 @@ struct TaskIsolationTests {
     }
 
     @Test func `a long task delays the others only for a while`() {
-        let later = start + .seconds(61)
+        let later = start + .seconds(6)
         #expect(isolation.enter(at: later) && isolation.enter(at: later))
         #expect(isolation.admit(needsIsolation: true, at: later))
         #expect(!isolation.admit(needsIsolation: true, at: later))
+        #expect(!isolation.enter(at: later + .seconds(6)))
+        isolation.finishIsolatedTask(at: later)
+        #expect(isolation.enter(at: later + .seconds(6)))
     }
 }

@@ -74,6 +74,10 @@ package final class ClientOptions: ParsableArguments {
         guard let name = try client().endpoints[0].namespace, name != "default",
             !resource.prefix(while: { $0 != ":" }).contains("/")
         else { return resource }
+        if ["auth", "participants", "events"].contains(resource.prefix { $0 != ":" }) {
+            if namespace == nil { return resource }
+            throw .usage("namespaces have no auth, participants or events: put default/ before the resource")
+        }
         if namespace == nil {
             let shown: String = Terminal.printable(resource.rawBytes)
             Terminal.write(

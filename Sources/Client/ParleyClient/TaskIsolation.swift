@@ -9,8 +9,10 @@ package final class TaskIsolation: Sendable {
     }
 
     package static let pollMilliseconds: Int = 50
-    /// A task that hangs must not stop the other slots for longer.
-    private static let maxWait: Duration = .seconds(60)
+    /// How long the other tasks get to finish. It is short, because every worker may wait for the same task.
+    private static let maxWait: Duration = .seconds(5)
+    /// An isolated task that hangs must not stop the other slots for longer.
+    private static let maxExclusiveTime: Duration = .seconds(60)
 
     private let state: Mutex<State> = Mutex(State())
 
@@ -27,6 +29,11 @@ package final class TaskIsolation: Sendable {
 
     package func leave() { state.withLock { $0.active -= 1 } }
 
+    /// The slots still take turns for a while, because such tasks come in groups.
+    package func finishIsolatedTask(at now: ContinuousClock.Instant = .now) {
+        state.withLock { $0.serialUntil = now + Self.maxWait }
+    }
+
     /// Returns whether a claimed task may run. If not, it must be released, because a crash during a wait
     /// would cost it an attempt.
     package func admit(needsIsolation: Bool, at now: ContinuousClock.Instant = .now) -> Bool {
@@ -38,7 +45,7 @@ package final class TaskIsolation: Sendable {
             }
             if !isAlone, let end = state.serialUntil, now < end { return false }
             let hasWaited: Bool = state.serialUntil.map { now < $0 + Self.maxWait } ?? false
-            state.serialUntil = now + Self.maxWait
+            state.serialUntil = now + (isAlone || hasWaited ? Self.maxExclusiveTime : Self.maxWait)
             return isAlone || hasWaited
         }
     }

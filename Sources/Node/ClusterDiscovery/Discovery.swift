@@ -27,6 +27,8 @@ package final class Discovery: Sendable {
 
     private let configuration: NodeConfiguration
     private let admit: JoinHandler
+    /// Whether only a ``RejoinMarker`` names the cluster. A join would make this former host a voter.
+    private let onlyRejoins: Bool
     private let report: @Sendable (NodeLogEvent) -> Void
     private let callers = Mutex<[(seed: Seed, calledAt: Instant)]>([])
 
@@ -35,7 +37,9 @@ package final class Discovery: Sendable {
         report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws(StartError) {
         var configuration: NodeConfiguration = configuration
-        if let url = RejoinMarker(in: configuration.dataDirectory).url {
+        let markedURL: String? = RejoinMarker(in: configuration.dataDirectory).url
+        onlyRejoins = markedURL != nil && configuration.joinURLs.isEmpty
+        if let url = markedURL {
             configuration.joinURLs = [url] + configuration.joinURLs.filter { $0 != url }
         }
         planner = try StartPlanner(configuration)
@@ -66,6 +70,8 @@ package final class Discovery: Sendable {
             var failure: String
             switch planner.plan(callers: recentCallers, probe: { probe.view(at: $0) }) {
             case .asConfigured: return
+            case .join where onlyRejoins:
+                failure = "this host is no longer a member; start it with --join and --as host"
             case .join(let urls, let replaced, let reusesURL): return try admit(urls, replaced, reusesURL)
             case .wait(let reason): failure = reason
             case .rejoin(let id, let url):

@@ -152,6 +152,11 @@ struct AuthSubcommand: ParsableCommand {
         @Argument(help: "The resource, such as kv:app/db, locks:deploy* or queues.") var resource: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
+            var resource: String = resource
+            if let slash = resource.prefix(while: { $0 != ":" }).firstIndex(of: "/") {
+                connection.namespace = String(resource[..<slash])
+                resource.removeSubrange(...slash)
+            }
             try sendAndPrint(
                 ParleyRequest("GET", "/auth/check", query: [("action", action), ("resource", resource)]),
                 connection)

@@ -65,6 +65,7 @@ struct WorkerSlot: ~Copyable {
                     continue
                 }
                 control.taskFinished(work(on: task, since: requestedAt))
+                if task.needsIsolation { control.isolation.finishIsolatedTask() }
             } catch { return control.stop(.init(message: error.message, code: error.code.rawValue)) }
         }
     }

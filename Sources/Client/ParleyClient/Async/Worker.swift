@@ -108,6 +108,7 @@ private struct TaskRunner: Sendable {
         guard isolation.admit(needsIsolation: claim.needsIsolation) else {
             return try await report(request("/release"), until: sentAt + ttl)
         }
+        defer { if claim.needsIsolation { isolation.finishIsolatedTask() } }
         let renewal = Renewal(
             of: "the task \(claim.id)", request("/heartbeat"), sender, ttl: ttl, sentAt: sentAt,
             timeLimit: claim.timeLimit?.duration)

@@ -60,7 +60,7 @@ final class MemberHealth: EnvironmentAccess {
         !avoided.contains(node) && !(isDegraded && slowNodes.all.contains(node))
     }
 
-    /// A slow disk does not count, because a follower's clients do not wait for it.
+    /// A slow disk does not count, because the node still serves all requests.
     var readinessCheck: NodeStatus.Check {
         let isStalled: Bool = account.ledger.isDiskStalled
         let isStarved: Bool = outliers.contains(memberList.localID) && doctor.progress.starvation != nil

@@ -70,6 +70,8 @@ final class ReplicaSelector: EnvironmentAccess {
         return ranked.sorted { $0.rank < $1.rank }.map(\.node)
     }
 
+    var isLocalNodeSlow: Bool { health.outliers.contains(memberList.localID) }
+
     func avoid(_ node: NodeID, for group: GroupID) {
         avoided[Route(group: group, node: node)] = now + Self.avoidance
     }

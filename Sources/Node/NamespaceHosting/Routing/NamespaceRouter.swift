@@ -194,6 +194,7 @@ final class NamespaceRouter: EnvironmentAccess {
         }
         let replica = host.loops[namespace.group]
         if let replica, pending.scope == .replica || canServe(pending.request, replica),
+            !prefersPeer(pending, over: replica),
             pending.relayedTo ?? namespace.group == namespace.group
         {
             return serve(pending, by: replica)
@@ -205,6 +206,12 @@ final class NamespaceRouter: EnvironmentAccess {
         }
         guard namespace.servesClients else { return waitForCreation(of: namespace, pending) }
         return serveElsewhere(pending, namespace)
+    }
+
+    /// A follower learns of a commit only after its own sync, so a slow one delays its clients.
+    private func prefersPeer(_ pending: NamespaceRequest, over replica: OpenReplica) -> Bool {
+        relay.client.selector.isLocalNodeSlow && pending.relayedTo == nil && pending.scope == .namespace
+            && !replica.statistics.isLeader && root.responder.api.needsCurrentReplica(pending.request)
     }
 
     private func canServe(_ request: Request, _ replica: OpenReplica) -> Bool {

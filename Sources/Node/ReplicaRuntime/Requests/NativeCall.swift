@@ -30,7 +30,9 @@ struct NativeCall: CallDescription {
     var readinessTimeout: Instant.TimeAmount { route.map { api.timeout(of: request, on: $0) } ?? .zero }
 
     var cacheableToken: (slot: Int, text: ArraySlice<UInt8>)? {
-        request.field("authorization").map { (Int(handle.slot), $0) }
+        // The body of a login may name another user.
+        if request.method == .post, route?.entry.isAuthRoute == true { return nil }
+        return request.field("authorization").map { (Int(handle.slot), $0) }
     }
 
     var permissions: [RequiredPermission] {

@@ -212,7 +212,7 @@ extension Parameter {
     /// secrets.
     fileprivate static let audited: [Parameter] = [
         .prefix, .start, .end, .all, .op, .revision, .keep, .enabled, .to, .id, .name, .lease, .owner,
-        .candidate, .member, .worker, .ack,
+        .candidate, .member, .worker, .ack, .kind, .state,
     ]
 }
 

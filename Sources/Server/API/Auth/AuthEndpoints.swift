@@ -56,10 +56,14 @@ extension RouteEntry {
             ) { api, request throws(Problem) in
                 let body = try AuthRequestBody(request, api, ["user", "password", "ttl"])
                 let ttl = try body.ttl(maxHours: 30 * 24) ?? 12 * 3_600_000
+                let user: String = try body.text("user") ?? ""
                 return (
                     nil,
-                    { secrets in
-                        CreateToken {
+                    { secrets throws(Problem) in
+                        guard user.isEmpty || user == secrets.caller?.user ?? user else {
+                            throw Problem.invalid("password", "is needed to log in as another user")
+                        }
+                        return CreateToken {
                             $0.user = secrets.caller?.user ?? ""
                             $0.token = newToken(secrets, name: "login")
                             ($0.token.timeToLive, $0.token.isLogin) = (ttl, true)

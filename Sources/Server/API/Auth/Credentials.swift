@@ -65,13 +65,9 @@ extension HTTPAPI {
     private func credentials(inLogin request: HTTP.Request, header: Credentials) -> Credentials {
         guard 1...Self.maxAnonymousBody ~= request.body.count,
             let json = try? JSONValue(parsing: request.body),
-            let user = json["user"]?.string
+            let user = json["user"]?.string, !user.isEmpty, let password = json["password"]?.string
         else { return header }
-        if let password = json["password"]?.string {
-            return .password(user: user, Redacted(Array(password.utf8)))
-        }
-        guard case .password(user, _) = header else { return .malformed }
-        return header
+        return .password(user: user, Redacted(Array(password.utf8)))
     }
 
     /// Checks the host and origin of a request to another API, and returns the origin if CORS allows it.

@@ -59,7 +59,7 @@ extension RouteEntry {
         render: @escaping @Sendable (Reply<A>, SecretPlan.Secrets) -> ResponseBody,
         _ read:
             @escaping @Sendable (HTTPAPI, RequestContext) throws(Problem) -> (
-                password: SecretPlan.Password?, action: @Sendable (SecretPlan.Secrets) -> A
+                password: SecretPlan.Password?, action: @Sendable (SecretPlan.Secrets) throws(Problem) -> A
             )
     ) -> RouteEntry {
         RouteEntry(name, method, pattern, authorization, Parameter.routing) { api, request throws(Problem) in

@@ -8,6 +8,8 @@ enum BodyParameters {
     private static let maxBytes: Int = 8 << 10
     private static let maxMembers: Int = 32
     private static let millisecondsSuffix: String = "_ms"
+    private static let listNames: Set<String> = ["kinds", "labels", "fence", "tag", "exclude"]
+    private static let conditionPrefixes: [String] = ["if", "rev", "version", "cas"]
 
     /// The routes whose body is a value or a document.
     static let exemptRoutes: Set<String> = [
@@ -21,24 +23,32 @@ enum BodyParameters {
     ]
 
     /// Moves the parameters to the query. Whatever remains in the body is not used.
+    ///
+    /// Webhooks and heartbeats may send any content. Only a deletion is rejected for what looks like a
+    /// mistaken parameter, because it could be a condition.
     static func move(in request: inout HTTP.Request, on route: RouteEntry) throws(Problem) {
-        guard let members = try members(of: request.body), let query = try? Query(parsing: request.query)
-        else { return }
-        guard members.count <= maxMembers else {
-            throw Problem(.badRequest, "the body has more than \(maxMembers) parameters")
+        let isStrict: Bool = route.method == .delete
+        guard let query = try? Query(parsing: request.query) else { return }
+        guard let members = members(of: request.body), members.count <= maxMembers else {
+            guard isStrict, request.body.prefix(maxBytes).contains(where: "{=".utf8.contains) else { return }
+            throw Problem(
+                .badRequest, "the body must be a JSON object or a URL-encoded form of up to \(maxBytes) bytes"
+            )
         }
         let names: [String] = route.parameters.map(\.rawValue)
         var unused: [JSONValue.Member] = []
         for member in members where member.value != .null {
             let hasUnit: Bool = member.name.hasSuffix(millisecondsSuffix)
-            let name: String = String(member.name.dropLast(hasUnit ? millisecondsSuffix.count : 0))
-            // A misspelt parameter is moved too, so that it gets the error of the query.
-            guard names.contains(where: { name.hasPrefix($0) }) || closestMatch(to: name, among: names) != nil
+            let name: String = member.name.dropLast(hasUnit ? millisecondsSuffix.count : 0).lowercased()
+            // A misspelt name gets the same error as in the query.
+            guard names.contains(name) || isStrict && resembles(name, oneOf: names),
+                var value = text(of: member.value, named: name)
             else {
+                if isStrict, names.contains(name) { throw Problem(.badRequest, "\(name) must be one value") }
                 unused.append(member)
                 continue
             }
-            let value: [UInt8] = try text(of: member.value, named: name) + (hasUnit ? "ms" : "").utf8
+            if hasUnit { value += "ms".utf8 }
             if let given = query[name] {
                 if given.value != value { unused.append(member) }
                 continue
@@ -51,32 +61,26 @@ enum BodyParameters {
         request.body = unused.isEmpty ? [] : JSONValue.object(unused).serialized()
     }
 
+    private static func resembles(_ name: String, oneOf names: [String]) -> Bool {
+        (names + conditionPrefixes).contains { name.hasPrefix($0) }
+            || closestMatch(to: name, among: names) != nil
+    }
+
     /// Returns nil if the body is neither an object nor a form.
-    private static func members(of body: [UInt8]) throws(Problem) -> [JSONValue.Member]? {
-        // Skips white space and any byte order mark.
-        let start: UInt8? = body.prefix(maxBytes).first { (UInt8(ascii: "!")...UInt8(ascii: "~")) ~= $0 }
-        guard start == UInt8(ascii: "{") else { return body.count <= maxBytes ? form(body) : nil }
-        guard body.count <= maxBytes else {
-            throw Problem(.contentTooLarge, "a body of parameters must be at most \(maxBytes) bytes")
-        }
-        do { return try JSONValue(parsing: body).members } catch { throw Problem(reading: error) }
+    private static func members(of body: [UInt8]) -> [JSONValue.Member]? {
+        guard body.count <= maxBytes else { return nil }
+        if let json = try? JSONValue(parsing: body) { return json.members }
+        let line: [UInt8] = body.filter { !"\r\n".utf8.contains($0) }
+        guard line.contains(UInt8(ascii: "=")), let form = try? Query(parsing: line),
+            form.parameters.allSatisfy({ $0.text != nil && $0.name.first?.isLetter == true })
+        else { return nil }
+        return form.parameters.map { JSONValue.Member($0.name, .string($0.text ?? "")) }
     }
 
-    private static func form(_ body: [UInt8]) -> [JSONValue.Member]? {
-        let line: [UInt8] = body.filter { $0 != UInt8(ascii: "\r") && $0 != UInt8(ascii: "\n") }
-        guard line.contains(UInt8(ascii: "=")), let form = try? Query(parsing: line) else { return nil }
-        let members: [JSONValue.Member] = form.parameters.compactMap { parameter in
-            parameter.text.map { JSONValue.Member(parameter.name, .string($0)) }
-        }
-        return members.count == form.parameters.count ? members : nil
-    }
-
-    private static func text(of value: JSONValue, named name: String) throws(Problem) -> [UInt8] {
-        let elements: [JSONValue] = value.elements ?? [value]
-        // An empty list would often mean "all".
+    private static func text(of value: JSONValue, named name: String) -> [UInt8]? {
+        let elements: [JSONValue] = (listNames.contains(name) ? value.elements : nil) ?? [value]
         guard !elements.isEmpty, elements.allSatisfy({ $0.members == nil && $0.elements == nil }) else {
-            throw Problem(
-                .badRequest, "\(readable(name.utf8)) must be text, a number, a Boolean, or a list of them")
+            return nil
         }
         let texts: [[UInt8]] = elements.map { $0.string.map { Array($0.utf8) } ?? $0.serialized() }
         return Array(texts.joined(separator: ",".utf8))

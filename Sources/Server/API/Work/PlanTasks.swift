@@ -119,7 +119,7 @@ extension HTTPAPI {
         let parameters: Parameters = request.parameters
         // An ignored filter would select every task.
         guard !request.traits.flags.contains(.hasUnusedBody) else {
-            throw Problem(.badRequest, "the body may only contain parameters that the query lacks")
+            throw Problem(.badRequest, "the body may only have parameters of this route, with one value each")
         }
         let kind: String? = try parameters.text(.kind)
         if let kind, !Store.Limits.isValidName(kind) {

@@ -56,8 +56,26 @@ class Lifecycle(ClusterTest):
     @classmethod
     def setUpClass(cls) -> None:
         super().setUpClass()
-        # Waits until the new cluster has reached the format level of time limits.
-        cls.cluster.call("POST", "/tasks", {"kind": "unused", "time_limit_ms": 1})
+        # Waits until the new cluster has reached the format level of backoffs.
+        cls.cluster.call("POST", "/tasks", {"kind": "unused", "backoff_ms": 1})
+
+    def test_failed_task_group_fails_only_its_task(self) -> None:
+        async def fail() -> None:
+            raise ValueError
+
+        async def handle(_: parley.Claim) -> None:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(fail())
+
+        async def main() -> None:
+            async with parley.AsyncClient(self.cluster.urls, timeout=DEADLINE) as client:
+                task = await client.add_task("group", max_attempts=2, backoff=0.01)
+                worker = asyncio.create_task(client.work("group", handle))
+                same((await client.task(task, wait=DEADLINE)).state, "failed")
+                same(worker.cancel(), True)
+
+        with self.assertLogs("parley"):
+            asyncio.run(main())
 
     def test_end_of_the_loop_releases_tasks(self) -> None:
         client, started = parley.AsyncClient(self.cluster.urls, timeout=DEADLINE), asyncio.Event()

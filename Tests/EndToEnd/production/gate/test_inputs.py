@@ -22,9 +22,10 @@ def test_parameters_in_a_body(cluster, prefix):
 
 def test_login_is_for_the_user_in_its_body(cluster):
     admin = cluster.client(user=ADMIN)
+    assert admin.post("/auth/login", {"user": ADMIN}).json()["user"] == ADMIN
     assert admin.post("/auth/login", {"user": USER, "password": PASSWORD}).json()["user"] == USER
-    for body in ({"user": USER}, {"user": USER, "password": "a wrong password"}):
-        with pytest.raises(StatusError, match="status 401"):
+    for status, body in ((422, {"user": USER}), (401, {"user": USER, "password": "a wrong password"})):
+        with pytest.raises(StatusError, match=f"status {status}"):
             admin.post("/auth/login", body)
 
 

@@ -8,8 +8,10 @@ from contextlib import asynccontextmanager
 from ._holds import now
 
 _POLL_SECONDS = 0.05
-# A task that hangs must not stop the other slots for longer.
-_MAX_WAIT = 60.0
+# How long the other tasks get to finish. It is short, because every worker may wait for the same task.
+_MAX_WAIT = 5.0
+# An isolated task that hangs must not stop the other slots for longer.
+_MAX_EXCLUSIVE_TIME = 60.0
 
 
 class Isolation:
@@ -38,5 +40,9 @@ class Isolation:
         if not is_alone and now() < self._serial_until:
             return False
         has_waited = now() < self._serial_until + _MAX_WAIT
-        self._serial_until = now() + _MAX_WAIT
+        self._serial_until = now() + (_MAX_EXCLUSIVE_TIME if is_alone or has_waited else _MAX_WAIT)
         return is_alone or has_waited
+
+    def finish_isolated_task(self) -> None:
+        """The slots still take turns for a while, because such tasks come in groups."""
+        self._serial_until = now() + _MAX_WAIT

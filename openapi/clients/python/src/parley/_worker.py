@@ -161,6 +161,9 @@ class Worker:
             with suppress(ParleyError):  # The claim then expires.
                 await self._transport.send(_report(claim, "release"))
             raise
+        finally:
+            if claim._needs_isolation:
+                self._isolation.finish_isolated_task()
         try:
             await self._transport.send(report, timeout=max(claim._remaining, self._transport.timeout))
         except asyncio.CancelledError:
@@ -169,18 +172,24 @@ class Worker:
             raise
 
     async def _run_handler(self, claim: Claim) -> Request:
+        # In a task of its own, since a handler's failed `TaskGroup` marks that as cancelled in Python 3.11.
+        result = await asyncio.create_task(self._call_handler(claim))
+        if isinstance(result, bytes):
+            return _report(claim, "complete", result)
+        # Only a cancellation of the worker itself stops it, and the handler may have converted that.
+        if _is_cancelling():
+            raise asyncio.CancelledError from result
+        claim.check()
+        logger.error("the task %s failed", claim.id, exc_info=result)
+        return _report(claim, "fail", _reason(result), final=isinstance(result, FinalError))
+
+    async def _call_handler(self, claim: Claim) -> bytes | BaseException:
         try:
-            body = _encode_result(await self._handler(claim))
+            return _encode_result(await self._handler(claim))
         except (KeyboardInterrupt, GeneratorExit):
             raise
-        except BaseException as error:
-            # Only a cancellation of the worker itself stops it, and the handler may have converted that.
-            if _is_cancelling():
-                raise asyncio.CancelledError from error
-            claim.check()
-            logger.exception("the task %s failed", claim.id)
-            return _report(claim, "fail", _reason(error), final=isinstance(error, FinalError))
-        return _report(claim, "complete", body)
+        except BaseException as error:  # noqa: BLE001
+            return error
 
 
 def _encode_result(result: object) -> bytes:
