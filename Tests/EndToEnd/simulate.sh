@@ -11,6 +11,8 @@ check "thin lines, little memory, one machine in trouble" "$parley" simulate --p
 check "recoveries, power failures and restores" "$parley" simulate --profile lifecycle --from 1 --seeds 3 --twice
 check "namespaces that move" "$parley" simulate --profile placement --from 1 --seeds 4 --twice
 check "half-working nodes, lost hosts and leader zones" "$parley" simulate --profile fleet --from 1 --seeds 11
+check "a follower with a slow disk relays" "$parley" simulate --profile fleet --from 0x43 --seeds 1
+check "a hold moves around a cut link" "$parley" simulate --profile fleet --from 0x101 --seeds 1
 
 reports() { # reports EXIT_CODE PATTERN OPTION...
     local output

@@ -115,8 +115,8 @@ final class RelayedHold: RelayedWork {
         }
         let patience = Instant.TimeAmount.milliseconds(Int(min(hold.timeToLive.milliseconds / 6, 1_000)))
         // A new attempt needs two writes to extend the validity, so a slow replica gets half of the time
-        // that is left. Gossip reports a frozen one sooner.
-        let due: Instant = lastHeard + HoldManager.renewalInterval(hold.timeToLive)
+        // that is left. Gossip reports a frozen one sooner. The first response is due at once.
+        let due: Instant = lastHeard + (skipsLine ? .zero : HoldManager.renewalInterval(hold.timeToLive))
         let isOverdue: Bool = service.now - due > max(patience, validUntil - service.now)
         if isOverdue { call?.avoidReplica() }
         // The lease must not outlive a vanished client by more than its time to live.
