@@ -79,7 +79,8 @@ parley ns delete held --confirm held >/dev/null
 check "the location is verified" within 20 verifies
 check "but not one namespace's subdirectory" exits_with 1 "$PARLEY_BIN" backup verify "$backups/ns-orders"
 check "whose restore warns" says 'subdirectory of the namespace orders' restore "$backups/ns-orders"
-rm -r "$backups/ns-orders"
+# A deletion is not atomic, and fails if the node adds a file meanwhile.
+mv "$backups/ns-orders" "$WORK/lost"
 check "lost files are noticed" within 30 grep -q 'vanished from .*ns-orders' "$WORK/n1.log"
 check "and replaced" within 30 verifies
 write orders f
