@@ -136,6 +136,6 @@ import Testing
                 == .exists("n2"))
         #expect(
             rejection([MemberSpec { ($0.name, $0.url) = ("n9", "http://h2:1") }])
-                == .duplicateURL("http://h2:1", of: "n2"))
+                == .duplicateURL("http://h2:1", of: "n9"))
     }
 }

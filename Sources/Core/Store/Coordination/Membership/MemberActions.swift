@@ -100,8 +100,7 @@ package struct ChangeMembers: AuthorizedAction {
         let active = list.active
         guard active.contains(where: { $0.role == .voter }) else { throw .noVoter }
         guard active.count <= ClusterMembers.maxMembers else { throw .tooMany }
-        // The changed members come first, so that the error names the one that had the URL before.
-        for member in active.filter({ named.contains($0.id) }) + active {
+        for member in active {
             if let other = active.first(where: { $0.url == member.url && $0.id != member.id }) {
                 throw .duplicateURL(member.url, of: other.name)
             }
