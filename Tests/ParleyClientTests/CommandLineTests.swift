@@ -25,6 +25,8 @@ private func serve(
 @Suite struct CommandLineTests {
     @Test(
         arguments: [
+            (["whoami"], "auth show"), (["drain", "n1"], "members drain"),
+            (["ns", "use", "a"], "context set"),
             (["serve", "--bogus"], "--bogus"), (["serve"], "--name"),
             (["serve", "--name", "n1"], "--data-dir"),
             (["serve", "--name", "n 1", "--data-dir", "d"], "--name"),

@@ -52,10 +52,12 @@ enum CommandAliases {
         ["user", "passwd"]: "user set NAME --password",
         ["role", "revoke-permission"]: "role set NAME --allow …, with the remaining permissions",
         ["lock", "delete"]: "lock break NAME",
+        ["whoami"]: "auth show", ["auth", "whoami"]: "auth show", ["drain"]: "members drain NAME",
+        ["ns", "use"]: "context set CONTEXT --ns NAME, or set PARLEY_NS",
     ]
 
     static func advice(for arguments: [String]) -> String? {
-        advice[Array(arguments.prefix(2))].map { "use parley \($0)" }
+        (advice[Array(arguments.prefix(2))] ?? advice[Array(arguments.prefix(1))]).map { "use parley \($0)" }
     }
 
     static func translate(_ arguments: [String], below root: any ParsableCommand.Type) -> [String] {

@@ -50,7 +50,7 @@ package enum RepeatedOptions {
 
     /// Returns the options in `arguments`. Any argument before `--` that starts with two dashes is an option,
     /// because the parser never accepts it as a value.
-    static func occurrences(in arguments: [String]) -> [(name: String, value: String)] {
+    package static func occurrences(in arguments: [String]) -> [(name: String, value: String)] {
         let argv = arguments.prefix { $0 != "--" }
         return argv.indices.filter { argv[$0].hasPrefix("--") }.compactMap { index in
             let word = argv[index].unicodeScalars.dropFirst(2)
@@ -59,24 +59,5 @@ package enum RepeatedOptions {
             }
             return index + 1 < argv.count ? (String(word), argv[index + 1]) : nil
         }
-    }
-}
-
-/// Finds `--ns` on a command that applies to the whole cluster. It is only a warning, because scripts pass
-/// the same connection options to all commands.
-enum UnusedNamespace {
-    private static let clusterCommands: Set<String> = [
-        "user", "role", "token", "login", "logout", "limit", "doctor", "placement", "gossip", "clock",
-        "fault",
-    ]
-
-    static func warnings(for arguments: [String]) -> [String] {
-        let options: [(name: String, value: String)] = RepeatedOptions.occurrences(in: arguments)
-        guard let command = arguments.first, options.contains(where: { $0.name == "ns" }),
-            clusterCommands.contains(command)
-                || command == "auth" && arguments.contains(where: ["enable", "disable"].contains),
-            !options.contains(where: { ["allow", "deny", "prefix"].contains($0.name) })
-        else { return [] }
-        return ["--ns has no effect: this command applies to the whole cluster"]
     }
 }

@@ -76,11 +76,12 @@ package enum Program {
                     if let value { setenv(name, cString(value), 1) } else { unsetenv(name) }
                 }
             }
+            let unused: UnusedOptions = UnusedOptions(arguments, subcommand: type(of: command)._commandName)
             // Skip the warnings for a hidden subcommand. Only another `parley` command starts one, and that
             // command has already printed them.
             var warnings =
                 type(of: command).configuration.shouldDisplay
-                ? warnings + repeated + UnusedNamespace.warnings(for: arguments) : []
+                ? warnings + repeated + unused.warnings : []
             func printWarnings() { for text in warnings { errors("parley: warning: \(text)\n") } }
             if let command = command as? any LogsWarnings {
                 defer { printWarnings() }

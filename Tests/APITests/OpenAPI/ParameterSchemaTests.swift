@@ -29,14 +29,16 @@ import Testing
     /// Parameters that others depend on, as `or` depends on `max_lag`.
     private static let prerequisites: [Substring] = ["max_lag=1s", "hold", "watch", "delivery=logged"]
 
-    /// Parameters that planning does not parse. Routes that handle secrets parse them after hashing, and
-    /// publishing an event never waits.
+    /// Parameters that planning does not parse. Routes that handle secrets parse them after hashing,
+    /// publishing an event never waits, and the console's script reads its own URL.
     private static let unparsed: [String: [Parameter]] = {
         let routing: [Parameter] = [.timeout, .redirect, .forward]
         return [
             "bootstrap": routing, "login": routing, "logout": routing, "putUser": routing,
             "makeToken": routing,
-            "publishEvent": [.timeout],
+            "publishEvent": [.timeout], "page": [.ns],
+            // It is compared with the member's lease as it is.
+            "getAssignment": [.lease],
         ]
     }()
 
@@ -63,7 +65,8 @@ import Testing
         case .choice(let description): (valid, invalid) = (description, invalid + ["other"])
         case .pattern: invalid.append("x")
         case .text(let bytes):
-            guard let bytes else { break }
+            // Neither a name nor a key, so a handler that accepts it has not read it.
+            guard let bytes else { return ([], invalid + ["%ff" + text(66_000)]) }
             valid = [text(bytes.lowerBound), text(bytes.upperBound)]
             invalid.append(text(bytes.upperBound + 1))
         case .integer(let range):
