@@ -63,3 +63,8 @@ sleep 6
 check "the lag grows while the destination hangs before the first backup" covers_write 1
 is_reported() { get "$(url 1)/doctor" | grep 'would cost up to' >/dev/null; }
 check "the doctor states the loss" within 90 is_reported
+end KILL 1
+AWS_ENDPOINT_URL_S3=http://127.0.0.1:$((PORT + 5)) AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret \
+    start 1 --backup-to s3://bucket/other --backup-every 60s
+wait_ready
+check "the lag of a new destination counts from the start" lag_is 'lag > 0 && lag < 300' 1

@@ -29,6 +29,8 @@ same "and so does its port" "the namespace of this port does not exist" \
 parley ns create k8s --replicas 1 >/dev/null
 check "a client finds the only node with a replica" within 30 in_namespace put k inside
 same "the namespaces are separate" "default inside" "$(get "$(url 2)/kv/k") $(get "$(url 2)/ns/k8s/kv/k")"
+AT=$(etcd_url 1) kube snapshot save "$WORK/snapshot" >/dev/null 2>&1
+check "a snapshot that omits a namespace is reported" within 5 grep -q "snapshot contains only the default" "$WORK/n1.log"
 same "a lock works in the namespace" mine "$(in_namespace lock mutex echo mine)"
 
 PARLEY_AUTH_TOKEN=$(parley auth bootstrap)

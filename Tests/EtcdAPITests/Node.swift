@@ -18,6 +18,8 @@ final class Node: EtcdReplica, EtcdAuthority {
         return keyspace.apply(command, index: keyspace.appliedIndex.next, term: Term(1))
     }
 
+    func warn(_: String) {}
+
     func limit(_ configure: (inout RateLimits) -> Void) {
         var limits: RateLimits = RateLimits()
         limits.user = RateLimits.defaultUser

@@ -243,6 +243,16 @@ private final class MemoryDestination: BackupDestination {
         #expect(uploads == [false, true, false, true, false, true, false])
     }
 
+    @Test func `backups for earlier recipients expire with the span, however few there are`() throws {
+        let copy = try makeCopy(keep: 9, isDamaged: false, members: ["n1"], keys: [AgeTestKeys.firstPublic])
+        let job: BackupJob = copy.job
+        let files: [BackupFileName] = [full(50, at: 0), full(100, at: 10), full(100, at: 20)]
+        #expect(job.expired(among: files).isEmpty)
+        job.recipients.finishChange(at: minute(10))
+        #expect(job.expired(among: files) == [files[0]])
+        #expect(job.expired(among: [files[0], full(100, at: 30)]).isEmpty)
+    }
+
     @Test func `backing up a corrupt snapshot writes no file and deletes none`() throws {
         let destination = try BackupDirectory("\(directory.path)/kept")
         _ = try Files.open("\(directory.path)/kept/\(full(1, at: 0).text)", .create)

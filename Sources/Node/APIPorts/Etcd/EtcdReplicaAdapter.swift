@@ -57,6 +57,8 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
         readIndex(before: now + Self.timeout) { then($0.map(EtcdError.init)) }
     }
 
+    func warn(_ text: String) { report(.warning(text)) }
+
     func millisecondsLeft(onTimer timer: UInt64) -> Int64? {
         namespace?.wake()
         return core.timeLeft()(timer)

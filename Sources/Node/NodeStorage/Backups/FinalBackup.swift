@@ -107,8 +107,9 @@ package struct FinalBackup: Sendable {
         let recipients: RecipientsRecord = RecipientsRecord(in: directory, for: plan)
         if let start, coverage.reaches(min(start, replica.committed)), recipients.isCurrent { return start }
         recipients.beginChange()
+        let startedAt: WallTime = Clock.wallTime()
         let full: LogIndex = try writeFullBackup(of: replica, for: owner, to: destination)
-        recipients.finishChange()
+        recipients.finishChange(at: startedAt)
         return min(start ?? full, full)
     }
 

@@ -119,7 +119,7 @@ struct BackupCopy: ~Copyable, PoolWorker {
             if !ownFiles.contains(name) { ownFiles.append(name) }
         }
         let orphans: [BackupFileName] = present.filter { job.isExpiredOrphan($0, base: spanBase) }
-        let expired: [BackupFileName] = job.plan.retention.expired(ownFiles, at: job.time) + orphans
+        let expired: [BackupFileName] = job.expired(among: ownFiles) + orphans
         let markers: [String] = spanBase == nil ? [] : names.filter { job.isOrphanMarker($0, among: present) }
         return Transfer(
             destination: destination, base: base, upload: upload,
@@ -130,7 +130,7 @@ struct BackupCopy: ~Copyable, PoolWorker {
 
     /// Applies the retention policy after the file has been written.
     func finish(_ transfer: Transfer) -> BackupProgress {
-        job.recipients.finishChange()
+        job.recipients.finishChange(at: job.time)
         let failure: String? =
             transfer.retentionFailure ?? Self.remove(transfer.expired, from: transfer.destination)
         return .finished(transfer.base, retentionFailure: failure, untagged: transfer.untagged)
@@ -173,6 +173,16 @@ struct BackupCopy: ~Copyable, PoolWorker {
 
 extension BackupJob {
     var recipients: RecipientsRecord { RecipientsRecord(in: directory, for: plan) }
+
+    /// Backups for earlier recipients stay only for the span. An idle store would take far longer to replace
+    /// them by count.
+    func expired(among ownFiles: [BackupFileName]) -> [BackupFileName] {
+        var retention: BackupRetention = plan.retention
+        if let changedAt = recipients.changedAt {
+            retention.count = min(retention.count, ownFiles.count { $0.isFull && $0.time >= changedAt })
+        }
+        return retention.expired(ownFiles, at: time)
+    }
 
     func isFresh(_ file: BackupFileName) -> Bool {
         abs(time.milliseconds - file.time.milliseconds) <= plan.retention.refreshAge

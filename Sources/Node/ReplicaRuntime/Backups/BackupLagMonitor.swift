@@ -13,6 +13,8 @@ package final class BackupLagMonitor: LoopComponent {
     /// A lag of less than this is not worth refining.
     private static let tolerance: Instant.TimeAmount = .seconds(1)
     private static let maxEntriesWithoutCommand: Int = 16
+    /// A bound in 1970 derives from the placeholder for an unknown origin.
+    private static let firstKnownTime: WallTime = WallTime(milliseconds: 365 * 86_400_000)
 
     package let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -50,12 +52,14 @@ package final class BackupLagMonitor: LoopComponent {
         scheduler.on(.afterEffects) { [self] in sample() }
     }
 
-    /// An upper bound of the age of the oldest applied write that the destination lacks.
+    /// An upper bound of the age of the oldest applied write that the destination lacks, or the replica's
+    /// uptime if none is known.
     package var age: Instant.TimeAmount {
         sample()
         refine()
         let age: Instant.TimeAmount = lag.age(at: now)
-        return now < handoverEnd ?? .zero ? min(age, now - environment.startedAt) : age
+        let isUnknown: Bool = lag.completeUntil < instant(of: Self.firstKnownTime)
+        return isUnknown || now < handoverEnd ?? .zero ? min(age, now - environment.startedAt) : age
     }
 
     func record(_ progress: BackupProgress) {

@@ -50,6 +50,8 @@ package protocol EtcdReplica: AnyObject {
         then: @escaping (Result<Outcome, EtcdError>) -> Void)
     /// Waits until the replica has applied everything that was committed before the call.
     func readIndex(then: @escaping (EtcdError?) -> Void)
+    /// Writes a warning to the node's log.
+    func warn(_ text: String)
     func millisecondsLeft(onTimer timer: UInt64) -> Int64?
     func transferLeadership(to member: NodeID, then: @escaping (EtcdError?) -> Void)
 }

@@ -116,6 +116,11 @@ final class MaintenanceService {
 
     private func snapshot(_ call: EtcdCall) {
         guard snapshots.count < Self.maxSnapshots else { return call.finish(.tooManyRequests) }
+        // The caller may have no permission in other namespaces, and the response has no place for a warning.
+        if !executor.replica.isNamespace, !executor.replica.keyspace.namespaces(limit: 1).isEmpty {
+            executor.replica.warn(
+                "an etcd snapshot contains only the default namespace: parley backup saves all of them")
+        }
         let cluster = ClusterID(executor.replica.header.cluster)
         let stream = SnapshotStream(call, CheckpointWriter(executor.replica.keyspace, cluster: cluster))
         snapshots.append(stream)
