@@ -260,7 +260,7 @@ struct Serve: ParsableCommand, LogsWarnings {
         @Option(
             help: ArgumentHelp(
                 "Rotate the audit log at this size, keeping four older files as file.1 to file.4. "
-                    + "(default: 64MiB)", valueName: "size"))
+                    + "0 leaves the rotation to another program. (default: 64MiB)", valueName: "size"))
         var auditLogSize: ByteSize?
 
         @Flag(help: "Enable the fault injection API. Never use this in production.")
@@ -274,6 +274,12 @@ struct Serve: ParsableCommand, LogsWarnings {
         let environment = Environment.process
         warnings += self.warnings(environment)
         let configuration = try configuration(environment)
+        // A node that has bootstrapped with such options must still restart.
+        if Self.dividesMembers(CommandLine.arguments), configuration.joinURLs.isEmpty,
+            access(configuration.dataDirectory + "/identity", F_OK) != 0
+        {
+            throw CommandFailure.usage("give all members in one --cluster, separated by commas")
+        }
         let level = Logger.Level(rawValue: configuration.logLevel) ?? .info
         let (format, exitsWithStdin) = try logging.processSettings(environment)
         let lines = try withSystemErrors("cannot start logging") { () throws(SystemError) in

@@ -55,6 +55,7 @@ extension Serve.Identity {
         var configuration = NodeConfiguration(
             name: name, listen: listen, dataDirectory: directory, members: members)
         configuration.joinURLs = joinURLs
+        configuration.isListed = list != nil
         // Ignore an unreadable token here, because an existing member needs none to rejoin. A new node does
         // need it, and fails later when it asks to be added.
         configuration.joinAuthorization = { [url = members.first?.url] in
@@ -132,7 +133,8 @@ extension Serve.LogSettings {
         }
         guard !path.isEmpty else { throw .usage("--audit-log needs a file name") }
         guard let size else { return AuditLog(path: path) }
-        guard size.bytes >= 1 << 20 else { throw .usage("--audit-log-size must be at least 1MiB") }
+        if size.bytes == 0 { return AuditLog(path: path, maxBytes: .max) }
+        guard size.bytes >= 1 << 20 else { throw .usage("--audit-log-size must be at least 1MiB, or 0") }
         return AuditLog(path: path, maxBytes: size.bytes)
     }
 }
