@@ -104,6 +104,22 @@ extension ImportPlan {
         #expect(one.keyspace.lease(lease)?.settings.timeToLive == 2500)
     }
 
+    @Test func `an import stores Consul's flags, and checks revisions`() throws {
+        var fixture = Fixture()
+        let body = #"""
+            {"key":"a","value":"1","consul_flags":18446744073709551615}
+            {"key":"a","value":"2","consul_flags":1,"if_rev":0}
+            {"key":"a","value":"2","if_rev":99}
+            {"key":"b","value":"2","if_rev":0}
+            """#
+        let errors: [String] = carryOut(try planned(body), &fixture).lines.map { $0["error"]?.string ?? "" }
+        #expect(errors == ["", "precondition_failed", "precondition_failed", "", ""])
+        let items = try #require(try fixture.get("/kv")?.json["items"]?.elements)
+        #expect(items.map { $0["consul_flags"]?.unsigned } == [UInt64.max, nil])
+        let created = carryOut(try planned(body, query: "?mode=create"), &fixture)
+        #expect(created.lines.first?["error"]?.string == "already_exists")
+    }
+
     @Test func `an import continues after invalid lines`() throws {
         var fixture = Fixture()
         let body = [
@@ -192,6 +208,7 @@ extension ImportPlan {
         #expect(response.lines.last?["applied"]?.integer == 128)
         #expect(response.lines[128]["error"]?.string == "outcome_unknown")
         #expect(response.lines[128]["applied"]?.string == "unknown")
+        #expect(response.lines.last?["unknown"]?.integer == 72)
         let none = plan.response(after: [.failed(.noLeader)], fixture.context)
         #expect(none.status == 503)
         #expect(none.code == "no_leader")

@@ -2,7 +2,7 @@
 # Imports of JSON documents, transaction files, prefix deletion and certificate renewal.
 . "$(dirname "$0")/lib.sh"
 NODES=1
-start 1
+start 1 --etcd-max-request-bytes 3MiB --audit-log "$WORK/audit" --audit-log-size 0
 wait_ready
 P=$(url 1) file=$WORK/input.json
 parley() { PARLEY_ENDPOINTS=$P "$PARLEY_BIN" "$@"; }
@@ -19,7 +19,8 @@ check "a bad item of an array is reported" reports 1 "item 2" import "$file"
 same "the others are stored as text" '["b","YQ=="]' "$(values a/)"
 same "encoded slashes address a key with dot segments" b "$(get "$P/kv/a%2F..%2Fb")"
 echo '[{"key":"c/","flags":0,"value":""},{"key":"c/1","flags":7,"value":"YQ=="}]' >"$file"
-check "Consul's flags cause a warning" reports 0 "Consul flags" import - <"$file"
+check "Consul's export is imported" reports 0 "2 of 2" import - <"$file"
+same "with its flags" '[null,7]' "$(parley export --prefix c/ | jq -sc 'map(.consul_flags)')"
 same "its values are decoded" '["","a"]' "$(values c/)"
 echo '{"header":{},"kvs":[{"key":"ZS8x","value":"/w=="},{"key":"ZS8y"},{"key":"ZS8z","lease":7}]}' >"$file"
 check "a truncated file is rejected" reports 1 "nothing was imported" import <(head -c 70 "$file")
@@ -48,6 +49,20 @@ check "an item's line is named" reports 1 "(line 3)" import <(printf '[\n{"key":
 same "an array keeps its numbers too" 1e999 "$(parley get n)"
 check "so is the line of a syntax error" reports 1 "(line 2)" txn <(printf '{"then":\n[,]}')
 check "and that of an invalid field" reports 1 "(line 3)" task batch <(printf '{"tasks":[\n{"kind":"a"},\n{"kind":""}]}')
+
+contents() { parley export --prefix r/ | jq -c '[.key, .value, .consul_flags]' | cksum; }
+jq -nc '{key: "r/large", value: ("x" * 2500000)}, {key: "r/\(1, 2)", value: "v", consul_flags: 7}' >"$file"
+check "an import takes values as large as the etcd API does" reports 0 "3 of 3" import "$file"
+revision=$(get "$P/kv?count" | jq .revision) before=$(contents)
+{ parley put r/large v && parley put r/1 v && parley delete r/2; } >/dev/null
+check "such values and Consul's flags are reverted" reports 0 "reverted 3 keys" revert --prefix r/ --to "$revision" --yes
+same "exactly" "$before" "$(contents)"
+same "a size of 0 turns the audit log's rotation off" "$WORK/audit" "$(echo "$WORK"/audit*)"
+
+parley ns create burst --shards 4 --depth 1 --max-bytes 8MiB >/dev/null
+sleep 2 # The shards get their shares.
+check "an import waits until its shard's share has grown" reports 0 "2000 of 2000" import --ns burst \
+    <(jq -nc 'range(2000) | {key: "a/\(.)", value: ("v" * 1000)}')
 
 PARLEY_AUTH_TOKEN=$(parley auth bootstrap)
 export PARLEY_AUTH_TOKEN

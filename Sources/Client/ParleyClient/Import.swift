@@ -6,6 +6,8 @@ public struct ImportReport: Sendable {
     public var applied: Int
     /// The failed lines, numbered from 1, with the reasons.
     public var failures: [(line: Int, reason: String)]
+    /// The error codes of the failed lines, by line.
+    package var codes: [Int: String] = [:]
 }
 
 extension ClusterClient {
@@ -38,7 +40,9 @@ extension ClusterClient {
             guard let json = try? JSONValue(parsing: Array(result)), let code = json.text("error") else {
                 continue
             }
-            report.failures.append((Int(json.number("line") ?? 0), json.text("detail") ?? code))
+            let line: Int = Int(clamping: json.number("line") ?? 0)
+            report.failures.append((line, json.text("detail") ?? code))
+            report.codes[line] = code
         }
         return report
     }

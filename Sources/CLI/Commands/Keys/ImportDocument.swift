@@ -78,10 +78,10 @@ struct ImportDocument {
             // Serializing the element could round its numbers.
             return entries.append(.line(text.filter { $0 != UInt8(ascii: "\n") }))
         }
-        if flags.unsigned != 0 { warning = "some keys have Consul flags, which are not imported" }
-        let converted = members.filter { $0.name != "flags" }.map {
+        var converted: [JSONValue.Member] = members.filter { $0.name != "flags" }.map {
             $0.name == "value" ? JSONValue.Member("value_b64", $0.value) : $0
         }
+        if flags.unsigned != 0 { converted.append(JSONValue.Member("consul_flags", flags)) }
         entries.append(.line(JSONValue.object(converted).serialized()))
     }
 

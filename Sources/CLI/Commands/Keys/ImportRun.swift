@@ -5,17 +5,22 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Imports NDJSON lines, many per request, through any available node. A key with a lease gets its own
-/// request, because the cluster applies each such key as a separate command.
+/// Imports NDJSON lines, many per request, through any available node. A key with a lease, flags or a
+/// condition gets its own request, because the cluster applies each such key as a separate command.
 struct ImportRun {
     /// The approximate maximum size of one import request's body, in bytes.
     private static let maxBatchBytes = 256 << 10
     /// The maximum line length. It is larger than the line for any value that can be stored.
-    private static let maxLineBytes = 16 << 20
+    private static let maxLineBytes = 64 << 20
     /// The maximum number of failures that are reported individually.
     private static let maxReportedFailures = 20
     /// How long to retry while the cluster is unavailable.
     private static let retryTimeout = Instant.TimeAmount.seconds(30)
+    /// How long to wait for a larger share of the size limit. Shares are adjusted about once a second.
+    private static let shareTimeout: Instant.TimeAmount = .seconds(5)
+    private static let retryInterval: Instant.TimeAmount = .milliseconds(200)
+    private static let leaseFields: Set<String> = ["ttl_ms", "remaining_ms", "lease"]
+    private static let ownCommandFields: Set<String> = leaseFields.union(["consul_flags", "if_rev"])
 
     var client: ClusterClient<CurlTransport>
     /// What messages count: lines, or the items of a JSON document.
@@ -24,6 +29,12 @@ struct ImportRun {
     private(set) var lines = 0
     private(set) var stored = 0
     private(set) var failed = 0
+    /// The failed lines that may have been stored.
+    private(set) var unknown: Int = 0
+    /// The lines whose Consul flags are dropped, because they get a lease instead of their session.
+    private(set) var lostFlags: Int = 0
+    /// Whether a wait for a larger share has failed, so that later requests need not wait.
+    private var isNamespaceFull: Bool = false
     private var batch: [UInt8] = []
     private var lineNumbers: [Int] = []
     /// The first line of each item of a JSON document.
@@ -93,22 +104,26 @@ struct ImportRun {
         guard line.count < Self.maxLineBytes else {
             return fail(number, "the line exceeds the maximum size of a key and value")
         }
-        // A key with a lease needs its own request. Send the earlier lines first to keep the file order,
-        // because the last value of a repeated key must win.
-        let needsOwnBatch = isLeased(line)
+        let needsOwnBatch: Bool = needsOwnCommand(line)
+        if needsOwnBatch, let json = try? JSONValue(parsing: line), json.number("consul_flags") ?? 0 != 0,
+            json["expires"]?.bool != false, Self.leaseFields.contains(where: { json[$0] != nil })
+        {
+            lostFlags += 1
+        }
+        // Send the earlier lines first, because the last value of a repeated key must win.
         if needsOwnBatch || batch.count + line.count > Self.maxBatchBytes { try send() }
         batch += line + [10]
         lineNumbers.append(number)
         if needsOwnBatch { try send() }
     }
 
-    /// Whether the line's key has a TTL or a lease. Invalid JSON is left for the node to report.
-    private func isLeased(_ line: [UInt8]) -> Bool {
+    /// Invalid JSON is left for the node to report.
+    private func needsOwnCommand(_ line: [UInt8]) -> Bool {
         do throws(JSONError) {
             var reader = try JSONReader(line)
             try reader.beginObject()
             while let name = try reader.nextName() {
-                if ["ttl_ms", "remaining_ms", "lease"].contains(name) { return true }
+                if Self.ownCommandFields.contains(name) { return true }
                 try reader.skip()
             }
         } catch {}
@@ -129,31 +144,51 @@ struct ImportRun {
         guard !batch.isEmpty else { return }
         defer { (batch, lineNumbers) = ([], []) }
         let key = "import-" + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
-        let report = try sendWithRetries(key)
+        var attempts: ImportAttempts = ImportAttempts(lineCount: lineNumbers.count)
+        try sendWithRetries(key, &attempts)
+        var end: Instant = Clock.now() + Self.shareTimeout
+        while attempts.isShareFull, !isNamespaceFull {
+            let before: Int = attempts.failures.count
+            CurrentThread.sleep(for: Self.retryInterval)
+            try sendWithRetries(key, &attempts)
+            if attempts.failures.count < before { end = Clock.now() + Self.shareTimeout }
+            isNamespaceFull = Clock.now() >= end
+        }
         done += batch.count
-        stored += report.applied
-        for failure in report.failures where 1...lineNumbers.count ~= failure.line {
-            fail(lineNumbers[failure.line - 1], failure.reason)
+        stored += lineNumbers.count - attempts.failures.count
+        unknown += attempts.unknown.count
+        for (line, reason) in attempts.failures.sorted(by: { $0.key < $1.key }) {
+            let isUnknown: Bool = attempts.unknown.contains(line)
+            fail(lineNumbers[line - 1], isUnknown ? "the outcome is unknown: it may be stored" : reason)
         }
     }
 
-    /// Sends the buffered lines in one request, retrying while the cluster is unavailable.
-    private mutating func sendWithRetries(_ key: String) throws(CommandFailure) -> ImportReport {
+    /// Sends the buffered lines in one request, retrying while the cluster is unavailable or the outcome of a
+    /// line is unknown.
+    private mutating func sendWithRetries(_ key: String, _ attempts: inout ImportAttempts)
+        throws(CommandFailure)
+    {
         let end = Clock.now() + Self.retryTimeout
         while true {
             progress.show("imported", done, of: total)
             do throws(ClientError) {
-                return try client.bulkImport(lines: batch, count: lineNumbers.count, idempotencyKey: key)
+                attempts.record(
+                    try client.bulkImport(lines: batch, count: lineNumbers.count, idempotencyKey: key))
+                if attempts.unknown.isEmpty || Clock.now() >= end { return }
             } catch {
                 if case .refused = error { throw CommandFailure(error) }
+                // An idempotent request also ends as unavailable if a node has received it.
+                attempts.recordLostResponse()
                 guard Clock.now() < end else {
                     let failure = CommandFailure(error)
+                    let count: Int = stored + lineNumbers.count - attempts.failures.count
                     throw CommandFailure(
                         failure.code,
-                        "the import failed after storing \(formatCount(stored, unit)): \(failure.message)")
+                        "the import failed after storing \(formatCount(count, unit)), and perhaps "
+                            + "\(attempts.unknown.count) more: \(failure.message)")
                 }
-                usleep(200_000)
             }
+            CurrentThread.sleep(for: Self.retryInterval)
         }
     }
 }

@@ -55,11 +55,23 @@ struct Import: ParsableCommand, AcceptsRawBytes {
             try run.read(input.number, name)
         }
         if run.lines == 0 { Terminal.write("parley: warning: \(name) has no keys\n", to: STDERR_FILENO) }
+        if run.lostFlags > 0 {
+            Terminal.write(
+                "parley: warning: \(formatCount(run.lostFlags, "key")) of Consul sessions got a lease "
+                    + "instead, and no flags\n", to: STDERR_FILENO)
+        }
         if connection.json {
-            printResponse(
-                Array("{\"lines\":\(run.lines),\"stored\":\(run.stored),\"failed\":\(run.failed)}".utf8))
+            let counts: String = "\"lines\":\(run.lines),\"stored\":\(run.stored),\"failed\":\(run.failed)"
+            let unknown: String = run.unknown > 0 ? ",\"unknown\":\(run.unknown)" : ""
+            printResponse(Array("{\(counts)\(unknown)}".utf8))
         } else {
             Terminal.line("\(run.stored) of \(formatCount(run.lines, run.unit)) stored")
+        }
+        guard run.unknown == 0 else {
+            throw CommandFailure(
+                .unavailable,
+                "the outcome of \(formatCount(run.unknown, run.unit)) of \(name) is unknown, and "
+                    + "\(run.failed - run.unknown) failed: repeat the import")
         }
         guard run.failed == 0 else {
             throw CommandFailure(

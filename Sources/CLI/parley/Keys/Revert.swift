@@ -104,7 +104,7 @@ struct Revert: ParsableCommand, AcceptsRawBytes {
         let result: Result<Void, ReadError> = backup.keyspace.forEach(in: range, at: revision) { row in
             let version: KeyVersion = KeyVersion(
                 value: row.value, contentType: row.type, hasLease: row.lease != nil,
-                hasFlags: row.attributes.flags != 0)
+                flags: row.attributes.flags)
             found.append((row.key, version))
             return true
         }

@@ -187,7 +187,7 @@ public struct Row: Sendable {
         package let key, value: UnsafeBufferPointer<UInt8>
         package let createRevision, modRevision: Revision
         package let version: UInt64
-        package let hasLeaseOrType: Bool
+        package let hasMetadata: Bool
     }
 
     /// All fields in one call, for code that renders many rows.
@@ -197,7 +197,7 @@ public struct Row: Sendable {
                 key: $0.key.assumingMemoryBound(to: UInt8.self),
                 value: $0.value.assumingMemoryBound(to: UInt8.self), createRevision: $0.createRevision,
                 modRevision: $0.modRevision, version: $0.version,
-                hasLeaseOrType: $0.leaseCount > 0 || $0.typeCount > 0 && $0.type[0] != KeyAttributes.marker)
+                hasMetadata: $0.leaseCount > 0 || $0.typeCount > 0)
         }
     }
 

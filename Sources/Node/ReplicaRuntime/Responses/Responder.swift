@@ -211,7 +211,10 @@ extension HTTPAPI {
             clusterName: configuration.clusterName, version: parleyVersion)
         settings.pathPrefix = configuration.namespace.map { "/ns/\($0)" }
         settings.corsOrigins = configuration.corsOrigins
+        settings.hasUnpublishedDNS = configuration.dnsPort?.namesPublicServices == false
         settings.allowedHosts = configuration.allowHosts
+        settings.limits.importedValueBytes = max(
+            settings.limits.valueBytes, configuration.etcdOptions.maxRequestBytes)
         settings.limits.pageBytes = configuration.memory.share(of: .max)
         settings.limits.passwordHashBytes = PasswordHash.maxMemory(within: configuration.memory.limit)
         settings.memberNames = memberList.members.map(\.name)

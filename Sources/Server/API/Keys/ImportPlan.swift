@@ -92,7 +92,7 @@ public struct ImportPlan: Sendable {
         let batch = reader.takeBatch()
         for (index, line) in batch.lines.enumerated() {
             report.add(reader.takeBadLines(before: line))
-            report.add(line: line, index: index, of: outcome)
+            report.add(line: line, index: index, of: outcome, createOnly: reader.createOnly)
         }
     }
 }

@@ -37,7 +37,7 @@ extension JSONWriter {
         let (key, value) = unsafe (fields.key, fields.value)
         let size = key.count + (withValue ? value.count : 0) + itemOverhead
         // A larger item would not be assembled on the stack.
-        guard !isPretty, unsafe !fields.hasLeaseOrType, size <= 1024, unsafe Self.isPlain(key.span),
+        guard !isPretty, unsafe !fields.hasMetadata, size <= 1024, unsafe Self.isPlain(key.span),
             unsafe !withValue || Self.isPlain(value.span)
         else { return false }
         raw(atMost: size) {

@@ -49,7 +49,7 @@ struct ImportReader: Sendable {
     private var offset = 0
     private var lineNumber = 0
     private let limits: HTTPAPI.Limits
-    private let createOnly: Bool
+    let createOnly: Bool
     private let fences: [Fence]
     private var puts: [BatchPut] = []
     private var lines: [Int] = []
@@ -94,7 +94,9 @@ struct ImportReader: Sendable {
             offset = end + 1
             if Self.isBlank(line) { continue }
             switch put(line) {
-            case .success((let put, let lease?)): add(put, under: lease, line: lineNumber)
+            case .success((_, let operation?)):
+                finishBatch()
+                add(operation, lines: [lineNumber])
             case .success((let put, nil)): add(put, line: lineNumber)
             case .failure where retainedBadLines == ImportReport.maxListedFailures: droppedBadLines += 1
             case .failure(let problem):
@@ -119,13 +121,34 @@ struct ImportReader: Sendable {
         takeBadLines(before: lines.first ?? .max, max: Self.linesPerStep)
     }
 
-    /// Adds a put with a lease, which needs a command of its own.
-    private mutating func add(_ put: BatchPut, under lease: LeaseChoice, line: Int) {
-        finishBatch()
-        let plain = Store.Operation.leasedPut(
-            key: put.key, value: put.value, guard: createOnly ? .absent : nil, returnPrevious: false,
-            lease: lease)
-        add(put.type.map { .typed($0, plain) } ?? plain, lines: [line])
+    /// Returns the command of a put that can't be part of a batch; nil if it can.
+    private func ownOperation(for put: BatchPut, _ fields: LineFields) throws(Problem) -> Store.Operation? {
+        guard !createOnly || fields.revision == nil else {
+            throw Problem(.badJSON, "if_rev and mode=create exclude each other")
+        }
+        guard fields.flags == 0 || put.type == nil else {
+            throw Problem(.badJSON, "consul_flags and content_type exclude each other")
+        }
+        let expected: Revision? = createOnly ? Revision.zero : fields.revision
+        let condition: Precondition? = expected.map { $0 == .zero ? .absent : .revision($0) }
+        let plain: Store.Operation
+        if let lease = fields.lease {
+            try HTTPAPI.check(leased: put.key)
+            plain = .leasedPut(
+                key: put.key, value: put.value, guard: condition, returnPrevious: false, lease: lease)
+        } else if fields.flags != 0 {
+            var step: KeyOperation = KeyOperation(expected == nil ? .set : .cas, put.key)
+            step.value = put.value
+            step.flags = fields.flags
+            step.index = expected ?? .zero
+            plain = .act(ApplyKeyOperations([step]))
+        } else if fields.revision != nil {
+            plain = .put(key: put.key, value: put.value, guard: condition, returnPrevious: false)
+        } else {
+            return nil
+        }
+        guard let type = put.type else { return plain }
+        return .typed(type, plain)
     }
 
     private mutating func add(_ operation: Store.Operation, lines: [Int]) {
@@ -155,12 +178,19 @@ struct ImportReader: Sendable {
         bytes = 0
     }
 
-    /// Parses and validates one line.
-    func put(_ line: ArraySlice<UInt8>) -> Result<(BatchPut, LeaseChoice?), Problem> {
+    private var valueTooLarge: Problem {
+        Problem(
+            .contentTooLarge,
+            "a value must be at most \(limits.importedValueBytes) bytes; --etcd-max-request-bytes raises that"
+        )
+    }
+
+    /// Parses and validates one line. Also returns its command, if it needs one of its own.
+    func put(_ line: ArraySlice<UInt8>) -> Result<(BatchPut, Store.Operation?), Problem> {
         // Reject without parsing a line that is too long to be valid, even if every byte of the largest key
         // and value were a six-byte JSON escape.
-        guard line.count <= 6 * (limits.keyBytes + limits.valueBytes) + 4096 else {
-            return .failure(Problem(.contentTooLarge, "a value must be at most \(limits.valueBytes) bytes"))
+        guard line.count <= 6 * (limits.keyBytes + limits.importedValueBytes) + 4096 else {
+            return .failure(valueTooLarge)
         }
         do {
             var fields = LineFields()
@@ -172,13 +202,9 @@ struct ImportReader: Sendable {
             guard !key.isEmpty, key.count <= limits.keyBytes else {
                 return .failure(Problem(.badKey, "a key must be 1 to \(limits.keyBytes) bytes"))
             }
-            guard value.count <= limits.valueBytes else {
-                return .failure(
-                    Problem(.contentTooLarge, "a value must be at most \(limits.valueBytes) bytes"))
-            }
-            let lease = fields.lease
-            if lease != nil { try HTTPAPI.check(leased: key) }
-            return .success((BatchPut(key: key, value: value, type: fields.type), lease))
+            guard value.count <= limits.importedValueBytes else { return .failure(valueTooLarge) }
+            let put: BatchPut = BatchPut(key: key, value: value, type: fields.type)
+            return .success((put, try ownOperation(for: put, fields)))
         } catch {
             return .failure(error)
         }
@@ -190,6 +216,9 @@ private struct LineFields {
     private(set) var key: [UInt8]?
     private(set) var value: [UInt8]?
     private(set) var type: String?
+    private(set) var flags: UInt64 = 0
+    /// The revision that the key must have.
+    private(set) var revision: Revision?
     private var leaseID: String?
     private var timeToLive: Int64?
     private var expires: Bool = true
@@ -218,6 +247,8 @@ private struct LineFields {
                     try Self.set(&value, isLiteral ? reader.raw() : reader.bytes(), name)
                 case "value_b64": try Self.set(&value, reader.base64(), name)
                 case "content_type": type = try Self.checked(type: reader.string())
+                case "consul_flags": flags = try reader.uint64()
+                case "if_rev": revision = Revision(try reader.uint64())
                 case "lease": leaseID = try Self.checked(lease: reader.string())
                 case "ttl_ms": timeToLive = try Self.checked(timeToLive: reader.int64())
                 // Clamp to a valid TTL, so that a key that had almost expired is still imported.

@@ -36,7 +36,6 @@ extension HTTPAPI {
         case .cancelled: cancelled
         case .fenceStale(let fence, let current): problem(fence, current: current)
         case .coordination(let rejection): problem(rejection)
-        case .preconditionFailed: Problem(.alreadyExists, "the key exists")
         default: Problem(.internal, "the store rejected the command; nothing was changed")
         }
     }
@@ -57,14 +56,20 @@ struct ImportReport: Sendable {
     private(set) var revision = Revision.zero
     private var applied = 0
     private(set) var failed = 0
+    /// The failed lines that may have been stored.
+    private var unknown: Int = 0
 
     mutating func add(_ badLines: [ImportReader.BadLine]) {
         for bad in badLines { write(bad.line, .failed(bad.code, bad.detail)) }
     }
 
     /// Adds the result of the put at `index` in a command.
-    mutating func add(line: Int, index: Int, of outcome: BatchOutcome) {
-        write(line, result(index, of: outcome))
+    mutating func add(line: Int, index: Int, of outcome: BatchOutcome, createOnly: Bool) {
+        let conflict: Result =
+            createOnly
+            ? .failed(.alreadyExists, "the key exists")
+            : .failed(.preconditionFailed, "the key's revision is not that of if_rev")
+        write(line, result(index, of: outcome) ?? conflict)
     }
 
     /// Appends the final summary line. `unlisted` is the number of further failed lines that were counted but
@@ -77,6 +82,7 @@ struct ImportReport: Sendable {
         json.field("lines", applied + failed)
         json.field("applied", applied)
         json.field("failed", failed)
+        if unknown > 0 { json.field("unknown", unknown) }
         if failed > listed { json.field("unlisted", failed - listed) }
         json.field("revision", revision.rawValue)
         json.endObject()
@@ -85,7 +91,8 @@ struct ImportReport: Sendable {
     }
 
     private mutating func write(_ line: Int, _ result: Result) {
-        if case .failed = result {
+        if case .failed(let code, _) = result {
+            if code == .outcomeUnknown { unknown += 1 }
             failed += 1
             guard failed <= Self.maxListedFailures else { return }
         }
@@ -104,13 +111,12 @@ struct ImportReport: Sendable {
         body += json.take()
     }
 
-    private mutating func result(_ put: Int, of outcome: BatchOutcome) -> Result {
+    /// Returns nil if the put's condition has failed.
+    private mutating func result(_ put: Int, of outcome: BatchOutcome) -> Result? {
         switch outcome {
         case .outcome(.batch(let results, let revision)) where put < results.count:
             self.revision = max(self.revision, revision)
-            guard case .put(let revision) = results[put] else {
-                return .failed(.alreadyExists, "the key exists")
-            }
+            guard case .put(let revision) = results[put] else { return nil }
             applied += 1
             return .applied(revision)
         case .outcome(.put(let outcome)):
@@ -118,10 +124,18 @@ struct ImportReport: Sendable {
             applied += 1
             return .applied(outcome.revision)
         case .outcome(.replayed(let first, _)): return result(put, of: .outcome(first))
+        case .outcome(.rejected(.preconditionFailed)): return nil
         case .outcome(.rejected(let rejection)):
             let problem = HTTPAPI.importProblem(rejection)
             return .failed(problem.code, problem.detail)
-        case .outcome: return .failed(.internal, "the store returned an unexpected result for an import")
+        case .outcome(let other):
+            guard let results = other.output(KeyOperationResults.self) else {
+                return .failed(.internal, "the store returned an unexpected result for an import")
+            }
+            guard let row = results.entries.first?.row else { return nil }
+            revision = max(revision, row.modRevision)
+            applied += 1
+            return .applied(row.modRevision)
         case .failed(let code): return .failed(code, code.entry.cause)
         }
     }

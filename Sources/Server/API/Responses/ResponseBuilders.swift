@@ -57,6 +57,8 @@ extension HTTPAPI {
         json.bytesField("key", row.key)
         if withValue { json.bytesField("value", row.value) }
         if let type = row.type { json.field("content_type", type) }
+        let flags: UInt64 = row.attributes.flags
+        if flags != 0 { json.field("consul_flags", flags) }
         json.field("revision", row.modRevision.rawValue)
         json.field("create_revision", row.createRevision.rawValue)
         json.field("version", row.version)

@@ -33,6 +33,8 @@ public struct HTTPAPI: Sendable {
         public var pathPrefix: String?
         /// The size and time limits.
         public var limits = Limits()
+        /// Whether the node has a DNS port without a list of public services.
+        package var hasUnpublishedDNS: Bool = false
         /// Returns the TZif file of a time zone, or nil if the zone is unknown.
         package var timeZoneFile: @Sendable (String) -> [UInt8]? = { _ in nil }
 
@@ -51,6 +53,8 @@ public struct HTTPAPI: Sendable {
         public var keyBytes: Int = SizeLimits.keyBytes
         /// The longest value, in bytes.
         public var valueBytes: Int = SizeLimits.valueBytes
+        /// The longest value of an import, which must take whatever the etcd API can store.
+        public var importedValueBytes: Int = SizeLimits.valueBytes
         /// The maximum number of puts in one import command.
         public var batchCount = 128
         /// The maximum size of the keys and values in one import command, unless a single put is larger.
@@ -197,6 +201,7 @@ public struct HTTPAPI: Sendable {
             problem.allow = allow
             throw problem
         case .notFound:
+            if let problem = Problem(misdirectedConsulRequest: request) { throw problem }
             throw Problem(.noSuchRoute, "there is no route for \(readable(request.path)); see / for examples")
         case .malformed: throw Problem(.badRequest, "the path is wrongly percent-encoded")
         }

@@ -3,13 +3,15 @@ import ParleyClient
 
 /// Changes that one request applies, each only if its key is as it was when the plan was made.
 struct RevertBatch: Sendable {
-    /// Transactions cannot store a content type or the largest values, so some changes take other routes.
+    /// Transactions cannot store a content type, flags or the largest values.
     enum Route {
         case transaction
         /// An import that only creates keys.
         case creation
         /// A conditional put of one key.
         case put
+        /// A conditional import of one key, for what a put cannot store either.
+        case line
     }
 
     private struct Group: Hashable {
@@ -23,6 +25,7 @@ struct RevertBatch: Sendable {
     private static let maxBytes: Int = 256 << 10
     /// The longest key that fits in a path even if every byte needs an escape.
     private static let maxPathKeyBytes: Int = 30 << 10
+    private static let maxPutBytes: Int = 3 << 19
 
     let route: Route
     /// The namespace or shard that takes the request; nil for `default`.
@@ -44,7 +47,7 @@ struct RevertBatch: Sendable {
                 open[group] = index
                 // An import finds each key's shard, and only the whole namespace takes it.
                 let store: String? =
-                    group.route == .creation
+                    group.route == .creation || group.route == .line
                     ? group.store.map { String($0.prefix { $0 != "." }) } : group.store
                 batches.append(RevertBatch(route: group.route, store: store))
             }
@@ -60,31 +63,29 @@ struct RevertBatch: Sendable {
     }
 
     private func hasSpace(for size: Int) -> Bool {
-        route != .put && changes.count < Self.maxKeys && byteCount + size <= Self.maxBytes
+        route != .put && route != .line && changes.count < Self.maxKeys && byteCount + size <= Self.maxBytes
     }
 
     private static func route(of change: KeyChange) -> Route {
+        if let target = change.target, target.flags != 0 { return .line }
         if change.kind == .added { return .creation }
         guard let target = change.target, target.contentType != nil || target.value.count > maxBytes else {
             return .transaction
         }
-        return fitsInPath(change.key) ? .put : .transaction
+        return fitsInPath(change.key) && target.value.count <= maxPutBytes ? .put : .line
     }
 
     private static func fitsInPath(_ key: [UInt8]) -> Bool {
         key.count <= maxPathKeyBytes && !key.contains(0)
     }
 
-    /// The number of keys that are written without their content type.
-    var lostTypeCount: Int { route == .transaction ? changes.count { $0.target?.contentType != nil } : 0 }
-
     var request: ParleyRequest {
         var request: ParleyRequest =
             switch route {
             case .transaction: .json("POST", "/txn", transactionBody)
-            case .creation:
+            case .creation, .line:
                 ParleyRequest(
-                    "POST", "/kv", query: [("mode", "create")],
+                    "POST", "/kv", query: [("mode", route == .creation ? "create" : "upsert")],
                     headers: [("Content-Type", "application/x-ndjson")], body: importBody)
             case .put:
                 ParleyRequest(
@@ -143,6 +144,8 @@ struct RevertBatch: Sendable {
                 json.bytesField("value", value)
             }
             if let type = change.target?.contentType { json.field("content_type", type) }
+            if let flags = change.target?.flags, flags != 0 { json.field("consul_flags", flags) }
+            if route == .line { json.field("if_rev", change.revision) }
             json.endObject()
             json.lineEnd()
         }

@@ -60,8 +60,6 @@ package struct RevertOptions: ParsableArguments {
         let batches: [RevertBatch] = RevertBatch.batches(of: plan.changes)
         let report: RevertReport = RevertReport(isJSON: connection.json, isDryRun: dryRun)
         try report.print(plan)
-        report.warn(plan.lostFlagsCount, lose: "Consul flags")
-        report.warn(batches.reduce(0) { $0 + $1.lostTypeCount }, lose: "content type")
         guard !dryRun, !batches.isEmpty else { return }
         if !yes { try confirm("Revert \(formatCount(plan.writeCount, "key"))?") }
         let outcome: RevertWriter.Outcome = RevertWriter(batches, client: client).run()

@@ -7,21 +7,21 @@ package struct KeyVersion: Sendable {
     let value: [UInt8]
     let contentType: String?
     let hasLease: Bool
-    /// Whether the key has Consul flags, which the native API cannot write.
-    let hasFlags: Bool
+    /// Consul's flags.
+    let flags: UInt64
 
-    package init(value: [UInt8], contentType: String?, hasLease: Bool, hasFlags: Bool) {
+    package init(value: [UInt8], contentType: String?, hasLease: Bool, flags: UInt64) {
         self.value = value
         self.contentType = contentType
         self.hasLease = hasLease
-        self.hasFlags = hasFlags
+        self.flags = flags
     }
 
     /// Reads an item of a listing or a diff.
     init(_ item: JSONValue) {
         self.init(
             value: item.bytes("value") ?? [], contentType: item.text("content_type"),
-            hasLease: item["lease"] != nil, hasFlags: item["flags"] != nil)
+            hasLease: item["lease"] != nil, flags: item.number("consul_flags") ?? item.number("flags") ?? 0)
     }
 }
 
@@ -61,8 +61,6 @@ struct RevertPlan {
 
     private(set) var changes: [KeyChange] = []
     private var counts: [KeyChange.Kind: Int] = [:]
-    /// The number of keys that are written without their Consul flags.
-    private(set) var lostFlagsCount: Int = 0
     private var byteCount: Int = 0
 
     func count(_ kind: KeyChange.Kind) -> Int { counts[kind] ?? 0 }
@@ -74,7 +72,7 @@ struct RevertPlan {
     ) throws(CommandFailure) {
         let present: KeyVersion? = current.map { KeyVersion($0) }
         if present?.value == target?.value, present?.contentType == target?.contentType,
-            present?.hasLease == target?.hasLease
+            present?.hasLease == target?.hasLease, present?.flags == target?.flags
         {
             return
         }
@@ -101,6 +99,5 @@ struct RevertPlan {
         }
         changes.append(change)
         counts[kind, default: 0] += 1
-        if change.target?.hasFlags == true { lostFlagsCount += 1 }
     }
 }

@@ -1,5 +1,4 @@
 import CLISupport
-import Glibc
 import JSON
 
 /// Prints the plan and the outcome of a revert, as text or as one JSON object per line.
@@ -37,13 +36,6 @@ struct RevertReport {
             isJSON
                 ? #"{"reverted":\#(outcome.revertedCount),"conflicts":\#(outcome.conflicts.count)}"#
                 : "reverted \(formatCount(outcome.revertedCount, "key"))")
-    }
-
-    func warn(_ count: Int, lose attribute: String) {
-        guard count > 0 else { return }
-        Terminal.write(
-            "parley: warning: the \(attribute) of \(formatCount(count, "key")) cannot be restored\n",
-            to: STDERR_FILENO)
     }
 
     // A closed pipe must not end the command with success before it has applied the plan.

@@ -26,10 +26,6 @@ final class RevertWriter: Sendable {
     private static let maxConnections: Int = 8
     /// How long to retry a request while the cluster is unavailable.
     private static let retryTimeout: Instant.TimeAmount = .seconds(30)
-    /// The errors of an imported line that a retry can resolve.
-    private static let transientErrors: Set<String> = [
-        "no_leader", "no_quorum", "outcome_unknown", "overloaded", "namespace_unavailable", "shutting_down",
-    ]
 
     private let batches: [RevertBatch]
     private let total: Int
@@ -126,7 +122,7 @@ final class RevertWriter: Sendable {
     private func send(_ batch: RevertBatch, _ client: inout Client) throws(ClientError) -> Set<Int> {
         let response: ParleyResponse = try client.perform(batch.request)
         if (200..<300).contains(response.status) {
-            return batch.route == .creation ? try existingKeys(in: response) : []
+            return batch.route == .creation || batch.route == .line ? try conflicts(in: response) : []
         }
         let problem: Problem = Problem(response)
         if problem.code == "precondition_failed" { return [0] }
@@ -137,8 +133,8 @@ final class RevertWriter: Sendable {
         return failed
     }
 
-    /// Returns the indexes of an import's lines whose key exists, and throws for any other failed line.
-    private func existingKeys(in response: ParleyResponse) throws(ClientError) -> Set<Int> {
+    /// Returns the indexes of an import's lines whose condition failed, and throws for any other error.
+    private func conflicts(in response: ParleyResponse) throws(ClientError) -> Set<Int> {
         let lines: [ArraySlice<UInt8>] = response.body.split(separator: UInt8(ascii: "\n"))
         guard let failedCount = lines.last.flatMap({ try? JSONValue(parsing: $0) })?.number("failed") else {
             throw .malformed("the import summary is missing", response.endpoint)
@@ -148,11 +144,14 @@ final class RevertWriter: Sendable {
             guard let result = try? JSONValue(parsing: line), let code = result.text("error") else {
                 continue
             }
-            guard code == "already_exists", let number = result.number("line") else {
+            guard code == "already_exists" || code == "precondition_failed",
+                let number = result.number("line")
+            else {
                 var problem: Problem = Problem(response)
                 problem.code = code
                 problem.detail = result.text("detail") ?? ""
-                throw Self.transientErrors.contains(code) ? .unavailable(code, problem) : .refused(problem)
+                throw ImportAttempts.transientErrors.contains(code)
+                    ? .unavailable(code, problem) : .refused(problem)
             }
             existing.insert(Int(clamping: number) - 1)
         }

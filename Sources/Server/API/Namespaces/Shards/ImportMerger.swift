@@ -27,6 +27,8 @@ final class ImportMerger: ShardMerger {
     private var badLines: ArraySlice<ImportReader.BadLine> = []
     private var offset = 0, sent = 0, reported = 0
     private var (applied, failed, listed) = (0, 0, 0)
+    /// The failed lines that may have been stored.
+    private var unknown: Int = 0
     private var hasBegun = false
 
     init(fenceShard: Int?, _ context: MergeContext) {
@@ -109,11 +111,10 @@ final class ImportMerger: ShardMerger {
             }
         }
         guard reported == destinations.count else { return output.isEmpty ? .pause : .write(output) }
-        let unlisted = failed > listed ? ",\"unlisted\":\(failed - listed)" : ""
-        return .end(
-            output
-                + "{\"lines\":\(applied + failed),\"applied\":\(applied),\"failed\":\(failed)\(unlisted)}\n"
-                .utf8)
+        var summary: String = "{\"lines\":\(applied + failed),\"applied\":\(applied),\"failed\":\(failed)"
+        if unknown > 0 { summary += ",\"unknown\":\(unknown)" }
+        if failed > listed { summary += ",\"unlisted\":\(failed - listed)" }
+        return .end(output + "\(summary)}\n".utf8)
     }
 
     /// Returns the result of the shard's next line, with the line number that the client knows.
@@ -131,6 +132,7 @@ final class ImportMerger: ShardMerger {
             applied += 1
         } else {
             (failed, listed) = (failed + 1, listed + 1)
+            if members.starts(with: #""error":"outcome_unknown""#.utf8) { unknown += 1 }
         }
         return Array("{\"line\":\(reported),".utf8) + members
     }
@@ -138,6 +140,7 @@ final class ImportMerger: ShardMerger {
     /// Counts a failed line, and lists it if its cause is known and the list is not full.
     private func failure(_ problem: Problem?) -> [UInt8] {
         failed += 1
+        if problem?.code == .outcomeUnknown { unknown += 1 }
         guard let problem, listed < ImportReport.maxListedFailures else { return [] }
         listed += 1
         var report = ImportReport()
