@@ -69,7 +69,7 @@ same "a node that lost its disk denies no service" NOERROR "$answer"
 
 PARLEY_AUTH_TOKEN=$(parley auth bootstrap)
 export PARLEY_AUTH_TOKEN
-quietly auth enable
+check "enabling authentication warns of its effect" says 'warning: DNS .* --dns-publish' parley auth enable
 becomes "authentication hides all services" NXDOMAIN rcode 1 $web
 check "the doctor reports that" within 30 fails_with dns_unpublished parley doctor --json
 check "so do the log and dig" grep -q -- --dns-publish <(grep -q -- --dns-publish "$WORK/n1.log" && ask 1 $web)

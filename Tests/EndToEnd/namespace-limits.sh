@@ -61,3 +61,4 @@ same "a tenant can't change its limit" 403 \
     "$(status -X PATCH "$P/ns/orders" -H "Authorization: Bearer $token" --json '{"max_bytes":0}')"
 same "a deletion lists the grants that remain" '[{"role":"shop","resource":"orders/*"}]' \
     "$(parley ns delete orders --confirm orders | jq -c .remaining_grants)"
+check "and the next namespace of that name warns of them" says 'warning: .* review role shop$' parley ns create orders

@@ -76,6 +76,22 @@ rm -rf "$WORK/n4"
 join 4 5 "$token"
 check "at another address it returns with the token" within 30 serves 5
 
+check "a removal warns that the secret stays valid" says 'warning: .*--cluster-key-file' parley members remove n4 --wait 30s
+end KILL 4
+proof=$(printf 'parley peer request' | openssl dgst -sha256 -hmac "$secret" -r | cut -c1-32)
+as_removed() { status -H "Parley-Peer-Secret: n4 $proof" "$(url "$1")/peer/cluster"; }
+same "as it does" 200 "$(as_removed 1)"
+openssl rand -hex 16 >"$WORK/key"
+for insecure in true false; do
+    for i in $NODES; do
+        end TERM "$i"
+        check "the others serve while node $i gets a cluster key" parley put rolled "$i"
+        PARLEY_ALLOW_INSECURE=$insecure start "$i" --cluster-key-file "$WORK/key"
+        wait_ready
+    done
+done
+for i in $NODES; do same "node $i then rejects the secret" 403 "$(as_removed "$i")"; done
+
 end_all
 start 1
 within 10 curl -so /dev/null "$(url 1)/livez"

@@ -35,6 +35,7 @@ post_message() { # post_message PROOF BODY: prints the status
 # An unrelated cluster with the same name and address.
 up 1
 wait_ready
+check "a bootstrap without --cluster warns" within 5 grep -q 'warning .* starting a new cluster' "$WORK/n1.log"
 enable_auth
 unrelated_token=$PARLEY_AUTH_TOKEN
 end TERM 1

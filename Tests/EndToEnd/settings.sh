@@ -28,6 +28,8 @@ same "service links are not, and the warnings are JSON" 3 "$(jq -s 'map(select(.
 said=$(PARLEY_ALLOW_INSECURE=maybe PARLEY_DATADIR=d parley serve --name n2 --listen "127.0.0.1:$((PORT + 1))" --data-dir n2 2>&1) || said+=" exit $?"
 check "a bad boolean is a usage error that names the variable" grep -q 'PARLEY_ALLOW_INSECURE.*true or false.* exit 2' <<<"$said"
 check "warnings are also shown if the node does not start" grep -q 'did you mean PARLEY_DATA_DIR' <<<"$said"
+check "members in separate options start no cluster" says 'all members in one --cluster' timeout 10 "$PARLEY_BIN" serve \
+    --name n2 --listen "127.0.0.1:$((PORT + 1))" --data-dir n2 --cluster "n1=$(url 1)" --cluster "n2=$(url 2)"
 check "a client warns, too" grep -q 'did you mean PARLEY_ENDPOINTS' <<<"$(PARLEY_ENDPOINT=x parley put secret hunter2 2>&1)"
 same "of repeated endpoints the last are used, with a warning" \
     "parley: warning: --endpoints is given 2 times; only the last value is used hunter2" \
@@ -70,3 +72,16 @@ for file in spaces marked wide; do same "token file: $file" hunter2 "$(parley ge
 check "a password from a Windows file can be typed" parley login root --token-file token <<<"root password"
 get -o /dev/null -X PUT -H "Authorization: Bearer $root" "$(url 1)/auth/users/old" -d '{"password":"old password\r"}'
 check "one that was set with its carriage return still works" parley login old --token-file token <<<$'old password\r'
+
+recovery=$(<n1/recovery-token)
+PARLEY_TOKEN_FILE=n1/recovery-token parley login root <<<"root password" >token 2>/dev/null
+same "a login keeps the node's recovery token" "$recovery" "$(<n1/recovery-token)"
+same "and prints its own" hunter2 "$(parley get secret --token-file token)"
+for body in 'user=root&password=x' '{"username":"root","password":"x"}' '{"user":"root",}'; do
+    check "a login with $body is shown the format" says 'needs the JSON body' curl -s -m 10 "$(url 1)/auth/login" -d "$body"
+done
+PARLEY_NS=orders check "a token that ignores PARLEY_NS warns" says "warning: .*--prefix 'orders/" parley token create --token-file spaces
+parley role set range --allow 'read=kv:[r, t)' --token-file token >/dev/null
+parley role grant-permission range read other --token-file token >/dev/null
+parley token create --role range --token-file token >ranged
+same "a range survives a change of its role" hunter2 "$(parley get secret --token-file ranged)"

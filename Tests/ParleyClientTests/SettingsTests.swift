@@ -69,11 +69,21 @@ private func environment(_ variables: [String: String]) -> Environment {
     @Test(arguments: [
         ("PARLEY_DATA_DIR", "d\r", "line end"), ("PARLEY_ALLOW_HOST", ",", "any host"),
         ("PARLEY_BACKUP_EVERY", "1h", "--backup-to"),
+        ("PARLEY_TLS_CLIENT_CA", "", "without a certificate"),
     ])
     func `a setting that is unlikely to work as intended causes a warning`(
         name: String, value: String, text: String
     ) throws {
         #expect(try Serve.parse([]).warnings(environment([name: value])).map { $0.contains(text) } == [true])
+    }
+
+    @Test(arguments: [
+        ("--cluster n1=a:1 --cluster=n2=b:1", true), ("--cluster n1=a:1,n2=b:1", false),
+        ("--cluster n1=a:1 --cluster n1=a:1,n2=b:1", false),
+        ("--name n1 --cluster n1=a:1 --name n2 --cluster n2=b:1", false),
+    ])
+    func `a divided member list differs from an overridden one`(line: String, isDivided: Bool) {
+        #expect(Serve.dividesMembers(line.split(separator: " ").map(String.init)) == isDivided)
     }
 
     @Test func `settings accept the units, case and whitespace that other programs use`() throws {

@@ -64,6 +64,20 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         #expect(Grant([.read], to: text)?.resource == shown)
     }
 
+    @Test func `a range is parsed as it is shown, or rejected`() {
+        for range in [KeyRange(start: [97], end: [109]), KeyRange(start: [97], end: nil)] {
+            let shown: Grant = Grant([.read], toKeys: range).moved(to: "orders")
+            #expect(grant(.read, to: shown.resource).resolvingRange() == shown)
+        }
+        for text in ["kv:[m, a)", "kv:[a, b, c)", "kv:[a, \u{FFFD})"] {
+            #expect(grant(.read, to: text).resolvingRange() == nil)
+        }
+        #expect(grant(.read, to: "kv:[a, m)", deny: true).resolvingRange() == nil)
+        for text in ["kv:[a)", "kv:[a, m)*", "locks:[a, m)"] {
+            #expect(grant(.read, to: text).resolvingRange() == grant(.read, to: text))
+        }
+    }
+
     @Test(arguments: ["", "keys", "kv:", "jobs:j-1", "cluster:x*", "KV", "kv app"])
     func `a grant on a malformed resource is rejected`(_ text: String) {
         #expect(Grant([.read], to: text) == nil)

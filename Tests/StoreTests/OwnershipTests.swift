@@ -252,3 +252,39 @@ extension GuardedStore {
         #expect(store.apply(.coordinate(.cancel(request)), by: "ann").denial == nil)
     }
 }
+
+@Suite struct `Schedule owners` {
+    private let grants: [Grant] = [grant(.write, to: "schedules"), grant(.write, to: "tasks:k")]
+
+    private func define() throws -> Store.Operation {
+        .act(PutSchedule("s", SchedulePlan(try Cron("* * * * *"), NewTask(kind: "k", payload: [1]))))
+    }
+
+    private func addsTask(_ store: inout GuardedStore) -> Bool {
+        let last: Schedule.Added? = store.keyspace.schedule("s")?.last
+        store.keyspace.lastTime = WallTime(milliseconds: store.keyspace.lastTime.milliseconds + 60_000)
+        store.keyspace.fireSchedules()
+        return store.keyspace.schedule("s")?.last != last
+    }
+
+    @Test(arguments: [FormatLevel.taskControl, .staleGrants])
+    func `each run needs the permissions of the last user to define it`(level: FormatLevel) throws {
+        var store: GuardedStore = GuardedStore(level: level)
+        store.add("ann", grants)
+        _ = store.makeToken("t1", for: "ann", by: "ann")
+        _ = store.apply(try define(), by: "ann:t1")
+        _ = store.apply(.act(RevokeToken { $0.id = "t1" }), by: "ann")
+        store.keyspace = try store.keyspace.restored()
+        var runs: [Bool] = [addsTask(&store)]
+        for remaining in [[grants[0]], [grants[1]], grants] {
+            store.add("ann", remaining)
+            runs.append(addsTask(&store))
+        }
+        _ = store.apply(.act(DeleteUser { $0.user = "ann" }), by: "root")
+        runs.append(addsTask(&store))
+        _ = store.apply(try define(), by: "root")
+        runs.append(addsTask(&store))
+        let isUnchecked: Bool = level < .staleGrants
+        #expect(runs == [true, isUnchecked, isUnchecked, true, isUnchecked, true])
+    }
+}

@@ -20,6 +20,14 @@ package func lineNumber(at offset: Int, in text: [UInt8]) -> Int {
 package enum PrivateFile {
     private static let maxTokenBytes: Int = 4 << 10
 
+    /// Whether this is the file in which a node keeps its recovery token.
+    package static func isRecoveryToken(_ path: String) -> Bool {
+        guard path.split(separator: "/").last == "recovery-token", let file = try? Files.open(path, .read),
+            let token = try? Terminal.readAll(file.number, limit: maxTokenBytes)
+        else { return false }
+        return token.starts(with: "parley-machine-".utf8)
+    }
+
     /// Appends the file's token to `PATH.previous` first, because it may be the only copy.
     package static func replaceToken(with token: String, in path: String) throws(SystemError) {
         if let file = try? Files.open(path, .read),

@@ -68,6 +68,15 @@ func sendAndPrint(
     var client = try connection.client(waiting: waiting)
     let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
     printResponse(response.body)
+    printWarning(of: response)
+}
+
+func printWarning(of response: ParleyResponse) {
+    if let text = response.header("parley-warning") { printWarning(text) }
+}
+
+func printWarning(_ text: String) {
+    Terminal.write("parley: warning: \(Terminal.printable(text.rawBytes))\n", to: STDERR_FILENO)
 }
 
 /// Sends a request and prints one line, or the response with `--json` or if there is no such line.

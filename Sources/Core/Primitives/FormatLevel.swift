@@ -81,8 +81,16 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let peerChannels: FormatLevel = FormatLevel(5)
     /// Adds the backoff of a task, its isolation after a lost attempt, and bulk cancellation.
     public static let taskFailures: FormatLevel = FormatLevel(5)
+    /// Adds a `traceparent` to tasks and queue messages.
+    public static let storedTraces: FormatLevel = FormatLevel(5)
+    /// Adds a leave that names the group member's lease, and marks members that have replaced another.
+    public static let fencedLeave: FormatLevel = FormatLevel(5)
     /// Adds leader zones, and the removal of dead hosts.
     public static let fleet: FormatLevel = FormatLevel(5)
+    /// Adds the owners of schedules, and reports the grants that a recreated namespace inherits.
+    public static let staleGrants: FormatLevel = FormatLevel(5)
+    /// Adds the failure of hosts, further fields of registrations, and Consul locks that outlast other writes.
+    public static let hostLiveness: FormatLevel = FormatLevel(5)
     /// The highest level that this build reads.
     public static let newest: FormatLevel = FormatLevel(5)
 

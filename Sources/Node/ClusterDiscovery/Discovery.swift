@@ -19,6 +19,10 @@ package final class Discovery: Sendable {
     /// so a longer silence means that it is gone.
     private static let callerLifetime = Instant.TimeAmount.seconds(3)
     private static let maxCallers = 4
+    /// While all peers are down, a lost disk looks like a first start.
+    private static let bootstrapWarning: String =
+        "the data directory is empty: starting a new cluster; if this node belongs to an existing one, stop "
+        + "it, empty the directory, and start it with --join and the URL of another member"
 
     package let planner: StartPlanner
     package let keyring: PeerKeyring
@@ -69,7 +73,9 @@ package final class Discovery: Sendable {
         while true {
             var failure: String
             switch planner.plan(callers: recentCallers, probe: { probe.view(at: $0) }) {
-            case .asConfigured: return
+            case .asConfigured:
+                if !configuration.isListed { report(.warning(Self.bootstrapWarning)) }
+                return
             case .join where onlyRejoins:
                 failure = "this host is no longer a member; start it with --join and --as host"
             case .join(let urls, let replaced, let reusesURL): return try admit(urls, replaced, reusesURL)
@@ -111,6 +117,14 @@ package final class Discovery: Sendable {
             if plan != .asConfigured { return found() }
             stop.wait(until: Clock.now() + .milliseconds(500), into: &received)
         }
+    }
+
+    package var seedURLs: [String] { planner.seeds.map(\.url) }
+
+    /// Tells a node that a host, which may have expired, is back. The status is 0 if there is no response.
+    package func announceReturn(of identity: String, at ownURL: String, to url: String) -> (Int, [UInt8]) {
+        var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
+        return probe.announceReturn(of: identity, at: ownURL, to: url)
     }
 
     private var recentCallers: [Seed] {

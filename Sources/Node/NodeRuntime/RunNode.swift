@@ -108,6 +108,7 @@ private func start(
     var inbound: [Inbound] = []
     let hasData: Bool = try owner(of: configuration, on: PosixDisk()) != nil
     if !hasData { try withStartError { try ReplicaOwner.disownAll(in: configuration.dataDirectory) } }
+    if !hasData, !isRestart, let warning = admission.emptyNodeWarning { report(.warning(warning)) }
     if hasData {
         if !configuration.joinURLs.isEmpty {
             report(.notice("the data directory belongs to a member already: --join is ignored"))
@@ -229,7 +230,7 @@ private func openAuditFile(
     }
 }
 
-/// Starts resolving the peers' host names.
+/// Starts resolving the members' host names.
 private func startResolver(
     of members: [MemberList.Member], _ mailbox: Mailbox<NodeInput>
 ) throws(SystemError) -> DNSResolver {
@@ -269,7 +270,7 @@ private func run(
         newDisk: restored.newDisk, at: Clock.now())
     let store = restored.checkpoints
     let directory = restored.directory
-    let addresses = try startResolver(of: memberList.peers, mailbox)
+    let addresses = try startResolver(of: memberList.members, mailbox)
     let auditFile = try openAuditFile(configuration, isRestart: resources.isRestart, reports: mailbox)
     let http: HTTPTransport = HTTPTransport(
         clock: LoopClock(), server: resources.server, inbound: resources.inbound)
@@ -304,6 +305,7 @@ private func run(
     }
     let services: RequestServices = loop.components.replica.services
     let search: DiscoveryHandler = loop.components.discovery
+    loop.components.readmission.begin(with: discovery)
     let discoveryThread = try watchForCluster(discovery, search, mailbox)
     let workers: ReplicaWorkers = ReplicaWorkers(
         log: restored.log, on: shared.workers.rootLog, store: store, services: services)

@@ -25,6 +25,8 @@ public struct NodeConfiguration: Sendable {
     public var replaces: String?
     /// Whether this node's URL in `members` is a guess, because it listens on all interfaces.
     public var guessesURL = false
+    /// Whether `--cluster` names this node, as opposed to ``members`` having its default.
+    package var isListed: Bool = true
     /// The node's failure domains, such as `eu-1a/m7`; empty if they are unknown.
     public private(set) var zone = ""
     /// The name of the cluster.

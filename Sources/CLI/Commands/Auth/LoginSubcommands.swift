@@ -179,6 +179,10 @@ func saveToken(_ response: ParleyResponse, _ file: String?, _ connection: Client
         throw CommandFailure(.failure, "\(response.endpoint) returned no token")
     }
     guard let file else { return Terminal.line(token) }
+    guard !PrivateFile.isRecoveryToken(file) else {
+        printWarning("\(file) belongs to a node and is unchanged: put the new token in PARLEY_AUTH_TOKEN")
+        return Terminal.line(token)
+    }
     try withSystemErrors("can't write \(file)") { () throws(SystemError) in
         try PrivateFile.replaceToken(with: token, in: file)
     }

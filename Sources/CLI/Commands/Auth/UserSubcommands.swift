@@ -211,6 +211,11 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
                 if let ttl { json.field("ttl", "\(ttl.span.milliseconds)ms") }
             }
             var client = try connection.client()
+            if prefix == nil, connection.namespace == nil, let current = client.endpoints[0].namespace,
+                current != "default"
+            {
+                printWarning("the current namespace restricts a token only with --prefix '\(current)/*'")
+            }
             let response = try withClientErrors { () throws(ClientError) in
                 try client.sendChecked(.json("POST", "/auth/tokens", json))
             }

@@ -155,6 +155,7 @@ struct MemberChangeOptions: ParsableArguments {
         var client = try connection.client(waiting: wait?.span ?? .zero)
         let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
         printResponse(response.body)
+        printWarning(of: response)
         guard !request.query.contains(where: { $0.name == "dry_run" }) else { return }
         let json = try withClientErrors { () throws(ClientError) in try response.json() }
         let detail = json.text("detail") ?? ""

@@ -2,6 +2,17 @@ import CLISupport
 import Primitives
 
 extension Serve {
+    /// Whether the members are divided among several `--cluster` options. An option that overrides an earlier
+    /// one has at least this node's name in common with it.
+    static func dividesMembers(_ arguments: [String]) -> Bool {
+        let options: [(name: String, value: String)] = RepeatedOptions.occurrences(in: arguments)
+        let lists: [[String]] = options.filter { $0.name == "cluster" }.compactMap {
+            try? members($0.value).map(\.name)
+        }
+        guard lists.count > 1, options.count(where: { $0.name == "name" }) <= 1 else { return false }
+        return Set(lists.joined()).count == lists.joined().count
+    }
+
     /// Warnings about settings that are accepted, but probably do not do what the operator expects.
     func warnings(_ environment: Environment) -> [String] {
         var warnings: [String] = []
@@ -10,7 +21,10 @@ extension Serve {
             if text.isEmpty {
                 // Warn about an empty variable: a deployment template with a missing value could otherwise
                 // silently disable client certificate checks or drop the member list.
-                warnings.append("the environment variable \(variable) is empty and counts as not set")
+                let isClientCA: Bool = variable == "PARLEY_TLS_CLIENT_CA" && encryption.tlsClientCa == nil
+                let effect: String = isClientCA ? ": clients are served without a certificate" : ""
+                warnings.append(
+                    "the environment variable \(variable) is empty and counts as not set\(effect)")
             } else if text.trimmingWhitespace() != text {
                 warnings.append(
                     "the environment variable \(variable) begins or ends with white space or a line "

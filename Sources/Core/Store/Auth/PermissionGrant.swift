@@ -176,8 +176,28 @@ public struct Grant: Sendable, Hashable {
         return "\(prefix)\(kind.word):\(String(decoding: name, as: UTF8.self))\(isPrefix ? "*" : "")"
     }
 
+    /// Reads a key of the form `[a, m)` as the range that ``resource`` shows in that way. Returns nil if the
+    /// text does not determine a range, or for a denial, which cannot have one.
+    package func resolvingRange() -> Grant? {
+        guard kind == .kv, !isPrefix, name.first == UInt8(ascii: "["), name.last == UInt8(ascii: ")") else {
+            return self
+        }
+        let commas: [Int] = name.indices.filter { name[$0...].starts(with: ", ".utf8) }
+        guard let comma = commas.first else { return self }
+        let start: [UInt8] = Array(name[1..<comma])
+        let end: [UInt8] = Array(name[(comma + 2)...].dropLast())
+        // Bytes that are not UTF-8 are shown as replacement characters.
+        let isLossy: Bool = resource.unicodeScalars.contains("\u{FFFD}")
+        guard commas.count == 1, !isDenial, !isLossy, end.isEmpty || start.lexicographicallyPrecedes(end)
+        else { return nil }
+        let range: KeyRange = KeyRange(start: start, end: end.isEmpty ? nil : end)
+        return Grant(permissions, toKeys: range).moved(to: namespace)
+    }
+
     /// The format level that can store the grant.
-    var requiredLevel: FormatLevel { kind == .services ? .services : namespace == nil ? .users : .namespaces }
+    var requiredLevel: FormatLevel {
+        isRange ? .etcdAPI : kind == .services ? .services : namespace == nil ? .users : .namespaces
+    }
 
     func moved(to namespace: String?) -> Grant {
         var grant = self

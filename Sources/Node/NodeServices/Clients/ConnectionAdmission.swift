@@ -77,6 +77,24 @@ package final class ConnectionAdmission: Sendable {
             && (usesTLS || requiresKeyProof.load(ordering: .relaxed))
     }
 
+    /// Whether the peer secret is enough to be admitted as a node.
+    private var acceptsSecret: Bool { allowsInsecure || !hasKeys && !identifiesPeers }
+
+    /// The warning for the removal of a member. The secret is not replaced, because a node that was down or
+    /// an expired host could not always obtain the new one.
+    package var removalWarning: String? {
+        guard acceptsSecret, keyring.isRequired else { return nil }
+        return "a removed member keeps full access through the peer secret, until the nodes have a "
+            + "--cluster-key-file: see /help/encryption"
+    }
+
+    /// The warning for a start without data, when the node cannot know whether authentication is enabled.
+    package var emptyNodeWarning: String? {
+        guard acceptsSecret, isExposed, !keyring.isRequired else { return nil }
+        return "the data directory is empty: until this node reaches its cluster, any client of \(listen) "
+            + "can act as a peer, even with authentication; --cluster-key-file prevents that"
+    }
+
     /// Sets whether user authentication is enabled.
     package func setAuthentication(enabled isEnabled: Bool) {
         isAuthEnabled.store(isEnabled, ordering: .relaxed)
@@ -146,7 +164,7 @@ package final class ConnectionAdmission: Sendable {
     /// That proof is no substitute for required cluster keys or certificates, which survive a restore and can
     /// be revoked.
     private func admitsRestoredPeer(_ request: Request) -> Bool {
-        (allowsInsecure || !hasKeys && !identifiesPeers)
+        acceptsSecret
             && ["/peer/messages", "/peer/findings"].contains { request.path.elementsEqual($0.utf8) }
             && keyring.restoredHistory(of: request) != nil
     }

@@ -1,6 +1,7 @@
 import API
 import Admission
 import Consensus
+import HTTP
 import NodeCore
 import NodeServices
 import NodeSettings
@@ -12,6 +13,7 @@ import Store
 final class MembershipChangeWaits: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
+    private let gate: ConnectionAdmission
     private let transport: any ClientTransport
     private let inFlight: InFlightRequests
     private let quorum: QuorumMonitor
@@ -38,6 +40,7 @@ final class MembershipChangeWaits: LoopComponent {
     init(services: RequestServices) {
         environment = services.environment
         core = services.core
+        gate = services.gate
         transport = services.transport
         inFlight = services.inFlight
         quorum = services.quorum
@@ -91,8 +94,12 @@ final class MembershipChangeWaits: LoopComponent {
                 }
             }
             let plan = wait.plan.reporting(status)
-            responder.send(
-                wait.handle, responder.api.render(write: plan, outcome: wait.outcome, context: wait.context))
+            var response: HTTP.Response = responder.api.render(
+                write: plan, outcome: wait.outcome, context: wait.context)
+            if wait.request.targets.contains(where: { $0.role == .leaver }), let text = gate.removalWarning {
+                response.setField("Parley-Warning", text)
+            }
+            responder.send(wait.handle, response)
         }
         nextCheck = waiting.isEmpty ? .never : now + Self.interval
     }

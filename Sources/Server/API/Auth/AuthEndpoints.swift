@@ -24,12 +24,15 @@ extension RouteEntry {
                     throw request.parameters.missing(.enabled, "true or false")
                 }
                 let isEnabled = try request.parameters.flag(.enabled)
+                let warning: String? =
+                    isEnabled && api.settings.hasUnpublishedDNS
+                    ? "DNS now shows no service: restart the nodes with --dns-publish" : nil
                 return .write(
                     try plan(
                         SetAccessEnabled { $0.isEnabled = isEnabled }, .put, request, api, allowsHold: false
                     ) {
                         _ in
-                        .json { $0.field("enabled", isEnabled) }
+                        .warning(warning, .json { $0.field("enabled", isEnabled) })
                     })
             }
             .errors(.noAdministrator),

@@ -145,6 +145,11 @@ struct AuthRequestBody {
             throw Problem.invalid(
                 path + ".resource", "must look like \(Self.resourceExamples), optionally after NAMESPACE/")
         }
-        return grant
+        guard let resolved = grant.resolvingRange() else {
+            throw Problem.invalid(
+                path + ".resource",
+                "is a range, which cannot be denied, and needs two ascending UTF-8 bounds without ', '")
+        }
+        return resolved
     }
 }

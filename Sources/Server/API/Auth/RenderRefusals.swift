@@ -21,6 +21,10 @@ extension HTTPAPI {
                 "this node serves no data until it has caught up with a leader after its start")
         case .tooManyWaiting: Problem(.overloaded, "too many requests wait for this node to catch up")
         case .overloaded(let overload): Problem(.overloaded, overload.explanation)
+        case .unauthenticated(.noCredentials) where ticket.operationName == "POST /auth/login":
+            Problem(
+                .unauthenticated,
+                #"a login needs the JSON body {"user":"NAME","password":"SECRET"}, or Basic credentials"#)
         case .unauthenticated(let failure): problem(failure)
         case .passwordUnchecked(let error): error as? Problem ?? Problem(.overloaded)
         case .denied(let rejection): problem(rejection)

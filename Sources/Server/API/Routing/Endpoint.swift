@@ -28,6 +28,8 @@ extension RouteEntry {
         case json(Int, (inout JSONWriter) -> Void)
         case problem(Problem)
         case raw(HTTP.Response)
+        /// A body with a `Parley-Warning` header, if there is a warning.
+        indirect case warning(String?, ResponseBody)
 
         static func json(_ members: @escaping (inout JSONWriter) -> Void) -> ResponseBody {
             .json(200, members)
@@ -125,6 +127,7 @@ extension RouteEntry {
             form.retry = RetryPlan(row: row, wait: wait, emptyOutcome: .done(nothing))
         }
         var plan = try api.write(.operation(.act(action)), .act(form), request)
+        if A.self == Enqueue.self { plan = api.tracing(plan, request) }
         // Ignore `Prefer: return=minimal` for actions that receive items, such as queue messages. No other
         // client gets those items, so an empty response would lose them.
         if A.emptyOutput != nil { plan.traits.flags.remove(.minimal) }
@@ -251,6 +254,10 @@ extension HTTPAPI {
             var response = writeResponse(
                 plan, status: status, revision: context.revision, context: context, members)
             if status == 201, let location { response.addField("Location", location) }
+            return response
+        case .warning(let text, let body):
+            var response: HTTP.Response = actionResponse(plan, body, createdAt: location, context)
+            if let text { response.setField("Parley-Warning", text) }
             return response
         case .raw(var response):
             response.addField("Cache-Control", "no-store" as StaticString)

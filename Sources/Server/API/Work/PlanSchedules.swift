@@ -142,6 +142,7 @@ extension HTTPAPI {
             json.endObject()
         }
         json.field("skipped", schedule.skipped)
+        if let owner = schedule.owner { json.field("owner", owner) }
         if schedule.isPaused { json.field("paused", true) }
         json.name("task")
         json.beginObject()

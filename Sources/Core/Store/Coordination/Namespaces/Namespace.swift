@@ -168,7 +168,7 @@ package struct NamespaceChange: ActionResult, FieldCodable {
     package static let code = ActionCode(121)
     /// The affected catalogue entries, in shard order.
     package var shards: [Namespace] = [], isNew = false
-    /// After a deletion, the grants that would apply to a new namespace of the same name.
+    /// The grants that name a namespace that was just deleted, or created again.
     package var remainingGrants: [RemainingGrant] = []
     package init() {}
 

@@ -118,7 +118,12 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             (shards[index].group, shards[index].continuesCounters) = (state.nextGroupID(), isReused)
             state.set(shards[index])
         }
-        return NamespaceChange { ($0.shards, $0.isNew) = (shards, true) }
+        let reportsGrants: Bool = isReused && state.agreedLevel >= .staleGrants
+        return NamespaceChange {
+            $0.shards = shards
+            $0.isNew = true
+            $0.remainingGrants = reportsGrants ? state.access.grants(naming: name) : []
+        }
     }
 
     private func hosts(of namespace: Namespace, in state: Keyspace, _ placer: inout ReplicaPlacer)

@@ -38,6 +38,9 @@ package struct PutSchedule: TaskAction {
         }
         var schedule = known ?? Schedule(name: name, plan: plan, next: next)
         (schedule.plan, schedule.next) = (plan, next)
+        if state.agreedLevel >= .staleGrants {
+            schedule.owner = state.access.isEnabled ? state.sender?.principal.user : nil
+        }
         state.coordination.set(schedule)
         state.coordination.armSchedules(at: time)
         return .scheduled(schedule, isNew: known == nil)

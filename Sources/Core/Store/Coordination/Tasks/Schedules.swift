@@ -48,10 +48,13 @@ public struct Schedule: Sendable, Equatable {
     public internal(set) var next: WallTime
     /// The most recently added task.
     public internal(set) var last: Added?
-    /// The number of runs that were skipped, because the previous task was unfinished or the store was full.
+    /// The number of runs that were skipped, because the previous task was unfinished, the store was full
+    /// or the owner lacked the permission.
     public internal(set) var skipped: UInt64 = 0
     /// Whether due runs are omitted.
     public internal(set) var isPaused: Bool = false
+    /// The user that last defined the schedule, whose permissions each run needs; nil without authentication.
+    package internal(set) var owner: String?
 }
 
 extension Limits {
@@ -171,7 +174,7 @@ extension Keyspace {
         let isBusy = schedule.last.flatMap { coordination.task($0.task) }?.state.isFinal == false
         // Nodes reject client writes when memory is full, but scheduled tasks are added inside the state
         // machine. Check the memory here instead.
-        if !(isBusy && schedule.plan.skipsOverlap), !coordination.budget.isMemoryFull,
+        if !(isBusy && schedule.plan.skipsOverlap), !coordination.budget.isMemoryFull, isAuthorized(schedule),
             sizeLimit.admits(RowFootprint.rowOverhead, used: storedBytes),
             case .added(let id, _, _)? = try? AddTask(schedule.plan.task).apply(in: &self, for: .none)
         {
@@ -180,6 +183,14 @@ extension Keyspace {
             schedule.skipped += 1
         }
         coordination.set(schedule)
+    }
+
+    /// Checks the user and not its token, so that a schedule outlives a login.
+    private func isAuthorized(_ schedule: Schedule) -> Bool {
+        guard access.isEnabled, let owner = schedule.owner else { return true }
+        let user: Authorizer = access.authorizer(Principal(user: owner), at: lastTime, level: agreedLevel)
+        return user.allows(RequiredPermission(.write, .schedules, schedule.name))
+            && user.allows(AddTask(schedule.plan.task).permission)
     }
 
     /// Returns the schedule with this name, or nil if there is none.
@@ -223,34 +234,40 @@ extension SchedulePlan: BinaryCodable {
 }
 
 extension Schedule: BinaryCodable {
-    /// Unless the schedule is paused, the flags are encoded like the Boolean that earlier releases read.
+    /// Without a pause or an owner, the flags are encoded like the Boolean that earlier releases read.
     private static let lastFlag: UInt8 = 1
     private static let pausedFlag: UInt8 = 2
+    private static let ownerFlag: UInt8 = 4
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         name = try reader.string()
         plan = try SchedulePlan(reading: &reader)
         next = WallTime(milliseconds: try reader.signed())
         let flags: UInt8 = try reader.byte()
-        guard flags <= Self.lastFlag | Self.pausedFlag else { throw .malformed }
+        guard flags <= Self.lastFlag | Self.pausedFlag | Self.ownerFlag else { throw .malformed }
         isPaused = flags & Self.pausedFlag != 0
         if flags & Self.lastFlag != 0 {
             last = Added(
                 task: try TaskID(reading: &reader), time: WallTime(milliseconds: try reader.signed()))
         }
         skipped = try reader.varint()
+        if flags & Self.ownerFlag != 0 { owner = try reader.string() }
     }
 
     package func encode(into writer: inout ByteWriter) {
         writer.string(name)
         plan.encode(into: &writer)
         writer.signed(next.milliseconds)
-        writer.byte((last == nil ? 0 : Self.lastFlag) | (isPaused ? Self.pausedFlag : 0))
+        var flags: UInt8 = last == nil ? 0 : Self.lastFlag
+        if isPaused { flags |= Self.pausedFlag }
+        if owner != nil { flags |= Self.ownerFlag }
+        writer.byte(flags)
         if let last {
             last.task.encode(into: &writer)
             writer.signed(last.time.milliseconds)
         }
         writer.varint(skipped)
+        if let owner { writer.string(owner) }
     }
 }
 
