@@ -245,7 +245,7 @@ let package = Package(
             ]),
 
         // Client library and command line
-        target("Client/ParleyClient", ["Primitives", "JSON", "Curl"]),
+        target("Client/ParleyClient", ["Primitives", "JSON", "Curl", "TLS"]),
         target("CLI/CLISupport", ["Primitives", "JSON", "Platform", "ParleyClient", arguments]),
         target(
             "CLI/Bench",

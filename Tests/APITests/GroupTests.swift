@@ -72,6 +72,23 @@ import Testing
         #expect(try fixture.answer(.post, "/groups/g/join?worker=b&lease=\(lease)").code == "not_a_member")
     }
 
+    @Test func `a replaced member's lease is rejected, and a request without one gets a warning`() throws {
+        var fixture = Fixture()
+        fixture.apply(.coordinate(.agree(.fencedLeave)))
+        _ = try fixture.answer(.put, "/groups/g")
+        func post(_ rest: String) throws -> HTTP.Response { try fixture.answer(.post, "/groups/g/" + rest) }
+        let old = try #require(try post("join?worker=a").json["lease"]?.string)
+        #expect(try post("join?worker=a").fieldText("Parley-Warning") == nil)
+        _ = try post("join?worker=a&hold")
+        #expect(try post("leave?worker=a&lease=\(old)").code == "member_fenced")
+        for target in ["join?worker=a", "leave?worker=a"] {
+            let response = try post(target)
+            #expect(response.status == 200 && response.fieldText("Parley-Warning") != nil)
+        }
+        let new = try #require(try post("join?worker=a").json["lease"]?.string)
+        #expect(try post("leave?worker=a&lease=\(new)").status == 200)
+    }
+
     @Test func `failed group requests return specific error codes and change nothing`() throws {
         var fixture = Fixture()
         for target in ["join?worker=a", "sync?worker=a&generation=1", "leave?worker=a"] {

@@ -117,8 +117,9 @@ struct Fixture {
     mutating func answer(
         _ method: HTTP.Method, _ target: String, _ fields: [String: String] = [:], body: String? = nil
     ) throws -> HTTP.Response {
-        let plan = try write(method, target, fields, body: body)
-        let outcome = apply(plan.operation(at: keyspace.revision), idempotencyKey: plan.idempotencyKey)
+        var plan = try write(method, target, fields, body: body)
+        plan = plan.warningOfTakeover(in: keyspace) ?? plan
+        let outcome = apply(plan.operation(in: keyspace), idempotencyKey: plan.idempotencyKey)
         let response = api.render(write: plan, outcome: outcome, context: context)
         if let summary = plan.summary(of: outcome) {
             #expect(summary.status == response.status && 6 * summary.bodyBytes >= response.body.count)

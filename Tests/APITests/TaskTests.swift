@@ -10,6 +10,26 @@ import Testing
         try fixture.answer(.post, "/tasks", ["Content-Type": "application/json"], body: body)
     }
 
+    @Test(arguments: [FormatLevel.taskControl, .storedTraces])
+    func `tasks and messages carry the caller's trace if the level allows it`(level: FormatLevel) throws {
+        var fixture = Fixture()
+        fixture.apply(.coordinate(.agree(level)))
+        let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+        let expected: String? = level == .storedTraces ? trace : nil
+        let fields = ["Content-Type": "application/json", "traceparent": trace]
+        for body in [#"{"kind":"k"}"#, #"{"tasks":[{"kind":"k"}]}"#] {
+            #expect(try fixture.answer(.post, "/tasks", fields, body: body).status == 201)
+            #expect(
+                try fixture.answer(.post, "/tasks/claim?worker=w").json["traceparent"]?.string == expected)
+        }
+        #expect(try fixture.answer(.post, "/queues/q", fields, body: "1").status == 201)
+        #expect(try fixture.answer(.post, "/queues/q/receive").fieldText("Parley-Traceparent") == expected)
+        let nested = #"{"then":[{"txn":{"then":[{"enqueue":{"queue":"q","body":"2"}}]}}]}"#
+        #expect(try fixture.answer(.post, "/txn", fields, body: nested).status == 200)
+        let received = try fixture.answer(.post, "/queues/q/receive?max=2")
+        #expect(received.json["items"]?[0]?["traceparent"]?.string == expected)
+    }
+
     @Test func `a task is added, claimed with a token and completed once`() throws {
         var fixture = Fixture()
         let added = try add(&fixture, #"{"kind":"thumb","payload":{"f": "a.png"},"timeout_ms":500}"#)

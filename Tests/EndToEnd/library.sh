@@ -61,3 +61,17 @@ same "with its fenced write" v42 "$(parley get deployed)"
 "$bin/worker" w >/dev/null &
 PID[worker]=$!
 same "and the worker completes a restored task" 144 "$(api "/tasks/$id?wait=9s" | jq -r .result)"
+
+cd "$WORK/certs"
+touch index
+ca() {
+    printf '[ca]\ndatabase = index\n' >ca.cnf
+    openssl ca -config ca.cnf -name ca -md sha256 -cert ca.crt -keyfile ca.key "$@"
+}
+ca -revoke n1.crt
+ca -gencrl -crldays 1 | cat ca.crt - >revoked.pem
+with_crl() { PARLEY_CA=revoked.pem PARLEY_ENDPOINTS=$(url "$2") timeout 60 "$bin/$1" "$(url "$2")" 2>&1 || true; }
+same "a CRL spares other nodes" db1 "$(with_crl start 2)"
+for name in start blocking; do
+    check "the $name example rejects a revoked node" grep -q 'certificate revoked' <<<"$(PARLEY_TIMEOUT=2s with_crl "$name" 1)"
+done

@@ -84,3 +84,8 @@ same "a schedule" "* * * * *" "$("$PARLEY_BIN" schedule set tick '* * * * *' tic
 next=$(date -d "$("$PARLEY_BIN" schedule show tick | jq -r .next)" +%s)
 check "is due within a minute" test "$next" -gt "$(($(date +%s) - 1))" -a "$next" -le "$(($(date +%s) + 60))"
 same "one that never fires" never_fires "$(curl -s -X PUT "$(url 2)/schedules/s" --json '{"cron":"0 0 30 2 *","task":{"kind":"k"}}' | jq -r .code)"
+
+trace=00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01
+id=$(get "$(url 1)/tasks" -H "traceparent: $trace" --json '{"kind":"traced"}' | jq -r .id)
+"$PARLEY_BIN" worker --kinds traced --once -- printenv TRACEPARENT
+same "a command gets its task's trace" "$trace" "$("$PARLEY_BIN" task wait "$id")"

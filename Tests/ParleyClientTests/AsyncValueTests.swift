@@ -1,3 +1,4 @@
+import Foundation
 import ParleyClient
 import Testing
 
@@ -38,5 +39,33 @@ import Testing
     @Test func `a number that JSON cannot hold is an encoding error`() {
         #expect(throws: EncodingError.self) { try AsyncParley.Value.json([Double.nan]) }
         #expect(throws: EncodingError.self) { try AsyncParley.Value.json(Float.infinity) }
+    }
+
+    private struct Order: Codable, Equatable {
+        var data: Data? = Data([0, 255, 254, 1])
+        var url = URL(string: "https://example.com/a?b=c%20d")
+        var prices = ["0", "-7", "19.99", "1e19", "-1e-30", "1234567890123456789.0123456789012345678"].map {
+            Decimal(string: $0)
+        }
+    }
+
+    @Test func `Foundation's types are coded as Foundation codes them`() throws {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        let value = try AsyncParley.Value.json(Order())
+        #expect(value == .binary(try encoder.encode(Order())))
+        #expect(try value.decode(Order.self) == Order())
+        let large = Order(prices: [Decimal(string: "-1e40"), .greatestFiniteMagnitude])
+        #expect(try AsyncParley.Value.json(large).decode(Order.self) == large)
+        #expect(try AsyncParley.Value.text("[-0.0,1.50E+2]").decode([Decimal].self) == [0, 150])
+        #expect(throws: DecodingError.self) { try AsyncParley.Value.text("1e300").decode(Decimal.self) }
+    }
+
+    @Test func `Foundation's types are decoded as earlier releases stored them`() throws {
+        let stored: AsyncParley.Value = """
+            {"data":[0,255,254,1],"url":{"relative":"https://example.com/a?b=c%20d"},"prices":[{"exponent":1,\
+            "isCompact":true,"isNegative":false,"length":1,"mantissa":[7,0,0,0,0,0,0,0]}]}
+            """
+        #expect(try stored.decode(Order.self) == Order(prices: [70]))
     }
 }

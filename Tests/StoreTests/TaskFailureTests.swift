@@ -57,4 +57,42 @@ struct TaskFailureTests {
         #expect(counts == [CancelTasks.pageSize - 1, 3])
         #expect(store.state(other) == .ready && store.state(dependent) == .cancelled)
     }
+
+    @Test(arguments: [0, 10] as [Int64])
+    mutating func `a bulk cancellation cancels the dependents on later pages`(pause: Int64) throws {
+        let first = store.add()
+        let other = store.add("other") { $0.after = [first] }
+        let total = CancelTasks.pageSize + Limits.sweepCount + 10
+        for index in 1..<total { _ = store.add { $0.after = [index % 2 == 0 ? first : other] } }
+        var action = CancelTasks()
+        action.kind = "k"
+        var sum = 0
+        while case .coordinated(.task(.cancelledMany(let count, let next))) = store.task(action) {
+            sum += count
+            #expect(try store.restore())
+            store.advance(pause)
+            guard let next else { break }
+            action.cursor = next
+        }
+        #expect(sum == total && store.keyspace.taskCounts[.cancelled] == total)
+        #expect(store.state(other) == .failed)
+    }
+
+    @Test mutating func `a trace survives a checkpoint, a retry and the dead-letter queue`() throws {
+        let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+        let id = store.add { $0.traceparent = trace }
+        var message = NewMessage(body: [1], dedupe: "d")
+        message.traceparent = trace
+        store.queue(.configure("q", QueueSettings(maximumAttempts: 1, deadLetter: "dead")))
+        _ = store.enqueue("q", message)
+        for queue in ["q", "dead"] {
+            #expect(try store.restore())
+            let traces = store.claim().map(\.traceparent) + store.receive(queue).map(\.traceparent)
+            #expect(traces == [trace, trace])
+            store.advance(30_001)
+        }
+        let claim = try #require(store.claim().first)
+        store.task(CompleteTask(id, token: claim.token, result: []))
+        #expect(store.keyspace.coordination.count(RowKey(.taskPart)) == 0)
+    }
 }

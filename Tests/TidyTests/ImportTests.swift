@@ -43,7 +43,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "HTTPServer": (["Primitives", "HTTP", "Platform", "TLS"], ["Glibc", "Synchronization"]),
         "PeerTransport": (["Primitives", "Platform", "Curl"], []),
         "Telemetry": (["Primitives", "Platform", "Logging"], ["Glibc", "Synchronization"]),
-        "ParleyClient": (["Primitives", "JSON", "Curl"], ["Glibc", "Synchronization"]),
+        "ParleyClient": (["Primitives", "JSON", "Curl", "TLS"], ["Glibc", "Synchronization"]),
         "WatchProtocol": (["Primitives", "JSON", "Store"], []),
     ],
     [
@@ -177,7 +177,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
                 "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
-            ], []
+            ], ["Synchronization"]
         )
     ],
     [
@@ -265,6 +265,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "ClientUsage.swift", "QueueMemory.swift", "RateLimiter.swift", "ResponseMemory.swift",
         ]
     ],
+    "RootRuntime": ["Synchronization": ["ReadmissionRequester.swift"]],
     "APIPorts": ["Synchronization": ["EtcdLogins.swift"]],
     "NodeRuntime": ["Curl": ["RunNode.swift"]],
     "BackupStorage": [

@@ -27,7 +27,7 @@ public final class ChangeStream {
         case stopped
     }
 
-    private var http = HTTPClient(files: .ofProcess)
+    private var http = HTTPClient(files: .ofProcess.checkingRevocation())
     private let endpoints: [Endpoint]
     private let timeout: Instant.TimeAmount
     private let baseRequest: ParleyRequest
@@ -35,6 +35,7 @@ public final class ChangeStream {
     private let watchesLockState: Bool
     /// The first change not yet delivered; nil while the stream must start with a snapshot.
     private var next: WatchPosition?
+    private var history: WatchHistory = WatchHistory()
     /// The `wait` parameter of the next request. A node counts as failed if its response has not ended after
     /// this time plus `timeout`.
     private var waitTime = ChangeStream.shortWait
@@ -155,9 +156,12 @@ public final class ChangeStream {
         }
         let response: CurlResponse
         do throws(CurlError) {
-            response = try http.perform(request) { code, chunk in
+            response = try http.perform(request, header: WatchHistory.header) { code, id, chunk in
                 input.append(contentsOf: chunk)
                 guard code == 200 else { return input.count < 1 << 20 }
+                if let problem = history.connect(to: id, at: endpoint, isResuming: next != nil) {
+                    end = .success(.rejected(problem))
+                }
                 var start = 0
                 while end == nil, let lineEnd = input[start...].firstIndex(of: UInt8(ascii: "\n")) {
                     let bytes = Array(input[start..<lineEnd])

@@ -3,7 +3,7 @@ public import Primitives
 
 /// A transport that uses libcurl and keeps connections alive between requests. Not thread-safe.
 public final class CurlTransport: Transport {
-    private var client = HTTPClient(files: .ofProcess)
+    private var client = HTTPClient(files: .ofProcess.checkingRevocation())
 
     /// Creates a transport without connecting. For `https`, the environment may name PEM files with the
     /// trusted CAs (`PARLEY_CA`) and the client certificate (`PARLEY_CLIENT_CERT`, `PARLEY_CLIENT_KEY`).

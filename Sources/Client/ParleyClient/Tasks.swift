@@ -21,6 +21,8 @@ public struct TaskClaim: Sendable {
     public var timeLimit: Instant.TimeAmount?
     /// Whether the task may have crashed a worker, and should run alone.
     public var needsIsolation: Bool = false
+    /// The W3C `traceparent` with which the task was added.
+    public var traceparent: String?
 }
 
 extension TaskClaim {
@@ -35,7 +37,7 @@ extension TaskClaim {
             token: try json.requiredNumber("token", in: response),
             timeout: .milliseconds(Int(try json.requiredNumber("timeout_ms", in: response))),
             timeLimit: json.number("time_limit_ms").map { .milliseconds(Int(clamping: $0)) },
-            needsIsolation: json["isolate"] == .bool(true))
+            needsIsolation: json["isolate"] == .bool(true), traceparent: json.text("traceparent"))
     }
 
     /// Returns the raw JSON text of an object's field. Parsing and re-encoding the value could change its

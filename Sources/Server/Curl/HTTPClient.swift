@@ -98,6 +98,16 @@ public struct HTTPClient: ~Copyable {
         return CurlResponse(status: easy.status, headers: state.pointee.headers, body: [])
     }
 
+    /// Like ``perform(_:consume:)``, but also passes the value of a response header, named in lower case.
+    package mutating func perform(
+        _ request: CurlRequest, header name: String, consume: (Int, String?, UnsafeRawBufferPointer) -> Bool
+    ) throws(CurlError) -> CurlResponse {
+        let state: UnsafeMutablePointer<TransferState> = state
+        return try perform(request) { status, piece in
+            consume(status, state.pointee.headers.first { $0.name.lowercased() == name }?.value, piece)
+        }
+    }
+
     private func run(_ request: CurlRequest, consume: TransferState.Consumer?) throws(CurlError) {
         let validationError = Self.validationError(in: request)
         guard validationError == nil else {

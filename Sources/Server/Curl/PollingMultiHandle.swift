@@ -9,7 +9,7 @@ package final class PollingMultiHandle {
         fileprivate let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
         private let headers: HeaderList
         private let ready = StreamSink.ReadySlots()
-        private let sink: StreamSink
+        fileprivate let sink: StreamSink
         /// How the transfer ended; nil while it runs.
         package fileprivate(set) var result: Result<Void, CurlError>?
 
@@ -27,6 +27,7 @@ package final class PollingMultiHandle {
         fileprivate init(_ request: CurlRequest, _ files: ClientFiles) {
             headers = HeaderList(HTTPClient.lines(of: request))
             sink = StreamSink(slot: 0, ready: ready, tls: easy.use(files), for: easy)
+            sink.rechecksServer = true
             errorText.pointee = 0
             easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(errorText))
             easy.set(CURLOPT_URL, request.url)
@@ -108,7 +109,10 @@ package final class PollingMultiHandle {
                 ? "the connection closed without a response" : String(cString: transfer.errorText)
             transfer.result =
                 code == CURLE_OK
-                ? .success(()) : .failure(CurlError(code, detail: detail, reached: transfer.hasStarted))
+                ? .success(())
+                : .failure(
+                    CurlError(
+                        code, detail: transfer.sink.tls?.failure ?? detail, reached: transfer.hasStarted))
             remove(transfer)
         }
     }

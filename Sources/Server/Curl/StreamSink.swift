@@ -13,12 +13,14 @@ final class StreamSink {
 
     private let slot: Int
     private let ready: ReadySlots
-    private let tls: TLSHookState?
+    let tls: TLSHookState?
     private var head: [UInt8] = [], body: [UInt8] = []
     private var hasNewHead = false, isReady = false, isPaused = false
     private var unacknowledged = 0
     /// Whether libcurl has begun to send the request.
     private(set) var hasStarted = false
+    /// Whether a response ends when its server's certificate expires or is revoked.
+    var rechecksServer: Bool = false
 
     init(slot: Int, ready: ReadySlots, tls: TLSHookState?, for easy: borrowing EasyHandle) {
         (self.slot, self.ready, self.tls) = (slot, ready, tls)
@@ -84,6 +86,7 @@ final class StreamSink {
     }
 
     private func appendBody(_ bytes: UnsafeRawBufferPointer) -> Int {
+        if rechecksServer, tls?.acceptsServer() == false { return 0 }
         guard unacknowledged < Self.window else {
             isPaused = true
             return Int(CURL_WRITEFUNC_PAUSE)

@@ -9,6 +9,7 @@ claim() { # claim KIND: adds a task that the worker can't take yet, and waits fo
     sleep 0.5
     check "the claim for $1 waits" kill -0 $!
 }
+has_ended() { [ ! -d "/proc/$1" ]; }
 gets() { within 10 grep -q token "$WORK/$1"; }
 
 for i in $NODES; do start "$i"; done
@@ -31,4 +32,5 @@ check "for every waiting claim" gets d
 claim e
 get -o /dev/null "$(url 1)/tasks" --json '{"kind":"e"}'
 get -o /dev/null -X DELETE "$(url 1)/workers/w"
-check "a worker that is removed has no capacity limit" gets e
+check "removing the worker ends its waiting claim" within 10 has_ended $!
+no_output "without a task" cat "$WORK/e"

@@ -154,6 +154,41 @@ func checkTasks(_ parley: AsyncParley) async throws {
     same("CancellationError", await failure { try await worker.value })
 }
 
+func checkTracesAndBulkCancellation(_ parley: AsyncParley) async throws {
+    let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+    try await parley.traced(trace).send("a", to: "traced")
+    same(trace, try await parley.receive(from: "traced")?.traceparent)
+    let id = try await parley.traced(trace).addTask("traced", payload: 1)
+    let worker = Task { try await parley.work(on: ["traced"], as: "w") { .text($0.traceparent ?? "") } }
+    same(.text(trace), try await parley.task(id, wait: .seconds(60)).result)
+    worker.cancel()
+
+    for expected in [false, true] {
+        same(expected, try await parley.addTask("bulk", payload: 1, dedupe: "bulk").isDuplicate)
+    }
+    same("bad_request", await failure { try await parley.cancelTasks() })
+    same(0, try await parley.cancelTasks(state: .claimed))
+    same(1, try await parley.cancelTasks(kind: "bulk"))
+}
+
+/// Occupies every thread of the cooperative pool for longer than a lock's TTL and a claim's timeout.
+func checkBusyClosures(_ parley: AsyncParley) async throws {
+    let id = try await parley.addTask("busy", payload: 1, maxAttempts: 1, timeout: .seconds(3))
+    let worker = Task {
+        try await parley.work(on: ["busy"], as: "w") { _ in
+            try await parley.withLock("busy", ttl: .seconds(3)) { _ in
+                let end = ContinuousClock.now + .seconds(5)
+                await withDiscardingTaskGroup { group in
+                    for _ in 0..<1_000 { group.addTask { while .now < end {} } }
+                }
+            }
+            return "done"
+        }
+    }
+    same("done", try await parley.task(id, wait: .seconds(60)).result)
+    worker.cancel()
+}
+
 let parley = try AsyncParley()
 let sharded = try await parley.createNamespace("sharded", replicas: 3, shards: 2, depth: 1)
 for client in [parley, sharded] {
@@ -164,6 +199,8 @@ try await checkQueuesAndTransactions(parley)
 try await checkFullQueue(parley)
 try await checkChildProcess(parley)
 try await checkTasks(parley)
+try await checkTracesAndBulkCancellation(parley)
+try await checkBusyClosures(parley)
 same(["sharded"], try await collect(sharded.namespaces()))
 try await sharded.deleteNamespace("sharded")
 same([], try await collect(parley.namespaces()))

@@ -85,6 +85,17 @@ struct MemberArguments: ParsableArguments {
     }
 }
 
+/// The option that identifies a member's process.
+struct MemberLeaseOption: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "The lease from the first join. Fails if another process has replaced this one.", valueName: "id")
+    )
+    var lease: String?
+
+    var query: [(name: String, value: String?)] { queryItems(("lease", lease)) }
+}
+
 struct GroupJoin: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "join", abstract: "Join a group, or renew a membership.",
@@ -106,10 +117,15 @@ struct GroupJoin: ParsableCommand {
     var ttl: DurationArgument?
     @Flag(help: "Stay a member until interrupted, and print each new assignment.") var hold =
         false
+    @OptionGroup var process: MemberLeaseOption
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
+    func validate() throws {
+        if hold, process.lease != nil { throw ValidationError("--hold and --lease exclude each other") }
+    }
+
     func run() throws {
-        var request = member.request("POST", "/join", durationQueryItems(("ttl", ttl)))
+        var request = member.request("POST", "/join", durationQueryItems(("ttl", ttl)) + process.query)
         request.isIdempotent = true
         guard hold else { return try sendAndPrint(request, connection) }
         try GroupMembership.run(
@@ -122,9 +138,10 @@ struct GroupAssignmentSubcommand: ParsableCommand {
         commandName: "assignment", abstract: "Show a member's assigned partitions.")
 
     @OptionGroup var member: MemberArguments
+    @OptionGroup var process: MemberLeaseOption
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws { try sendAndPrint(member.request("GET", "/assignment"), connection) }
+    func run() throws { try sendAndPrint(member.request("GET", "/assignment", process.query), connection) }
 }
 
 struct GroupSync: ParsableCommand {
@@ -146,9 +163,10 @@ struct GroupLeave: ParsableCommand {
         commandName: "leave", abstract: "Leave a group, after all work has stopped.")
 
     @OptionGroup var member: MemberArguments
+    @OptionGroup var process: MemberLeaseOption
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    func run() throws { try sendAndPrint(member.request("POST", "/leave"), connection) }
+    func run() throws { try sendAndPrint(member.request("POST", "/leave", process.query), connection) }
 }
 
 struct GroupDelete: ParsableCommand {

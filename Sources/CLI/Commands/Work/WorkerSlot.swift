@@ -132,11 +132,12 @@ struct WorkerSlot: ~Copyable {
             log("the claim on task \(task.id) was lost: \(reason)")
             return ExitStatus.lost.rawValue
         }
-        let variables = [
+        var variables = [
             ("PARLEY_TASK_ID", task.id), ("PARLEY_TASK_KIND", task.kind),
             ("PARLEY_TASK_ATTEMPT", "\(task.attempt)"), ("PARLEY_TASK_TOKEN", "\(task.token)"),
             ("PARLEY_TASK_MAX_ATTEMPTS", "\(task.maximumAttempts)"),
         ]
+        if let traceparent = task.traceparent { variables.append(("TRACEPARENT", traceparent)) }
         do throws(SystemError) {
             var process = try TaskProcess.start(
                 settings.command, environment: ChildEnvironment(variables, endpoints: settings.endpoints),

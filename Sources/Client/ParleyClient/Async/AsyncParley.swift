@@ -7,6 +7,7 @@ public struct AsyncParley: Sendable {
     var sender: RequestSender
     /// The fencing tokens of every write, as in the `Parley-Fence` header.
     var fences: [String] = []
+    private var traceparent: String?
 
     /// Creates a client with the settings of the command line's environment variables.
     public init() throws { try self.init(.fromEnvironment()) }
@@ -15,6 +16,13 @@ public struct AsyncParley: Sendable {
     public init(_ configuration: Configuration) throws {
         try configuration.validate()
         sender = RequestSender(configuration)
+    }
+
+    /// Returns a client whose tasks and queue messages carry this W3C `traceparent` to their handlers.
+    public func traced(_ traceparent: String?) -> AsyncParley {
+        var client: AsyncParley = self
+        client.traceparent = traceparent
+        return client
     }
 
     /// Sends a write with this client's fencing tokens.
@@ -26,6 +34,7 @@ public struct AsyncParley: Sendable {
     func fenced(_ request: ParleyRequest) -> ParleyRequest {
         var request = request
         if !fences.isEmpty { request.headers.append(("Parley-Fence", fences.joined(separator: ","))) }
+        if let traceparent { request.headers.append(("traceparent", traceparent)) }
         return request
     }
 

@@ -63,7 +63,7 @@ extension AsyncParley {
         var tlsFiles: ClientFiles {
             var files = ClientFiles()
             (files.authorities, files.certificate, files.key) = (caFile, certificateFile, keyFile)
-            return files
+            return files.checkingRevocation()
         }
 
         func validate() throws {

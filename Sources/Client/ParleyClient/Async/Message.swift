@@ -7,6 +7,8 @@ extension AsyncParley {
         public let body: Value
         /// The number of deliveries, including this one.
         public let attempt: Int
+        /// The W3C `traceparent` with which the message was sent.
+        public let traceparent: String?
         let receipt: String
 
         fileprivate func request(_ action: String, _ query: [(name: String, value: String?)] = [])
@@ -50,7 +52,8 @@ extension AsyncParley {
         }
         return try Message(
             queue: queue, id: item.text("id"), body: Value(bytes: item.bytes("body")),
-            attempt: item.count("attempt"), receipt: item.text("receipt"))
+            attempt: item.count("attempt"), traceparent: item.json.text("traceparent"),
+            receipt: item.text("receipt"))
     }
 
     /// Removes a received message from its queue.

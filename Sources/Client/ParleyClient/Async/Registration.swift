@@ -18,7 +18,7 @@ extension AsyncParley {
         ])
         let requests = RegistrationRequests(instance, checks: [check])
         try await sender.send(requests.register)
-        let heartbeats = Task {
+        let heartbeats = Task(executorPreference: TransferThread.shared) {
             try? await sendHeartbeats(requests, ttl: ttl.span)
             // A new task is not cancelled. If the request fails, the instance expires.
             _ = await Task { try await sender.send(requests.deregister) }.result
@@ -35,14 +35,14 @@ extension AsyncParley {
         let timeout: Duration = RegistrationRequests.heartbeatTimeout(ttl: ttl).duration
         var (next, isFailing) = (ContinuousClock.now + interval, false)
         while true {
-            try await Task.sleep(until: next)
+            try await TransferThread.shared.sleep(until: next)
             next = .now + interval
             do {
                 let response = try await heartbeat(requests, timeout: timeout)
-                if isFailing { sender.configuration.onConnectionEvent(.restored(response.endpoint.url)) }
+                if isFailing { await sender.report(.restored(response.endpoint.url)) }
                 isFailing = false
             } catch let error as ClientError {
-                if !isFailing { sender.configuration.onConnectionEvent(.lost("\(error)")) }
+                if !isFailing { await sender.report(.lost("\(error)")) }
                 isFailing = true
             }
         }

@@ -53,7 +53,7 @@ final class Renewal: Sendable {
         if .now >= sentAt + interval { try await renew(until: .now + validity) }
         // These are not child tasks, because renewal must continue until a cancelled `body` has returned.
         let work = Task { try await body() }
-        let renewing = Task {
+        let renewing = Task(executorPreference: TransferThread.shared) { [self] in
             await renewUntilLost()
             work.cancel()
         }
@@ -75,7 +75,7 @@ final class Renewal: Sendable {
     private func renewUntilLost() async {
         do {
             while true {
-                try await Task.sleep(until: limited(sentAt + interval))
+                try await TransferThread.shared.sleep(until: limited(sentAt + interval))
                 guard loss == nil else { return }
                 try await renew(until: limited(sentAt + validity))
             }
@@ -99,7 +99,7 @@ final class Renewal: Sendable {
                 guard error.isTemporary, retry < deadline else {
                     throw AsyncParley.LostError(resource, cause: "\(error)")
                 }
-                try await Task.sleep(until: retry)
+                try await TransferThread.shared.sleep(until: retry)
             }
         }
     }

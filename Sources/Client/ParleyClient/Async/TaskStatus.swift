@@ -27,6 +27,14 @@ extension AsyncParley {
         }
     }
 
+    /// The result of adding a task.
+    public struct AddedTask: Sendable {
+        /// The task's ID.
+        public let id: String
+        /// Whether `dedupe` matched an earlier task. The ID is then that task's, and nothing was added.
+        public let isDuplicate: Bool
+    }
+
     /// Adds a task and returns its ID. It starts after `delay`, and after the tasks with the IDs in `after`
     /// have completed. Another worker gets it after `timeout` without a heartbeat.
     @discardableResult
@@ -59,6 +67,19 @@ extension AsyncParley {
         after: [String] = [], maxAttempts: Int? = nil, timeout: Duration? = nil, dedupe: String? = nil,
         timeLimit: Duration? = nil, backoff: ClosedRange<Duration>?
     ) async throws -> String {
+        try await addTask(
+            kind, payload: payload, priority: priority, delay: delay, after: after, maxAttempts: maxAttempts,
+            timeout: timeout, dedupe: dedupe, timeLimit: timeLimit, backoff: backoff
+        ).id
+    }
+
+    /// Adds a task, and reports whether it is a duplicate. Select this overload by its result type.
+    @_disfavoredOverload
+    public func addTask(
+        _ kind: String, payload: some Encodable, priority: Int? = nil, delay: Duration? = nil,
+        after: [String] = [], maxAttempts: Int? = nil, timeout: Duration? = nil, dedupe: String?,
+        timeLimit: Duration? = nil, backoff: ClosedRange<Duration>? = nil
+    ) async throws -> AddedTask {
         let payload = try Value.json(payload)
         let request = ParleyRequest("POST", "/tasks") { json in
             json.field("kind", kind)
@@ -77,7 +98,8 @@ extension AsyncParley {
             }
             if let dedupe { json.field("dedupe", dedupe) }
         }
-        return try await write(request).text("id")
+        let fields: Fields = try await write(request)
+        return AddedTask(id: try fields.text("id"), isDuplicate: fields.json["duplicate"] == .bool(true))
     }
 
     /// Returns a task's status when it has finished, or after `wait`.
@@ -90,5 +112,26 @@ extension AsyncParley {
     /// Cancels a task. Its worker notices at the next heartbeat.
     public func cancelTask(_ id: String) async throws {
         try await write(ParleyRequest("DELETE", ParleyRequest.path("/tasks", id)))
+    }
+
+    /// Cancels the unfinished tasks of a kind, in a state, or `all`, and returns their number. After an
+    /// error, some may have been cancelled.
+    @discardableResult
+    public func cancelTasks(kind: String? = nil, state: TaskStatus.State? = nil, all: Bool = false)
+        async throws -> Int
+    {
+        var count: Int = 0
+        var cursor: String?
+        repeat {
+            var request: ParleyRequest = ParleyRequest(
+                "POST", "/tasks/cancel", query: all ? [("all", nil)] : [])
+            request.add("kind", kind)
+            request.add("state", state?.rawValue)
+            request.add("cursor", cursor)
+            let page: Fields = try await write(request)
+            count += try page.count("cancelled")
+            cursor = page.json.text("next")
+        } while cursor != nil
+        return count
     }
 }

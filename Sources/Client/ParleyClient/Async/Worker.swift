@@ -11,6 +11,8 @@ extension AsyncParley {
         public let attempt: Int
         /// The claim's fencing token.
         public let token: UInt64
+        /// The W3C `traceparent` with which the task was added.
+        public let traceparent: String?
     }
 
     /// Thrown by a handler to fail its task without further attempts.
@@ -51,7 +53,10 @@ extension AsyncParley {
         let worker = TaskRunner(client: self, claimRequest: fenced(claim), grace: grace, handler: handler)
         try await WorkerListing(name: name, sender: sender).run {
             try await withThrowingTaskGroup(of: Void.self) { group in
-                for _ in 0..<concurrency { group.addTask { try await worker.run() } }
+                // Busy handlers must not delay the reports. `Renewal` runs them on the cooperative pool.
+                for _ in 0..<concurrency {
+                    group.addTask(executorPreference: TransferThread.shared) { try await worker.run() }
+                }
                 try await group.next()
             }
         }
@@ -85,11 +90,11 @@ private struct TaskRunner: Sendable {
                 // A poll that is abandoned may just have claimed a task.
                 let response: ParleyResponse = try await delayingCancellation(by: RequestSender.pollTime * 2)
                 { try await sender.send(claimRequest, wait: wait) }
-                if isDisconnected { sender.configuration.onConnectionEvent(.restored(response.endpoint.url)) }
+                if isDisconnected { await sender.report(.restored(response.endpoint.url)) }
                 (hasConnected, isDisconnected) = (true, false)
                 if response.status != 204 { try await run(TaskClaim(response), sentAt: sentAt) }
             } catch let error as ClientError where hasConnected && error.isTemporary {
-                if !isDisconnected { sender.configuration.onConnectionEvent(.lost("\(error)")) }
+                if !isDisconnected { await sender.report(.lost("\(error)")) }
                 isDisconnected = true
                 try await pause(after: error)
             }
@@ -103,7 +108,7 @@ private struct TaskRunner: Sendable {
         }
         let task = AsyncParley.ClaimedTask(
             id: claim.id, kind: claim.kind, payload: .binary(claim.payload),
-            attempt: Int(clamping: claim.attempt), token: claim.token)
+            attempt: Int(clamping: claim.attempt), token: claim.token, traceparent: claim.traceparent)
         let ttl = claim.timeout.duration
         guard isolation.admit(needsIsolation: claim.needsIsolation) else {
             return try await report(request("/release"), until: sentAt + ttl)
@@ -143,7 +148,9 @@ private struct TaskRunner: Sendable {
         while true {
             do {
                 // A separate task also runs if the worker is cancelled.
-                _ = try await Task { try await sender.send(outcome) }.value
+                _ = try await Task(executorPreference: TransferThread.shared) {
+                    try await sender.send(outcome)
+                }.value
                 return
             } catch ClientError.refused(let problem) where [404, 409].contains(problem.status) {
                 // The task was cancelled or reassigned, or an earlier attempt was applied.
@@ -159,7 +166,7 @@ private struct TaskRunner: Sendable {
         if case .refused(let problem) = error, let retryAfter = problem.retryAfter {
             delay = max(delay, retryAfter.duration)
         }
-        try await Task.sleep(for: delay)
+        try await TransferThread.shared.sleep(until: .now + delay)
     }
 }
 
@@ -167,12 +174,12 @@ private struct TaskRunner: Sendable {
 private func delayingCancellation<Output: Sendable>(
     by delay: Duration, _ body: @escaping @Sendable () async throws -> Output
 ) async throws -> Output {
-    let work: Task<Output, any Error> = Task { try await body() }
+    let work: Task<Output, any Error> = Task(executorPreference: TransferThread.shared) { try await body() }
     let result: Result<Output, any Error> = await withTaskCancellationHandler {
         await work.result
     } onCancel: {
-        Task {
-            try? await Task.sleep(for: delay)
+        Task(executorPreference: TransferThread.shared) {
+            try? await TransferThread.shared.sleep(until: .now + delay)
             work.cancel()
         }
     }

@@ -11,7 +11,7 @@ package enum LeaseTraffic {
         ExtendMessage.code, AcknowledgeMessage.code, RequeueMessage.code,
         HeartbeatTask.code, ReportTaskProgress.code, CompleteTask.code, FailTask.code, ReleaseTask.code,
         HeartbeatPart.code, CompletePart.code, FailPart.code, ReleasePart.code,
-        SyncGroup.code, LeaveGroup.code, RemoveWorker.code, RemoveParticipant.code,
+        SyncGroup.code, LeaveGroup.code, ReleaseMembership.code, RemoveWorker.code, RemoveParticipant.code,
         UpdateCheck.code, DeregisterInstance.code,
     ]
 

@@ -202,7 +202,9 @@ extension Keyspace {
             // The space that a range deletion frees is not credited, because the range may be too large to
             // scan.
             case .deleteRange, .get, .list, .transaction, .acknowledge: break
-            case .enqueue(_, let message): growth.total += message.body.count + RowFootprint.rowOverhead
+            case .enqueue(_, let message):
+                growth.total += message.body.count + RowFootprint.rowOverhead
+                growth.total += message.traceparent?.utf8.count ?? 0
             }
         }
         return growth.rejection(quotas) ?? sizeRejection(adding: growth.total)

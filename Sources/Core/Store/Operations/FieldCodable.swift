@@ -23,6 +23,8 @@ package protocol FieldVisitor {
     mutating func list<Element: FieldCodable>(_ name: String, _ elements: inout [Element]) throws(Failure)
     /// Visits a field that is only in the binary encoding.
     mutating func hidden<Value: BinaryCodable>(_ value: inout Value) throws(Failure)
+    /// Visits a stored `traceparent`, which is no parameter. The next field must be an optional.
+    mutating func traceparent(_ value: inout String?) throws(Failure)
     /// Checks a condition that may involve several fields. If it does not hold, a decoder rejects the field
     /// `name` with `reason`.
     mutating func check(_ holds: Bool, _ name: String, _ reason: String) throws(Failure)
@@ -34,6 +36,8 @@ extension FieldVisitor {
     ) throws(Failure) {
         try self(name, &value, rule, "")
     }
+
+    package mutating func traceparent(_: inout String?) throws(Failure) {}
 }
 
 /// The validation rule of a field.
@@ -152,8 +156,15 @@ extension FieldCodable {
     }
 }
 
+/// No optional starts with this byte, so an absent `traceparent` needs no space and keeps the older format.
+private let traceparentTag: UInt8 = 2
+
 extension ByteWriter: FieldVisitor {
     package typealias Failure = Never
+
+    package mutating func traceparent(_ value: inout String?) {
+        if let value { tagged(traceparentTag, value) }
+    }
 
     package mutating func callAsFunction(
         _: String, _ value: inout some FieldValue, _: FieldRule, _: String
@@ -171,6 +182,12 @@ extension ByteWriter: FieldVisitor {
 
 extension ByteReader: FieldVisitor {
     package typealias Failure = ByteReaderError
+
+    package mutating func traceparent(_ value: inout String?) throws(ByteReaderError) {
+        guard rest.first == traceparentTag else { return }
+        _ = try byte()
+        value = try name()
+    }
 
     package mutating func callAsFunction<Value: FieldValue>(
         _: String, _ value: inout Value, _ rule: FieldRule, _: String

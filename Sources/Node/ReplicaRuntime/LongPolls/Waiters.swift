@@ -313,6 +313,9 @@ extension Waiters {
         return (waiter.handle, plan)
     }
 
+    /// Removes and returns all requests that wait on the resource `row`.
+    func takeAll(at row: RowKey) -> [Waiter] { (removeList(.row(row)) ?? []).compactMap { take($0) } }
+
     /// Postpones retrying the requests that wait on the resource `row` until `instant`.
     func postpone(_ row: RowKey, to instant: Instant) {
         if byTrigger[.row(row)] != nil { postponed[row] = instant }

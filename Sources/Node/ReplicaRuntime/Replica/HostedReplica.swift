@@ -122,7 +122,7 @@ package final class HostedReplica: LoopComponent {
         case .settled(let id, let outcome): coordination.settle(id, outcome)
         case .changed(let row): rowChanged(row)
         case .stepped(let step):
-            metrics.recordCoordination(step)
+            metrics.recordCoordination(step, isLeader: core.isLeader)
             transitions.record(step)
         case .replaced: stateReplaced()
         case .readable(let token): readableTokens.append(token)
@@ -210,7 +210,7 @@ package final class HostedReplica: LoopComponent {
         streams.wake(.lock(row))
         streams.wake(.service(row))
         if let instance = row.instanceKey { health.instanceChanged(instance) }
-        coordination.retryOldest(at: row)
+        coordination.rowChanged(row)
         waiters.wake(.polled(row))
         if row.isGroupMember { holds.groupMemberChanged(row) }
         delegates.state?.rowChanged(row)

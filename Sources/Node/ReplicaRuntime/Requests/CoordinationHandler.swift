@@ -185,6 +185,15 @@ final class CoordinationHandler: EnvironmentAccess {
         for row in plan.awaitedRows { waiters.postpone(row, to: now + .milliseconds(100)) }
     }
 
+    /// Ends the waiting claims of a worker that was just removed, which would otherwise get its tasks back.
+    /// Any other change causes a retry.
+    func rowChanged(_ row: RowKey) {
+        guard !waiters.isEmpty, core.keyspace.isAbsentWorker(row) else { return retryOldest(at: row) }
+        for waiter in waiters.takeAll(at: row) {
+            if case .retry(let plan) = waiter.cause { timeOut(waiter, plan: plan) }
+        }
+    }
+
     /// Retries the oldest request that waits on the resource `row`, such as a queue. Each change of the
     /// resource triggers one retry, and each successful retry triggers the next.
     func retryOldest(at row: RowKey) {

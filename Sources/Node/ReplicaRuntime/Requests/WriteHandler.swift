@@ -86,8 +86,9 @@ package final class WriteHandler: LoopComponent {
 
     package func write(_ plan: WritePlan, on handle: RequestHandle, mustLog: Bool = false) {
         guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
-        var operation = plan.operation(at: core.keyspace.revision)
+        var operation = plan.operation(in: core.keyspace)
         if case .coordinate = operation {
+            if let warning = plan.warningOfTakeover(in: core.keyspace) { return write(warning, on: handle) }
             quorum.addUnreachableMembers(to: &operation)
             if !mustLog, let action = operation.action, servesWithoutLog(action, plan, on: handle) { return }
         }

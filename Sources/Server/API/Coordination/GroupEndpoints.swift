@@ -83,11 +83,19 @@ extension RouteEntry {
             render: render
         )
         .errors(.groupNotFound, .notAMember, .otherGeneration),
-        write(
-            "leaveGroup", .post, "/groups/{group}/leave", LeaveGroup.self, isFenced: false,
-            render: render
-        )
-        .errors(.groupNotFound, .notAMember),
+        RouteEntry(
+            "leaveGroup", .post, leavePattern, .of(LeaveGroup.self), [.worker, .lease] + Parameter.routing
+        ) { api, request throws(Problem) in
+            var fields: RequestFieldDecoder = try RequestFieldDecoder(request, leavePattern, .parameters, api)
+            var release: ReleaseMembership = ReleaseMembership()
+            try release.fields(&fields)
+            guard release.lease != nil else {
+                return .write(try plan(release.leave, .post, request, api, allowsHold: false, render: render))
+            }
+            return .write(try plan(release, .post, request, api, allowsHold: false, render: render))
+        }
+        .documented { $0.queryType = ReleaseMembership.self }
+        .errors(.groupNotFound, .notAMember, .memberFenced, .leaseNotFound),
         write(
             "deleteGroup", .delete, "/groups/{group}", DeleteGroup.self, isFenced: false,
             render: render
@@ -96,6 +104,7 @@ extension RouteEntry {
     ]
 
     private static let joinPattern = "/groups/{group}/join"
+    private static let leavePattern: String = "/groups/{group}/leave"
 
     private static func render<A: Action>(_ reply: Reply<A>) -> ResponseBody where A.Output == GroupOutcome {
         switch reply.output {
@@ -269,6 +278,25 @@ extension HTTPAPI {
 }
 
 extension WritePlan {
+    /// Adds a warning to a join or leave that names no lease, although two processes have used the member's
+    /// name. Returns nil if there is none to add.
+    public func warningOfTakeover(in keyspace: borrowing Keyspace) -> WritePlan? {
+        guard case .act = responseKind, case .operation(let operation) = change,
+            let action = operation.action,
+            type(of: action).code.family == JoinGroup.code.family, !traits.flags.contains(.mayBeFenced)
+        else { return nil }
+        let member: GroupMember? =
+            switch action {
+            case let join as JoinGroup: keyspace.groupMember(join.worker, of: join.group)
+            case let leave as LeaveGroup: keyspace.groupMember(leave.worker, of: leave.group)
+            default: nil
+            }
+        guard member?.isSuccessor == true else { return nil }
+        var plan: WritePlan = self
+        plan.traits.flags.insert(.mayBeFenced)
+        return plan
+    }
+
     /// For a group join that replaces an earlier process of the same name, the equivalent plain join, which
     /// older nodes understand during a rolling upgrade. Nil for any other write.
     public var withoutFencing: WritePlan? {

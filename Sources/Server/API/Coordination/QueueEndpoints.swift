@@ -107,6 +107,7 @@ extension RouteEntry {
         if let receipt = message.receipt { response.addField("Parley-Receipt", receipt.description) }
         response.addField("Parley-Attempt", String(message.attempt))
         response.addField("Parley-Enqueued-At", message.enqueuedAt.rfc3339)
+        if let traceparent = message.traceparent { response.addField("Parley-Traceparent", traceparent) }
         return response
     }
 }

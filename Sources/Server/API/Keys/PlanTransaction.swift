@@ -28,7 +28,9 @@ extension HTTPAPI {
             throw Problem(.badRequest, "\(name.rawValue) is only for read-only transactions and dry runs")
                 .with("parameter", .text(name.rawValue))
         }
-        return .write(try write(.operation(.transaction(transaction)), .transaction(transaction), request))
+        let plan: WritePlan = try write(
+            .operation(.transaction(transaction)), .transaction(transaction), request)
+        return .write(tracing(plan, request))
     }
 }
 

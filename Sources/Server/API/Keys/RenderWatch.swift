@@ -13,6 +13,7 @@ extension HTTPAPI {
         var request = query.request
         var head = streamHead(
             request.filter.format, revision: keyspace.revision, traits: traits, context: context)
+        if let history = keyspace.historyID { head.addField("Parley-History", history.description) }
         if let problem = startProblem(in: query, keyspace, context) {
             guard traits.flags.contains(.events) else {
                 return .response(self.problem(problem, traits: traits, context: context))

@@ -121,6 +121,12 @@ extension HTTPAPI {
             response.setField(
                 "Parley-Warning", "the body was ignored, apart from parameters that the query lacks")
         }
+        if traits.flags.contains(.mayBeFenced), response.status < 300 {
+            response.setField(
+                "Parley-Warning",
+                "a newer process has taken over this member's name, and the request applied to that process; "
+                    + "pass your lease to detect that you were replaced")
+        }
         if traits.flags.contains(.explain) { explain(to: &response, context: context) }
     }
 
@@ -150,6 +156,6 @@ extension HTTPAPI {
         "ETag, Retry-After, Link, Location, Parley-Node, Parley-Revision, Parley-Request-Id, "
         + "Parley-Revision-Time, Parley-Consistency, Parley-Lag-Ms, Parley-Served-By, Parley-Warning, "
         + "Parley-Create-Revision, Parley-Key-Version, Parley-Lease, Parley-Leader, Parley-Term, "
-        + "Parley-Message-Id, Parley-Receipt, Parley-Attempt, Parley-Enqueued-At, "
-        + "Parley-Shard, Idempotent-Replayed, Server-Timing, traceparent"
+        + "Parley-Message-Id, Parley-Receipt, Parley-Attempt, Parley-Enqueued-At, Parley-Traceparent, "
+        + "Parley-History, Parley-Shard, Idempotent-Replayed, Server-Timing, traceparent"
 }

@@ -74,6 +74,8 @@ public struct RequestTraits: Sendable, Equatable {
         public static let isFromScript = Flags(rawValue: 128)
         /// The response warns that some of the body had no effect.
         public static let hasUnusedBody: Flags = Flags(rawValue: 256)
+        /// The response warns that the request may have come from a replaced group member.
+        public static let mayBeFenced: Flags = Flags(rawValue: 1_024)
     }
 
     /// The response preferences.
@@ -157,6 +159,17 @@ public struct WritePlan: Sendable {
     public let idempotencyKey: IdempotencyKey?
     /// The fencing tokens that must be current.
     let fences: [Fence]
+    /// The caller's trace, if the write may add tasks or queue messages.
+    var trace: TraceContext?
+
+    /// Like ``operation(at:)``, but also stores the caller's trace if the cluster's format level allows it.
+    public func operation(in keyspace: borrowing Keyspace) -> Store.Operation {
+        guard let trace, keyspace.agreedLevel >= .storedTraces else {
+            return operation(at: keyspace.revision)
+        }
+        let traced: Store.Operation = unfenced(at: keyspace.revision).storing(traceparent: trace.traceparent)
+        return fences.isEmpty ? traced : .fenced(fences, traced)
+    }
 
     /// Returns the operation to commit. `revision` is this node's current revision, from which a "keep N
     /// revisions" compaction computes its target.

@@ -225,6 +225,7 @@ private struct JSONFieldEncoder: FieldVisitor {
         }
     }
 
+    mutating func traceparent(_ value: inout String?) { if let value { json.field("traceparent", value) } }
     mutating func list(_ name: String, _ elements: inout [some FieldCodable]) { json.list(name, elements) }
     func hidden(_: inout some BinaryCodable) {}
     func check(_: Bool, _: String, _: String) {}

@@ -18,6 +18,12 @@ extension HTTPAPI {
         return TraceContext(traceparent: parent, state: TraceContext.isState(state) ? state : "")
     }
 
+    /// Passes the request's trace on to the tasks and queue messages that `plan` adds.
+    func tracing(_ plan: consuming WritePlan, _ request: RequestContext) -> WritePlan {
+        plan.trace = trace(of: request.http)
+        return plan
+    }
+
     /// Adds the `traceparent` of the span that served the request.
     public func add(_ trace: TraceContext, to response: inout HTTP.Response) {
         response.addField("traceparent", trace.traceparent)

@@ -49,9 +49,10 @@ extension HTTPAPI {
     func planAddTask(_ request: RequestContext) throws(Problem) -> Plan {
         try expectJSON(request.http)
         switch try NewTasks(request.http.body) {
-        case .one(let new): return .write(try task(AddTask(new), request))
+        case .one(let new): return .write(tracing(try task(AddTask(new), request), request))
         case .many(let batch, let names):
-            return .write(try task(AddTaskBatch(batch), request, TaskRequestInfo(names: names)))
+            let plan: WritePlan = try task(AddTaskBatch(batch), request, TaskRequestInfo(names: names))
+            return .write(tracing(plan, request))
         }
     }
 

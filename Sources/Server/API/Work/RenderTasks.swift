@@ -162,6 +162,7 @@ extension HTTPAPI {
         json.field("timeout_ms", task.timeout)
         if let limit = task.timeLimit { json.field("time_limit_ms", limit) }
         if task.needsIsolation { json.field("isolate", true) }
+        if let traceparent = task.traceparent { json.field("traceparent", traceparent) }
         json.endObject()
     }
 

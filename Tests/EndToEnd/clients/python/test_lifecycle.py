@@ -21,9 +21,14 @@ atexit.register(print, "atexit")
 import parley
 url, mode = sys.argv[1:]
 parley._sigterm._UNWIND_SECONDS = 0.1 if mode == "stuck" else 600
+parley._sigterm._EXECUTOR_SECONDS = 0.1
 
 def handle(task):
     os.kill(os.getpid(), signal.SIGTERM)
+
+def block(task):
+    handle(task)
+    threading.Event().wait()
 
 async def handle_async(task):
     handle(task)
@@ -33,6 +38,8 @@ async def main():
         try:
             if mode == "coroutine":
                 await client.work(mode, handle_async, grace=60)
+            elif mode == "to_thread":
+                await client.work(mode, lambda task: asyncio.to_thread(block, task), grace=0)
             else:
                 await asyncio.gather(*(client.work(mode, handle_async, grace=60) for _ in range(2)))
         finally:
@@ -158,7 +165,7 @@ class Lifecycle(ClusterTest):
 
     def test_sigterm_unwinds_the_program(self) -> None:
         client, runs = self.connect(timeout=DEADLINE), []
-        for mode in ("thread", "coroutine", "gather", "stuck"):
+        for mode in ("thread", "coroutine", "gather", "to_thread", "stuck"):
             command = [sys.executable, "-c", TERMINATED_PROGRAM, ",".join(self.cluster.urls), mode]
             process = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
             self.addCleanup(process.kill)
@@ -166,7 +173,8 @@ class Lifecycle(ClusterTest):
         for mode, process, task in runs:
             with self.subTest(mode):
                 output, _ = process.communicate(timeout=DEADLINE)
-                same((process.returncode, client.task(task).state), (-signal.SIGTERM, "completed"))
+                state = "ready" if mode == "to_thread" else "completed"
+                same((process.returncode, client.task(task).state), (-signal.SIGTERM, state))
                 if mode != "stuck":
                     same((output, self.cluster.call("GET", f"/locks/{mode}")["held"]), ("1\natexit\n", False))
 
@@ -175,6 +183,24 @@ class Lifecycle(ClusterTest):
         for add in (client.add_task, client.send):
             first, second = (add("twice", "x", dedupe="d") for _ in range(2))
             same((first.duplicate, second.duplicate, second), (False, True, str(first)))
+
+    def test_traces_reach_handlers(self) -> None:
+        trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+        with ThreadPoolExecutor() as pool, self.connect(timeout=DEADLINE) as client:
+            client.send("traced", "x", traceparent=trace)
+            message = client.receive("traced")
+            same(message and message.traceparent, trace)
+            pool.submit(client.work, "traced", lambda claim: claim.traceparent)
+            for sent, received in ((trace, trace), ("é\n", None)):
+                same(client.task(client.add_task("traced", traceparent=sent), wait=DEADLINE).json(), received)
+
+    def test_bulk_cancellation_takes_all_pages(self) -> None:
+        client = self.connect(timeout=DEADLINE)
+        task = {"kind": "bulk", "after": [client.add_task("bulk")]}
+        self.cluster.call("POST", "/tasks", {"tasks": [task] * 1000})
+        with self.rejected("bad_request"):
+            client.cancel_tasks()
+        same((client.cancel_tasks("bulk", state="claimed"), client.cancel_tasks("bulk")), (0, 1001))
 
     def test_schedules(self) -> None:
         client = self.connect(timeout=DEADLINE)

@@ -98,6 +98,30 @@ def mirror_follows_a_cluster_that_starts_over(test: Context) -> None:
 
 
 @scenario()
+def rebuilt_cluster_ends_a_watch_but_not_a_mirror(test: Context) -> None:
+    """The new cluster has already passed the revisions that the clients have seen."""
+
+    def fill(key: str, writes: int) -> None:
+        test.cluster.call("PUT", "/ns/carts", {"shards": 2})
+        for base in ("", "/ns/carts") * writes:
+            test.cluster.call("PUT", f"{base}/kv/{key}", 1)
+
+    fill("old", 1)
+    plain, sharded = test.driver(), test.driver(ns="carts")
+    watch = plain.start("watch", prefix="", **{"from": 1})
+    watch.first(1)
+    mirrors = [client.start("mirror", prefix="") for client in (plain, sharded)]
+    for mirror in mirrors:
+        mirror.shows({"old": b"1"})
+    with plain.paused(), sharded.paused():
+        test.cluster.replace(None)
+        fill("new", 5)
+    watch.fails("future_revision")
+    for mirror in mirrors:
+        mirror.shows({"new": b"1"})
+
+
+@scenario()
 def mirror_spans_shards(test: Context) -> None:
     test.cluster.call("PUT", "/ns/carts", {"shards": 3})
     client, keys = test.driver(ns="carts", endpoints=test.cluster.endpoints(0)), list("abcdefgh")

@@ -4,18 +4,19 @@ import JSON
 struct JSONTreeDecoder: Decoder, SingleValueDecodingContainer {
     let json: JSONValue
     let codingPath: [any CodingKey]
+    let literals: NumberLiterals
     var userInfo: [CodingUserInfoKey: Any] { [:] }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
         guard let members = json.members else { throw mismatch([String: Any].self) }
         var values: [String: JSONValue] = [:]
         for member in members { values[member.name] = member.value }
-        return KeyedDecodingContainer(Keyed(values: values, codingPath: codingPath))
+        return KeyedDecodingContainer(Keyed(values: values, codingPath: codingPath, literals: literals))
     }
 
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
         guard let elements = json.elements else { throw mismatch([Any].self) }
-        return Unkeyed(elements: elements, codingPath: codingPath)
+        return Unkeyed(elements: elements, codingPath: codingPath, literals: literals)
     }
 
     func singleValueContainer() -> any SingleValueDecodingContainer { self }
@@ -33,7 +34,10 @@ struct JSONTreeDecoder: Decoder, SingleValueDecodingContainer {
         if type == Double.self { return json.double }
         if type == Float.self { return json.double.flatMap { Float($0).isFinite ? Float($0) : nil } }
         guard let integer = type as? any (FixedWidthInteger & Decodable).Type else {
-            return .some(try type.init(from: self))
+            // Earlier releases stored the `Codable` form, which is still accepted.
+            let form: JSONValue =
+                FoundationType(type)?.codableForm(of: json, literal: literals[codingPath]) ?? json
+            return .some(try type.init(from: Self(json: form, codingPath: codingPath, literals: literals)))
         }
         switch json {
         case .integer(let number): return integer.init(exactly: number)
@@ -53,6 +57,7 @@ struct JSONTreeDecoder: Decoder, SingleValueDecodingContainer {
     private struct Keyed<Key: CodingKey>: KeyedDecodingContainerProtocol {
         let values: [String: JSONValue]
         let codingPath: [any CodingKey]
+        let literals: NumberLiterals
         var allKeys: [Key] { values.keys.compactMap { Key(stringValue: $0) } }
 
         func contains(_ key: Key) -> Bool { values[key.stringValue] != nil }
@@ -79,13 +84,14 @@ struct JSONTreeDecoder: Decoder, SingleValueDecodingContainer {
                 throw DecodingError.keyNotFound(
                     key, .init(codingPath: codingPath, debugDescription: "\"\(key.stringValue)\" is missing"))
             }
-            return JSONTreeDecoder(json: value, codingPath: codingPath + [key])
+            return JSONTreeDecoder(json: value, codingPath: codingPath + [key], literals: literals)
         }
     }
 
     private struct Unkeyed: UnkeyedDecodingContainer {
         let elements: [JSONValue]
         let codingPath: [any CodingKey]
+        let literals: NumberLiterals
         var currentIndex = 0
         var count: Int? { elements.count }
         var isAtEnd: Bool { currentIndex == elements.count }
@@ -113,7 +119,8 @@ struct JSONTreeDecoder: Decoder, SingleValueDecodingContainer {
                     Any.self, .init(codingPath: codingPath, debugDescription: "the array is too short"))
             }
             return JSONTreeDecoder(
-                json: elements[currentIndex], codingPath: codingPath + [currentIndex.codingKey])
+                json: elements[currentIndex], codingPath: codingPath + [currentIndex.codingKey],
+                literals: literals)
         }
 
         /// The index advances only after a success, so that a caller can try another type.

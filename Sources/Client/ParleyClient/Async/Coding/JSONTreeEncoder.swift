@@ -5,15 +5,27 @@ final class JSONTreeEncoder: Encoder, SingleValueEncodingContainer {
     let codingPath: [any CodingKey]
     var userInfo: [CodingUserInfoKey: Any] { [:] }
     private var scalar: JSONValue?
+    /// JSON text that replaces the other content.
+    private var literal: [UInt8]?
     private var elements: [JSONTreeEncoder]?
     private var members: [String: JSONTreeEncoder] = [:]
 
     init(codingPath: [any CodingKey]) { self.codingPath = codingPath }
 
-    var json: JSONValue {
-        if let scalar { return scalar }
-        if let elements { return .array(elements.map(\.json)) }
-        return .object(members.keys.sorted().map { JSONValue.Member($0, members[$0]?.json ?? .null) })
+    func write(to writer: inout JSONWriter) {
+        if let literal { return writer.raw(literal) }
+        if let scalar { return writer.value(scalar) }
+        if let elements {
+            writer.beginArray()
+            for element in elements { element.write(to: &writer) }
+            return writer.endArray()
+        }
+        writer.beginObject()
+        for name in members.keys.sorted() {
+            writer.name(name)
+            members[name]?.write(to: &writer)
+        }
+        writer.endObject()
     }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
@@ -40,11 +52,30 @@ final class JSONTreeEncoder: Encoder, SingleValueEncodingContainer {
         case let number as any FixedWidthInteger:
             scalar =
                 Int64(exactly: number).map { .integer($0) } ?? UInt64(exactly: number).map { .unsigned($0) }
-        default: return try value.encode(to: self)
+        default: return try storeComposite(value)
         }
         guard scalar == nil else { return }
         throw EncodingError.invalidValue(
             value, .init(codingPath: codingPath, debugDescription: "\(value) is out of range for JSON"))
+    }
+
+    private func storeComposite(_ value: any Encodable) throws {
+        switch (FoundationType(type(of: value)), value) {
+        case (.data?, let bytes as any Sequence<UInt8>):
+            var writer: JSONWriter = JSONWriter()
+            writer.base64(bytes.map { $0 }[...])
+            literal = writer.take()
+        case (.decimal?, _) where "\(value)" != "NaN":
+            let text: String = "\(value)"
+            // The parser rejects an integer beyond 64 bits.
+            let isParsable: Bool = text.contains(".") || Int64(text) != nil || UInt64(text) != nil
+            literal = Array((isParsable ? text : text + ".0").utf8)
+        case (.url?, _):
+            try value.encode(to: self)
+            // Only Foundation can resolve a URL against its base.
+            if members["base"] == nil { scalar = members["relative"]?.scalar }
+        default: try value.encode(to: self)
+        }
     }
 
     @inline(never) private func member(_ key: any CodingKey) -> JSONTreeEncoder {

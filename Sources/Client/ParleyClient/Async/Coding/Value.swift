@@ -21,7 +21,9 @@ extension AsyncParley {
         public static func json(_ value: some Encodable) throws -> Value {
             let encoder = JSONTreeEncoder(codingPath: [])
             try encoder.encode(value)
-            return Value(bytes: encoder.json.serialized())
+            var writer: JSONWriter = JSONWriter()
+            encoder.write(to: &writer)
+            return Value(bytes: writer.take())
         }
 
         /// The bytes as text, with invalid UTF-8 replaced.
@@ -34,7 +36,8 @@ extension AsyncParley {
                 throw DecodingError.dataCorrupted(
                     .init(codingPath: [], debugDescription: "the value is not JSON: \(error)"))
             }
-            return try JSONTreeDecoder(json: json, codingPath: []).decode(type)
+            let literals: NumberLiterals = NumberLiterals(of: json, in: bytes)
+            return try JSONTreeDecoder(json: json, codingPath: [], literals: literals).decode(type)
         }
     }
 }

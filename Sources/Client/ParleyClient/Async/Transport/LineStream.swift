@@ -20,7 +20,7 @@ final class LineStream {
     /// `heartbeat` is the longest time for which a working node sends nothing.
     init(_ sender: RequestSender, heartbeat: Duration) {
         let configuration = sender.configuration
-        files = configuration.tlsFiles
+        files = sender.tlsFiles
         idleTimeout = heartbeat + Self.responseTimeout
         reconnection = Reconnection(
             endpoints: sender.endpoints, timeout: configuration.timeout.span,
@@ -30,6 +30,11 @@ final class LineStream {
     private static let responseTimeout = Duration.seconds(3)
 
     var endpoint: Endpoint { reconnection.endpoint }
+
+    /// Returns a header of the current response.
+    func header(_ name: String) -> String? { exchange?.response.header(name) }
+
+    func disconnect() { exchange = nil }
 
     /// Returns the next event. `request` is evaluated for each new connection, so that it can resume.
     func next(_ request: @autoclosure () -> ParleyRequest) async throws -> Event {

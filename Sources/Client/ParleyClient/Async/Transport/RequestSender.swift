@@ -4,10 +4,12 @@ import Synchronization
 /// Sends requests to a cluster, and retries them at one endpoint after another until a deadline.
 final class RequestSender: Sendable {
     let configuration: AsyncParley.Configuration
+    let tlsFiles: ClientFiles
     /// The index of the endpoint that last served a request.
     private let preferred: Atomic<Int>
 
-    init(_ configuration: AsyncParley.Configuration, preferred: Int = 0) {
+    init(_ configuration: AsyncParley.Configuration, preferred: Int = 0, tlsFiles: ClientFiles? = nil) {
+        self.tlsFiles = tlsFiles ?? configuration.tlsFiles
         self.configuration = configuration
         self.preferred = Atomic(preferred)
     }
@@ -21,7 +23,7 @@ final class RequestSender: Sendable {
     func with(namespace: String?) -> RequestSender {
         var configuration = configuration
         configuration.endpoints = configuration.endpoints.map { $0.with(namespace: namespace) }
-        return RequestSender(configuration, preferred: preferred.load(ordering: .relaxed))
+        return RequestSender(configuration, preferred: preferred.load(ordering: .relaxed), tlsFiles: tlsFiles)
     }
 
     /// Like ``perform(_:timeout:wait:attemptTimeout:)``, but throws unless the status is 2xx.
@@ -87,7 +89,7 @@ final class RequestSender: Sendable {
             if .now - roundStart > limit / 2 { limit *= 2 }
             let next = max(.now, endpoints.map(attempts.notBefore).min() ?? .now) + backoff.next()
             guard next < lastStart else { throw attempts.error }
-            try await Task.sleep(until: next)
+            try await TransferThread.shared.sleep(until: next)
         }
     }
 
@@ -104,6 +106,11 @@ final class RequestSender: Sendable {
         }
     }
 
+    /// Calls the application's callback, which must not run on the ``TransferThread``.
+    func report(_ event: ConnectionEvent) async {
+        await Task { configuration.onConnectionEvent(event) }.value
+    }
+
     static let pollTime = Duration.seconds(3)
 
     private func attempt(
@@ -115,7 +122,7 @@ final class RequestSender: Sendable {
         // renewal needs the time more than the report.
         request.add("timeout", max(request.isRenewal ? limit : limit * 0.8, .milliseconds(1)).parameter)
         do {
-            let exchange = try HTTPExchange(request, to: endpoint, files: configuration.tlsFiles)
+            let exchange = try HTTPExchange(request, to: endpoint, files: tlsFiles)
             return .answered(try await exchange.readAll(idleTimeout: limit + wait, until: deadline + wait))
         } catch let error as CurlError {
             return .failed(reason: error.reason, mayHaveArrived: error.reached)

@@ -15,6 +15,7 @@ final class RevisionReader {
     private static let bookmarkInterval = Duration.seconds(1)
 
     var position: Position
+    private var history: WatchHistory = WatchHistory()
     private let stream: LineStream
     private let selection: (name: String, value: String)
 
@@ -28,6 +29,7 @@ final class RevisionReader {
         while true {
             switch try await stream.next(request) {
             case .connected(let revision):
+                try checkHistory()
                 // An interrupted revision or snapshot is sent again from its start.
                 changes = []
                 if position == .now, let revision { position = .after(revision) }
@@ -44,6 +46,16 @@ final class RevisionReader {
                 if isComplete { return changes }
             }
         }
+    }
+
+    private func checkHistory() throws {
+        let id: String? = stream.header(WatchHistory.header)
+        let isResuming: Bool = position != .snapshot && position != .now
+        guard let problem = history.connect(to: id, at: stream.endpoint, isResuming: isResuming) else {
+            return
+        }
+        stream.disconnect()
+        throw ClientError.refused(problem)
     }
 
     private func advance(past line: JSONValue) {

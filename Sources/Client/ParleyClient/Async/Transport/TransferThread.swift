@@ -4,13 +4,17 @@ import Primitives
 import Synchronization
 
 /// The thread that runs the transfers of all async clients. It starts with the first request.
-final class TransferThread: Sendable {
+///
+/// It also runs renewals, because the application may occupy every thread of Swift's cooperative pool.
+final class TransferThread: TaskExecutor {
+    typealias Sleeper = CheckedContinuation<Void, Never>
     typealias Reader = CheckedContinuation<(part: MultiHandle.Part, isLast: Bool), any Error>
 
     enum Command {
         case start(CurlRequest, ClientFiles)
         /// Resumes the reader with the next part of the response, or with a timeout error.
         case read(Reader, until: ContinuousClock.Instant)
+        case sleep(Sleeper, until: ContinuousClock.Instant)
         case cancel
     }
 
@@ -20,6 +24,8 @@ final class TransferThread: Sendable {
     nonisolated(unsafe) private let multi = PollingMultiHandle()
     /// Holds at most one command of each kind per transfer.
     private let commands = Mutex<[(id: Int, command: Command)]>([])
+    /// Holds at most one job per task.
+    private let jobs: Mutex<[UnownedJob]> = Mutex([])
     private let lastID = Atomic(0)
 
     private init() {
@@ -39,15 +45,43 @@ final class TransferThread: Sendable {
         multi.wake()
     }
 
+    func enqueue(_ job: consuming ExecutorJob) {
+        let job: UnownedJob = UnownedJob(job)
+        jobs.withLock { $0.append(job) }
+        multi.wake()
+    }
+
+    /// Unlike `Task.sleep`, this needs no thread of the cooperative pool to wake up.
+    func sleep(until deadline: ContinuousClock.Instant) async throws {
+        let id: Int = makeID()
+        await withTaskCancellationHandler {
+            await withCheckedContinuation { (sleeper: Sleeper) in
+                submit(.sleep(sleeper, until: deadline), for: id)
+                // An earlier cancellation found no sleeper.
+                if Task.isCancelled { submit(.cancel, for: id) }
+            }
+        } onCancel: {
+            submit(.cancel, for: id)
+        }
+        try Task.checkCancellation()
+    }
+
     private func run() -> Never {
+        var sleepers: [Int: (Sleeper, ContinuousClock.Instant)] = [:]
         var transfers: [Int: PollingMultiHandle.Transfer] = [:]
         var readers: [Int: (Reader, ContinuousClock.Instant)] = [:]
         while true {
+            for job in jobs.withLock({ exchange(&$0, with: []) }) {
+                job.runSynchronously(on: asUnownedTaskExecutor())
+            }
             for (id, command) in commands.withLock({ exchange(&$0, with: []) }) {
                 switch command {
                 case .start(let request, let files): transfers[id] = multi.start(request, files: files)
                 case .read(let reader, let deadline): readers[id] = (reader, deadline)
-                case .cancel: if let transfer = transfers.removeValue(forKey: id) { multi.remove(transfer) }
+                case .sleep(let sleeper, let deadline): sleepers[id] = (sleeper, deadline)
+                case .cancel:
+                    sleepers.removeValue(forKey: id)?.0.resume()
+                    if let transfer = transfers.removeValue(forKey: id) { multi.remove(transfer) }
                 }
             }
             let now = ContinuousClock.now
@@ -55,6 +89,14 @@ final class TransferThread: Sendable {
             for (id, (reader, deadline)) in readers {
                 if resume(reader, from: transfers[id], isOverdue: deadline <= now) {
                     readers[id] = nil
+                } else {
+                    wait = min(wait, deadline - now)
+                }
+            }
+            for (id, (sleeper, deadline)) in sleepers {
+                if deadline <= now {
+                    sleepers[id] = nil
+                    sleeper.resume()
                 } else {
                     wait = min(wait, deadline - now)
                 }

@@ -7,7 +7,7 @@ package import Primitives
 enum GroupActions {
     static let all: [any Action.Type] = [
         PutGroup.self, JoinGroup.self, SyncGroup.self, LeaveGroup.self, DeleteGroup.self,
-        ClaimMembership.self,
+        ClaimMembership.self, ReleaseMembership.self,
     ]
 }
 
@@ -90,11 +90,12 @@ package struct JoinGroup: AuthorizedAction {
     }
 
     /// Adds the worker, which must not be a member yet, and rebalances the group.
-    fileprivate func addMember(to state: inout Keyspace) -> GroupOutcome {
+    fileprivate func addMember(to state: inout Keyspace, isSuccessor: Bool = false) -> GroupOutcome {
         let lease = state.grantLease(LeaseSettings(timeToLive: timeToLive, name: worker), isPrivate: true)
         let row = RowKey.member(worker, of: group)
         state.coordination.attachHold(row, under: lease.id)
         var member = GroupMember { ($0.worker, $0.lease, $0.joinedAt) = (worker, lease.id, state.lastTime) }
+        member.isSuccessor = isSuccessor && state.agreedLevel >= .fencedLeave
         member.number = state.coordination.nextNumber()
         state.coordination.set(row, member)
         state.coordination.notifications.append(
@@ -133,7 +134,7 @@ package struct ClaimMembership: AuthorizedAction {
             // Rebalance only once for the removal and the join, so that the new member inherits the old
             // member's partitions.
             state.coordination.groupsToRebalance.remove(join.group)
-            return join.addMember(to: &state)
+            return join.addMember(to: &state, isSuccessor: true)
         }
         return try join.apply(in: &state, for: request)
     }
@@ -183,6 +184,30 @@ package struct LeaveGroup: AuthorizedAction {
         let member = try state.requireMember(worker, of: group)
         _ = state.endLeases([member.lease])
         return .left(worker)
+    }
+}
+
+/// Leaves a group as one specific process, so that a replaced process cannot remove its successor.
+package struct ReleaseMembership: AuthorizedAction {
+    package static let code: ActionCode = ActionCode(120, 2)
+    package static let endsLeases: Bool = true
+    package static let minLevel: FormatLevel = .fencedLeave
+    package var leave: LeaveGroup = LeaveGroup()
+    package var lease: String?
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try leave.fields(&f)
+        try f("lease", &lease, .lease)
+    }
+
+    package var permission: RequiredPermission { leave.permission }
+
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> GroupOutcome {
+        guard try state.requireMember(leave.worker, of: leave.group).lease == lease else {
+            throw .group(.fenced(leave.group, worker: leave.worker))
+        }
+        return try leave.apply(in: &state, for: request)
     }
 }
 

@@ -68,6 +68,8 @@ public struct GroupMember: FieldCodable, Equatable {
     /// none to release.
     var timer: UInt64 = 0
     package internal(set) var joinedAt = WallTime(milliseconds: 0)
+    /// Whether the member took its name over from another process, which may still send requests.
+    package internal(set) var isSuccessor: Bool = false
     package init() {}
 
     /// Whether the member still owns partitions that it must release.
@@ -80,6 +82,17 @@ public struct GroupMember: FieldCodable, Equatable {
         try f.hidden(&generation)
         try f.hidden(&timer)
         try f.hidden(&joinedAt)
+    }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        try fields(&reader)
+        if !reader.isAtEnd { isSuccessor = try reader.bool() }
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        var copy: GroupMember = self
+        copy.fields(&writer)
+        if isSuccessor { writer.bool(true) }
     }
 }
 

@@ -328,6 +328,7 @@ extension Keyspace {
         var row = QueuedMessage()
         (row.id, row.priority, row.enqueuedAt) = (MessageID(number), message.priority, lastTime)
         row.tick = queue.tick
+        row.traceparent = message.traceparent
         if message.timeToLive > 0 {
             let target = QueueTimer.expire(batch: queue.batch, number: number)
             row.expiryTimer = coordination.arm(.queue(target), milliseconds: message.timeToLive)

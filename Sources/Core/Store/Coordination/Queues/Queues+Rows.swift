@@ -47,6 +47,7 @@ extension QueuedMessage {
         var received = ReceivedMessage()
         (received.id, received.receipt, received.body, received.attempt) = (id, receipt, body, attempts)
         (received.enqueuedAt, received.priority, received.source) = (enqueuedAt, priority, source)
+        received.traceparent = traceparent
         return received
     }
 }

@@ -59,6 +59,7 @@ public struct NewMessage: FieldCodable, Equatable {
     /// The deduplication id. A later message with the same id is not enqueued while the queue still remembers
     /// the id.
     package var dedupe: String?
+    package var traceparent: String?
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -66,6 +67,7 @@ public struct NewMessage: FieldCodable, Equatable {
         try f("priority", &priority, .number(0...255))
         try f("delay", &delay, .duration(0...Limits.queueMilliseconds))
         try f("ttl", &timeToLive, .duration(1...Limits.queueMilliseconds))
+        try f.traceparent(&traceparent)
         try f("dedupe", &dedupe, .bytes(1...Limits.dedupeBytes))
     }
 }
@@ -141,6 +143,7 @@ package struct ReceivedMessage: FieldCodable, Equatable {
     package var priority: UInt8 = 0
     /// The original queue of a dead-lettered message, and otherwise nil.
     package var source: String?
+    package var traceparent: String?
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -150,6 +153,7 @@ package struct ReceivedMessage: FieldCodable, Equatable {
         try f("attempt", &attempt)
         try f("enqueued_at", &enqueuedAt)
         try f("priority", &priority)
+        try f.traceparent(&traceparent)
         try f("dead_from", &source)
     }
 }
@@ -224,6 +228,7 @@ struct QueuedMessage: FieldCodable, Equatable, BinaryCodable {
     /// The time-to-live timer, or zero if there is none.
     var expiryTimer: UInt64 = 0
     var source: String?
+    var traceparent: String?
 
     mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&id)
@@ -233,6 +238,7 @@ struct QueuedMessage: FieldCodable, Equatable, BinaryCodable {
         try f.hidden(&enqueuedAt)
         try f.hidden(&tick)
         try f.hidden(&expiryTimer)
+        try f.traceparent(&traceparent)
         try f.hidden(&source)
     }
 }

@@ -26,7 +26,7 @@ public struct TaskBatch: Sendable, Equatable {
     }
 
     /// The tasks, in request order.
-    public let items: [Item]
+    public internal(set) var items: [Item]
     /// The item indices in topological order (Kahn, "Topological sorting of large networks", 1962).
     let order: [Int]
 

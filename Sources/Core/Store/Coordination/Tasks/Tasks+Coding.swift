@@ -10,8 +10,9 @@ extension TaskID: BinaryCodable {
 extension NewTask: BinaryCodable {
     /// Set in the tag of `start` if a time limit follows the other fields.
     private static let timeLimitFlag: UInt8 = 0x10
-    /// The same for a backoff, which comes last.
+    /// The same for a backoff, and then for a `traceparent`.
     private static let backoffFlag: UInt8 = 0x20
+    private static let traceFlag: UInt8 = 0x40
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         kind = try reader.name()
@@ -19,7 +20,7 @@ extension NewTask: BinaryCodable {
         labels = try reader.names(Limits.taskLabels)
         priority = try reader.byte()
         let tag: UInt8 = try reader.byte()
-        switch tag & ~(Self.timeLimitFlag | Self.backoffFlag) {
+        switch tag & ~(Self.timeLimitFlag | Self.backoffFlag | Self.traceFlag) {
         case 1: start = .after(try reader.milliseconds(from: 0))
         case 2: start = .at(WallTime(milliseconds: try reader.signed()))
         default: throw .malformed
@@ -30,6 +31,7 @@ extension NewTask: BinaryCodable {
         dedupe = try reader.next()
         if tag & Self.timeLimitFlag != 0 { timeLimit = try reader.milliseconds(from: 1) }
         if tag & Self.backoffFlag != 0 { backoff = try TaskBackoff(reading: &reader) }
+        if tag & Self.traceFlag != 0 { traceparent = try reader.name() }
         guard payload.count <= Limits.taskPayloadBytes, 1...Limits.taskAttempts ~= maximumAttempts,
             dedupe.map(Limits.isValidDedupeID) ?? true
         else { throw .malformed }
@@ -41,8 +43,9 @@ extension NewTask: BinaryCodable {
         writer.sized(payload)
         writer.list(labels) { $1.string($0) }
         writer.byte(priority)
-        let flags: UInt8 =
+        var flags: UInt8 =
             (timeLimit == nil ? 0 : Self.timeLimitFlag) | (backoff == nil ? 0 : Self.backoffFlag)
+        if traceparent != nil { flags |= Self.traceFlag }
         switch start {
         case .after(let milliseconds): writer.tagged(1 | flags, milliseconds)
         case .at(let time): writer.tagged(2 | flags, time.milliseconds)
@@ -53,6 +56,7 @@ extension NewTask: BinaryCodable {
         writer.optional(dedupe) { $1.string($0) }
         if let timeLimit { writer.signed(timeLimit) }
         backoff?.encode(into: &writer)
+        if let traceparent { writer.string(traceparent) }
     }
 }
 
@@ -278,6 +282,7 @@ extension TaskTimer {
         case 63: self = .tick
         case 64: self = .drop
         case 66: self = .timeLimit(try reader.varint())
+        case 67: self = .cancelDependents(try reader.varint(), try reader.next())
         default: throw .malformed
         }
     }
@@ -291,6 +296,7 @@ extension TaskTimer {
         case .tick: writer.byte(63)
         case .drop: writer.byte(64)
         case .timeLimit(let number): writer.tagged(66, number)
+        case .cancelDependents(let number, let selection): writer.tagged(67, number, selection)
         }
     }
 }

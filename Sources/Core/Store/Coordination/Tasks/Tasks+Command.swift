@@ -102,6 +102,9 @@ extension Keyspace {
     /// Returns the worker with this name, or nil if it is not registered.
     public func worker(_ name: String) -> Worker? { coordination.worker(name) }
 
+    /// Whether `row` is that of a worker that is not registered.
+    package func isAbsentWorker(_ row: RowKey) -> Bool { row.kind == .worker && !coordination.contains(row) }
+
     /// Returns the number of tasks that a registered worker has claimed.
     public func claimCount(of worker: String) -> Int { coordination.claimCount(of: worker) }
 

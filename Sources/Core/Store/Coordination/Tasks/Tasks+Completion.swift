@@ -5,10 +5,11 @@ import Primitives
 extension Coordination {
     /// Moves a task to a terminal state and notifies its dependents.
     mutating func finish(
-        _ task: inout TaskRecord, _ status: TaskRecord.Status, _ cause: TaskCause, at time: WallTime
+        _ task: inout TaskRecord, _ status: TaskRecord.Status, _ cause: TaskCause,
+        cancelling selection: CancelledDependents? = nil, at time: WallTime
     ) {
         end(&task, status, cause, at: time)
-        notifyDependents(of: task.id, succeeded: task.state == .completed, at: time)
+        notifyDependents(of: task.id, succeeded: task.state == .completed, cancelling: selection, at: time)
     }
 
     private mutating func end(
@@ -16,15 +17,20 @@ extension Coordination {
     ) {
         task.finishedAt = time
         set(.progress, of: &task, [])
-        // A completed task no longer needs its payload.
-        if status == .completed { set(.payload, of: &task, []) }
+        // A completed task no longer needs its input.
+        if status == .completed {
+            set(.payload, of: &task, [])
+            set(.traceparent, of: &task, [])
+        }
         transition(&task, to: status, cause)
         recordFinished(of: &task)
     }
 
     /// Notifies the tasks that depend on task `id` that it succeeded or failed. One call handles a bounded
     /// number of them, and a timer continues with the rest.
-    mutating func notifyDependents(of id: TaskID, succeeded: Bool, at time: WallTime) {
+    mutating func notifyDependents(
+        of id: TaskID, succeeded: Bool, cancelling selection: CancelledDependents? = nil, at time: WallTime
+    ) {
         var work = [(id: id, succeeded: succeeded)]
         var remaining = Limits.sweepCount
         while let (id, succeeded) = work.popLast() {
@@ -36,7 +42,10 @@ extension Coordination {
                 else { continue }
                 var isLastBlocker = blockers == 1
                 if isPlanted(.startsAfterFirst) { isLastBlocker = true }
-                if !succeeded {
+                if selection?.contains(task) == true {
+                    end(&task, .cancelled, .cancelled, at: time)
+                    work.append((task.id, false))
+                } else if !succeeded {
                     end(&task, .failed(.dependency(id)), .dependencyFailed, at: time)
                     work.append((task.id, false))
                 } else if isLastBlocker, timer == 0 {
@@ -48,7 +57,10 @@ extension Coordination {
                 }
             }
             if remaining == 0, first(.dependents(id)) != nil {
-                _ = arm(.task(.dependents(id.number, succeeded: succeeded)), milliseconds: 1)
+                let timer: TaskTimer =
+                    selection.map { .cancelDependents(id.number, $0) }
+                    ?? .dependents(id.number, succeeded: succeeded)
+                _ = arm(.task(timer), milliseconds: 1)
             }
         }
     }

@@ -6,6 +6,9 @@ extension TaskOutcome: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .added(let id, let state, let isNew): writer.tagged(1, id, state, isNew)
+        case .claimed(let tasks) where tasks.contains { $0.traceparent != nil }:
+            writer.tagged(15, tasks)
+            for task in tasks { writer.values(task.timeLimit, task.needsIsolation, task.traceparent) }
         case .claimed(let tasks) where tasks.contains(where: \.needsIsolation):
             writer.tagged(13, tasks)
             for task in tasks { writer.values(task.timeLimit, task.needsIsolation) }
@@ -30,7 +33,8 @@ extension TaskOutcome: BinaryCodable {
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        switch try reader.byte() {
+        let tag: UInt8 = try reader.byte()
+        switch tag {
         case 1:
             self = .added(
                 try TaskID(reading: &reader), try TaskState(reading: &reader), isNew: try reader.bool())
@@ -57,11 +61,12 @@ extension TaskOutcome: BinaryCodable {
         case 12:
             self = .requeuedMany(
                 count: try reader.count(), skipped: try reader.count(), next: try reader.next())
-        case 13:
+        case 13, 15:
             var tasks: [ClaimedTask] = try reader.next()
             for index in tasks.indices {
                 tasks[index].timeLimit = try reader.next()
                 tasks[index].needsIsolation = try reader.bool()
+                if tag == 15 { tasks[index].traceparent = try reader.next() }
             }
             self = .claimed(tasks)
         case 14: self = .cancelledMany(count: try reader.count(), next: try reader.next())

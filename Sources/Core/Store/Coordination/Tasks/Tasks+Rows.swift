@@ -18,7 +18,8 @@ struct TaskParts: OptionSet, Sendable {
 
     static let payload = Self(rawValue: 1), progress = Self(rawValue: 2), reason = Self(rawValue: 4),
         result = Self(rawValue: 8)
-    static let all = [payload, progress, reason, result]
+    static let traceparent: Self = Self(rawValue: 16)
+    static let all = [payload, progress, reason, result, traceparent]
 }
 
 extension RowKey {
@@ -176,6 +177,7 @@ extension Coordination {
             dedupe: new.dedupe, createdAt: time, due: WallTime(milliseconds: time.milliseconds + delay),
             status: .ready, lane: lane, timeLimit: new.timeLimit, backoff: new.backoff)
         set(.payload, of: &task, new.payload)
+        if let traceparent = new.traceparent { set(.traceparent, of: &task, Array(traceparent.utf8)) }
         if let dedupe = new.dedupe {
             if let old = self.task(deduplicating: new), hasExpiredDedupeID(old) { removeDedupeID(of: old) }
             let row: RowKey =
@@ -322,12 +324,15 @@ extension Coordination {
         task.attempts += 1
         transition(&task, to: .claimed(claim), .claimed)
         if isRegistered { set(RowKey(.workerClaim, worker, task.id.number)) }
+        let trace: [UInt8]? =
+            task.parts.contains(.traceparent) ? bytes(.part(.traceparent, of: task.id)) : nil
         return ClaimedTask(
             id: task.id, kind: task.kind, payload: payload, attempt: task.attempts,
             maximumAttempts: task.maximumAttempts, token: claim.token, deadline: claim.deadline,
             timeout: task.timeout, timeLimit: task.timeLimit,
             needsIsolation: task.hasLostWorker
-                && task.attempts >= min(task.maximumAttempts, Limits.firstIsolatedAttempt))
+                && task.attempts >= min(task.maximumAttempts, Limits.firstIsolatedAttempt),
+            traceparent: trace.map { String(decoding: $0, as: UTF8.self) })
     }
 
     /// Restarts a claim's timeout and returns the new deadline.
@@ -454,6 +459,9 @@ extension Coordination {
             // A retry has undone the failure, so the remaining dependents keep waiting.
             if !succeeded, task(TaskID(number))?.state.isRetryable == false { return }
             notifyDependents(of: TaskID(number), succeeded: succeeded, at: time)
+        case .cancelDependents(let number, let selection):
+            if task(TaskID(number))?.state.isRetryable == false { return }
+            notifyDependents(of: TaskID(number), succeeded: false, cancelling: selection, at: time)
         case .tick:
             taskCounts.tick += 1
             taskCounts.tickTimer = armTick()

@@ -62,6 +62,7 @@ public struct NewTask: Sendable, Equatable {
     package var backoff: TaskBackoff?
     /// The deduplication id. A later task with the same id is not added while this task is retained.
     public var dedupe: String?
+    package var traceparent: String?
 
     /// Creates a task with default settings.
     public init(kind: String, payload: [UInt8] = []) {
@@ -254,6 +255,7 @@ public struct ClaimedTask: Sendable, Equatable {
     public internal(set) var timeLimit: Int64?
     /// Whether the worker should run no other task beside it.
     public internal(set) var needsIsolation: Bool = false
+    package internal(set) var traceparent: String?
 }
 
 /// The reason that a task command was rejected.
@@ -325,6 +327,8 @@ enum TaskTimer: Equatable, Sendable {
     case start(UInt64)
     /// Continues notifying a task's dependents where the previous command stopped.
     case dependents(UInt64, succeeded: Bool)
+    /// The same during a bulk cancellation.
+    indirect case cancelDependents(UInt64, CancelledDependents)
     /// A periodic tick that advances the clock by which finished tasks expire.
     case tick
     /// Continues removing finished tasks where the previous command stopped.

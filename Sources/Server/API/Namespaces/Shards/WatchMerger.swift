@@ -106,7 +106,12 @@ final class WatchMerger: ShardMerger {
         guard shards.allSatisfy(\.isStreaming) else { return nil }
         hasBegun = true
         bookmark()
-        return .begin(context.streamHead(isEvents: watch.filter.format == .events))
+        var head: HTTP.Response = context.streamHead(isEvents: watch.filter.format == .events)
+        let histories: [String] = shards.compactMap { $0.response.head?.fieldText("Parley-History") }
+        if histories.count == shards.count {
+            head.addField("Parley-History", HistoryID(fnv1a(histories.joined().utf8)).description)
+        }
+        return .begin(head)
     }
 
     private enum Progress { case read, idle, finished }

@@ -5,12 +5,12 @@ import os
 import socket
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
+from dataclasses import replace
 from typing import Self
 
 from . import _services, _settings, _sigterm, _watch, txn
 from ._encoding import (
     JSONObject,
-    bytes_field,
     duration,
     milliseconds,
     segment,
@@ -264,6 +264,7 @@ class AsyncClient:
         ttl: float | None = None,
         dedupe: str | None = None,
         fence: Lock | None = None,
+        traceparent: str | None = None,
     ) -> AddedID:
         """Adds a message to a queue, and returns its ID."""
         query: Query = {
@@ -272,8 +273,8 @@ class AsyncClient:
             "ttl": duration(ttl),
             "dedupe": dedupe,
         }
-        fields = await self._write("POST", f"/queues/{segment(queue)}", query, to_bytes(body), fence=fence)
-        return AddedID._parse(fields)
+        request = Request("POST", f"/queues/{segment(queue)}", query, to_bytes(body), traceparent=traceparent)
+        return AddedID._parse(await self._send_fenced(request, fence))
 
     async def receive(
         self, queue: str, *, wait: float = 0, visibility: float | None = None
@@ -283,7 +284,7 @@ class AsyncClient:
         for seconds in polls(wait):
             fields = await self._find(Request("POST", path, query, wait=seconds), "queue_not_found")
             for item in fields.get("items", ()):
-                return Message(queue, item["id"], bytes_field(item, "body"), item["attempt"], item["receipt"])
+                return Message._parse(queue, item)
         return None
 
     async def ack(self, message: Message, *, fence: Lock | None = None) -> None:
@@ -318,6 +319,7 @@ class AsyncClient:
         max_backoff: float | None = None,
         dedupe: str | None = None,
         fence: Lock | None = None,
+        traceparent: str | None = None,
     ) -> AddedID:
         """Adds a task with a JSON payload, and returns its ID. The tasks in `after` must complete first."""
         body = without_none(
@@ -333,7 +335,8 @@ class AsyncClient:
             max_backoff_ms=milliseconds(max_backoff),
             dedupe=dedupe,
         )
-        return AddedID._parse(await self._write("POST", "/tasks", {}, to_json(body), fence=fence))
+        request = Request("POST", "/tasks", {}, to_json(body), traceparent=traceparent)
+        return AddedID._parse(await self._send_fenced(request, fence))
 
     async def task(self, task_id: str, *, wait: float = 0) -> Task:
         """Returns a task's state, after waiting up to `wait` for it to finish."""
@@ -346,6 +349,24 @@ class AsyncClient:
     async def cancel_task(self, task_id: str, *, fence: Lock | None = None) -> None:
         """Cancels a task. Its worker finds out with its next heartbeat."""
         await self._write("DELETE", f"/tasks/{segment(task_id)}", {}, fence=fence)
+
+    async def cancel_tasks(
+        self,
+        kind: str | None = None,
+        *,
+        state: str | None = None,
+        all: bool = False,
+        fence: Lock | None = None,
+    ) -> int:
+        """Cancels the unfinished tasks of a kind, in a state, or `all`, and returns their number."""
+        query: Query = {"kind": kind, "state": state, "all": all}
+        count = 0
+        while True:
+            page = await self._write("POST", "/tasks/cancel", query, fence=fence)
+            count += int(page["cancelled"])
+            if "next" not in page:
+                return count
+            query = {**query, "cursor": page["next"]}
 
     async def work(
         self,
@@ -457,11 +478,14 @@ class AsyncClient:
     async def _write(
         self, method: str, path: str, query: Query, body: bytes | None = None, *, fence: Lock | None = None
     ) -> JSONObject:
+        return await self._send_fenced(Request(method, path, query, body), fence)
+
+    async def _send_fenced(self, request: Request, fence: Lock | None) -> JSONObject:
         if fence is not None:
             fence.check()
-            query = {**query, "fence": fence._fence}
+            request = replace(request, query={**request.query, "fence": fence._fence})
         try:
-            return (await self._transport.send(Request(method, path, query, body))).json
+            return (await self._transport.send(request)).json
         except APIError as error:
             if fence is not None and error.code == "fence_stale":
                 fence._end(str(error))

@@ -116,6 +116,7 @@ class Client:
     add_task = _call(AsyncClient.add_task)
     task = _call(AsyncClient.task)
     cancel_task = _call(AsyncClient.cancel_task)
+    cancel_tasks = _call(AsyncClient.cancel_tasks)
     set_schedule = _call(AsyncClient.set_schedule)
     schedule = _call(AsyncClient.schedule)
     schedules = _call(AsyncClient.schedules)

@@ -102,6 +102,7 @@ class Claim(Hold):
         self.payload: Any = fields.get("payload")
         self.attempt: int = fields["attempt"]
         self.token: int = fields["token"]
+        self.traceparent: str | None = fields.get("traceparent")
         self._needs_isolation: bool = fields.get("isolate", False)
         self._deadline = now() + fields.get("time_limit_ms", math.inf) / 1000
 

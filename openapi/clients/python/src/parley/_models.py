@@ -109,6 +109,12 @@ class Message:
     body: bytes
     attempt: int
     receipt: str
+    traceparent: str | None = None
+
+    @classmethod
+    def _parse(cls, queue: str, fields: JSONObject) -> Self:
+        body = bytes_field(fields, "body")
+        return cls(queue, fields["id"], body, fields["attempt"], fields["receipt"], fields.get("traceparent"))
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,13 +6,17 @@ import os
 import signal
 import sys
 import threading
+import time
 from collections.abc import Callable, Generator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from weakref import WeakSet
 
 _UNWIND_SECONDS = 10.0
+_EXECUTOR_SECONDS = 3.0
 _unwinding: WeakSet[asyncio.AbstractEventLoop] = WeakSet()
 _stops: set[Callable[[], object]] = set()
+_finishing = threading.Lock()
 received = threading.Event()
 
 if hasattr(os, "register_at_fork"):
@@ -65,7 +69,28 @@ async def unwind_loop() -> None:
     if loop in _unwinding:
         await loop.create_future()
     _unwinding.add(loop)
+    _abandon_executor(loop)
     unwind_thread()
+
+
+def _abandon_executor(loop: asyncio.AbstractEventLoop) -> None:
+    """A handler's `asyncio.to_thread` outlives its cancellation, and blocks `asyncio.run` and `atexit`."""
+    loop.set_default_executor(ThreadPoolExecutor())
+    exiting = threading.Event()
+
+    def finish_if_blocked() -> None:
+        exiting.wait()
+        time.sleep(_EXECUTOR_SECONDS)
+        main = threading.main_thread()
+        while threads := [each for each in threading.enumerate() if not each.daemon and each is not main]:
+            if all(each.name.startswith("asyncio_") for each in threads):
+                _finish()
+            time.sleep(0.05)
+
+    # Unlike `atexit`, this hook runs before the interpreter waits for threads. It fails once that has begun.
+    with suppress(RuntimeError):
+        threading._register_atexit(exiting.set)  # type: ignore[attr-defined]
+        threading.Thread(target=finish_if_blocked, daemon=True).start()
 
 
 def _handle(*_: object) -> None:
@@ -80,6 +105,7 @@ def _handle(*_: object) -> None:
 
 def _finish() -> None:
     """Ends the process by the signal, because systemd counts the exit code 143 as a failure."""
+    _finishing.acquire()  # A second thread must not run the functions again.
     atexit.unregister(_finish)
     atexit._run_exitfuncs()
     for stream in (sys.stdout, sys.stderr):

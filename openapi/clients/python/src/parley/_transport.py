@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import ssl
 import time
 import uuid
@@ -42,6 +43,7 @@ class Request:
     wait: float = 0
     # Renewals are safe to repeat, and have no key, so that they do not fill the cluster's response cache.
     is_renewal: bool = False
+    traceparent: str | None = None
     id: str = field(default_factory=lambda: uuid.uuid4().hex)
 
     @property
@@ -213,6 +215,9 @@ class Transport:
             headers["Authorization"] = f"Bearer {token}"
         if request.idempotency_key:
             headers["Idempotency-Key"] = request.idempotency_key
+        # Nodes ignore an invalid trace too, so it must not fail the write.
+        if request.traceparent and re.fullmatch("[!-~]+", request.traceparent):
+            headers["traceparent"] = request.traceparent
         # The node gives up first, so that it can report whether the write was applied.
         # A renewal needs the time more than the report.
         url = endpoint + request.target(timeout=limit if request.is_renewal else limit * 0.75)

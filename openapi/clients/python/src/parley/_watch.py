@@ -41,6 +41,7 @@ class ChangeStream:
         self._start = start
         # The first revision that was not delivered, or an opaque position in a namespace with shards.
         self._position: int | str | None = start
+        self._history: str | None = None
         self._incomplete: list[Change] = []
 
     async def batches(self, max_outage: float | None) -> AsyncGenerator[Batch, None]:
@@ -78,6 +79,7 @@ class ChangeStream:
         snapshot = self._snapshots and self._position is None
         query = {**self._keys, "from": self._position, "snapshot": snapshot, "bookmarks": _BOOKMARK_INTERVAL}
         async with self._transport.open(Request("GET", "/watch", query), endpoint, _MAX_SILENCE) as response:
+            self._check_history(response.headers.get("Parley-History"))
             if self._position is None and not snapshot and "Parley-Revision" in response.headers:
                 self._position = int(response.headers["Parley-Revision"]) + 1
             # httpx's own line iterator also splits at U+2028, which a value may contain.
@@ -90,6 +92,14 @@ class ChangeStream:
                         yield parse_object(line)
                 if len(buffer) > _MAX_LINE_BYTES:
                     raise httpx.DecodingError(f"a line is longer than {_MAX_LINE_BYTES} bytes")
+
+    def _check_history(self, history: str | None) -> None:
+        """A rebuilt cluster uses the same revisions again. Nodes of earlier releases send no history."""
+        if self._position is None or self._history is None:
+            self._history = history
+        elif history not in (None, self._history):
+            detail = "the cluster's data was replaced since this watch began; read it again"
+            raise APIError({"status": 400, "code": "future_revision", "detail": detail})
 
     def _handle(self, line: JSONObject) -> Batch | None:
         if "error" in line:

@@ -1,0 +1,34 @@
+extension Operation {
+    /// Returns the operation with a `traceparent` on each task and queue message that it adds. The cluster
+    /// must have agreed on `FormatLevel.storedTraces`.
+    package func storing(traceparent: String) -> Operation {
+        if case .transaction(let transaction) = self { return .transaction(transaction.storing(traceparent)) }
+        switch action {
+        case var add as AddTask:
+            add.task.traceparent = traceparent
+            return .act(add)
+        case var add as AddTaskBatch:
+            for index in add.batch.items.indices { add.batch.items[index].task.traceparent = traceparent }
+            return .act(add)
+        case var enqueue as Enqueue:
+            enqueue.message.traceparent = traceparent
+            return .act(enqueue)
+        default: return self
+        }
+    }
+}
+
+extension Transaction {
+    fileprivate func storing(_ traceparent: String) -> Transaction {
+        func traced(_ step: Step) -> Step {
+            switch step {
+            case .enqueue(let queue, var message):
+                message.traceparent = traceparent
+                return .enqueue(queue: queue, message)
+            case .transaction(let nested): return .transaction(nested.storing(traceparent))
+            default: return step
+            }
+        }
+        return Transaction(conditions: conditions, then: then.map(traced), otherwise: otherwise?.map(traced))
+    }
+}
