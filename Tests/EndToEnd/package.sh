@@ -141,10 +141,16 @@ sed -i 's/^Version: .*/&+next/' "$WORK/next/DEBIAN/control"
 echo '# new' >>"$WORK/next/etc/default/parley"
 dpkg-deb --root-owner-group -Znone -b "$WORK/next" "$root/opt/next.deb" >>"$log"
 check "deb: upgrade" quietly inside dpkg --force-confdef --force-confold -i /opt/next.deb
+check "deb: it could check the stop and the readiness" no_match -E 'warning: (parley|cannot check)' "$log"
+check "deb: and has waited for the node" quietly request http://127.0.0.1:7071/readyz
 check "deb: changed settings stay" grep -qx PARLEY_LOG_LEVEL=debug "$root/etc/default/parley"
 same "deb: and are closed to other users" 640 "$(stat -c %a "$settings")"
 check "deb: the node goes on with the new program" omits "^(0|$before)\$" inside systemctl show -P MainPID parley
 serves "deb after the upgrade"
+before=$(inside systemctl show -P MainPID parley)
+printf '#!/bin/sh\nexit 4\n' >"$root/usr/lib/parley/await-node" # package-restart.sh tests the real one
+check "deb: an unsafe restart is reported" says "still runs the previous" inside /var/lib/dpkg/info/parley.postinst configure
+same "deb: and left out" "$before" "$(inside systemctl show -P MainPID parley)"
 
 check "deb: removal" quietly inside dpkg -r parley
 check "deb: it keeps the data" [ -s "$root/var/lib/parley/identity" ]
