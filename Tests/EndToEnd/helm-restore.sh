@@ -42,6 +42,7 @@ check "the backups are encrypted" grep -qa '^age-encryption.org/v1' <(get "http:
 touch "$WORK/held/parley-2"
 apply "generation=2,$restore"
 check "two restored pods serve under the old name" within 180 prints hello in_pod 0 parley get greeting
+check "with a warning that stopped pods may have newer data" grep -q "have newer data" "$WORK"/logs/parley-{0,1}
 history=$(cluster_field .history)
 check "and back up to the same bucket" within 90 has_backups '' "$history"
 rm "$WORK/held/parley-2"

@@ -55,23 +55,32 @@ def expand(text: str, variables: dict[str, str]) -> str:
 
 
 class Probe:
-    def __init__(self, container: Object, kind: str, address: str) -> None:
+    def __init__(self, container: Object, kind: str, address: str, launcher: Path) -> None:
         self.spec = container[kind]
-        target = self.spec["httpGet"]
-        port = next(port["containerPort"] for port in container["ports"] if port["name"] == target["port"])
-        self.url = f"{target['scheme'].lower()}://{address}:{port}{target['path']}"
+        self.ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+        self.address = address
+        self.launcher = launcher
         self.due = 0.0
         self.failures = 0
         self.result: bool | None = None
+
+    def attempt(self) -> None:
+        timeout = self.spec["timeoutSeconds"]
+        if target := self.spec.get("httpGet"):
+            url = f"{target['scheme'].lower()}://{self.address}:{self.ports[target['port']]}{target['path']}"
+            urllib.request.urlopen(url, timeout=timeout).close()
+        else:
+            command = ["sh", self.launcher, *self.spec["exec"]["command"]]
+            subprocess.run(command, capture_output=True, timeout=timeout, check=True)
 
     def poll(self) -> bool | None:
         """Probes if the period is over. Returns None until a success, or as many failures as the threshold."""
         if time.monotonic() >= self.due:
             self.due = time.monotonic() + self.spec["periodSeconds"]
             try:
-                urllib.request.urlopen(self.url, timeout=self.spec["timeoutSeconds"]).close()
+                self.attempt()
                 self.failures, self.result = 0, True
-            except (OSError, HTTPException):
+            except (OSError, HTTPException, subprocess.SubprocessError):
                 self.failures += 1
                 if self.failures >= self.spec["failureThreshold"]:
                     self.result = False
@@ -204,7 +213,8 @@ class Pod(threading.Thread):
 
     def supervise(self, process: subprocess.Popen[bytes]) -> None:
         """Returns when the process has exited or must be stopped."""
-        probes = {kind: Probe(self.container, kind, self.address) for kind in self.container if kind.endswith("Probe")}
+        kinds = [kind for kind in self.container if kind.endswith("Probe")]
+        probes = {kind: Probe(self.container, kind, self.address, self.launcher) for kind in kinds}
         ready = False
         while process.poll() is None and not self.deleted.wait(0.1):
             if not probes:

@@ -26,14 +26,19 @@ is_awaited() {
         [[ $node != *memory_limit_bytes* ]]
 }
 
-if has_data; then skip "the volume has data"; fi
+if has_data; then skip "the volume has data; clear restore.url or restore.claimName"; fi
 is_voter || skip "only voters are restored"
 # The node refuses the directory of an interrupted restore.
 if [ ! -e "$PARLEY_DATA_DIR/restoring" ] && { is_serving 0 || has_started; }; then
     is_serving 20 || skip "the cluster has already started, and has no quorum now"
     # If the other pods were faster, they cannot rebuild a namespace that has no quorum without this one.
     is_awaited || skip "the cluster is running"
+else
+    echo "warning: no running voter knows of an earlier restore, so this volume gets the backup's state." \
+        "If stopped pods have newer data, clear the restore values, then delete this pod and its claim" >&2
 fi
+record_scheme
+withhold_readiness
 parley restore "$@" || {
     code=$?
     echo "if the error asks for another --cluster-name, increase the chart's value generation" >&2

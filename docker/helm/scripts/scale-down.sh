@@ -8,6 +8,19 @@ IFS=, read -ra previous <<<"${PARLEY_JOIN:-}"
 old_voters=${#previous[@]}
 old_pods=${POD_COUNT:-$old_voters}
 
+# As in validation.yaml, whose `lookup` finds nothing under Argo CD.
+if ((old_voters > 0)); then
+    if [ "${previous[0]}" != "${PARLEY_ENDPOINTS%%,*}" ]; then
+        echo "TLS and clusterDomain are fixed after installation:" \
+            "the member at ${previous[0]} cannot move to ${PARLEY_ENDPOINTS%%,*}" >&2
+        exit 1
+    fi
+    if [ "${GENERATION:-1}" != "$NEW_GENERATION" ] && [ "$RESTORES" = false ]; then
+        echo "generation changes only with a restore: keep generation=${GENERATION:-1}" >&2
+        exit 1
+    fi
+fi
+
 for ((pod = 0; pod < old_pods && pod < REPLICAS; pod++)); do
     if (((pod < old_voters) != (pod < VOTERS))); then
         echo "$STATEFUL_SET-$pod cannot change between voter and host: change replicas while hosts is 0" >&2

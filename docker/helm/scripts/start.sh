@@ -20,6 +20,28 @@ local_history_id() {
     wait "$node"
 }
 
+rejects_anonymous() { [ "$(PARLEY_AUTH_TOKEN='' get /cluster 0 -o /dev/null -w '%{http_code}' 2>/dev/null)" = 401 ]; }
+
+# Runs beside the node, and ends with its container at the latest.
+secure_new_cluster() {
+    local SERVICE_URL=http://127.0.0.1:7070
+    until is_serving 0 && rejects_anonymous; do
+        # The pause after a failure stays below the node's limit on wrong passwords.
+        if is_serving 0; then (enable_auth) || sleep 7; fi
+        sleep 0.2
+    done
+    rm "$AUTH_PENDING_FILE"
+}
+
+# The chart's own checks do not run with `helm template`, or after `helm uninstall`.
+# shellcheck disable=SC2154 # common.sh sets it
+if ! has_data; then
+    record_scheme
+elif [ -s "$scheme_file" ] && [ "$(<"$scheme_file")" != "${SERVICE_URL%%:*}" ]; then
+    echo "TLS is fixed after installation: this volume needs $(<"$scheme_file"), so revert tls.secretName" >&2
+    exit 1
+fi
+
 # A new host has nothing to do until they serve, and needs them to log in.
 if ! is_voter && ((${PARLEY_NAME##*-} < ${POD_COUNT:-0})); then
     export PARLEY_AS=host
@@ -27,6 +49,8 @@ if ! is_voter && ((${PARLEY_NAME##*-} < ${POD_COUNT:-0})); then
 fi
 
 if is_serving 2; then
+    # For the volumes of earlier charts. A full disk must not keep the node from starting.
+    [ -s "$scheme_file" ] || record_scheme || true
     log_in 5s || echo "cannot log in as root: starting without a token, which only a new member needs" >&2
     # Volumes outlive a scale-down, but a removed member can join again only with an empty directory.
     if has_data && members=$(member_names) && ! grep -qxF "$PARLEY_NAME" <<<"$members"; then
@@ -39,5 +63,12 @@ if is_serving 2; then
             echo "$PARLEY_NAME is not a member at $SERVICE_URL, but the history identities differ or are unknown: keeping its data" >&2
         fi
     fi
+elif ! has_data; then
+    withhold_readiness
+    if is_voter && [[ $PARLEY_CLUSTER != *,* ]]; then
+        echo "warning: the only voter has an empty volume, so it starts a new, empty cluster." \
+            "If other claims have this release's data, raise replicas, then delete this pod and its claim" >&2
+    fi
 fi
+if [ -e "${AUTH_PENDING_FILE:-}" ]; then secure_new_cluster >&2 & fi
 exec parley serve

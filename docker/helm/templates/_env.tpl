@@ -17,6 +17,9 @@
 {{- end }}
 {{- if .Values.auth.secretName }}
 - {name: PARLEY_TOKEN_FILE, value: /var/lib/parley/data/recovery-token}
+{{- if not .Values.tls.secretName }}
+- {name: AUTH_PENDING_FILE, value: /var/lib/parley/auth-pending}
+{{- end }}
 {{- end }}
 {{- range $api := list "etcd" "consul" }}
 {{- $addresses := list }}

@@ -50,6 +50,8 @@ spec:
             - {name: PEER_DOMAIN, value: {{ include "parley.peerDomain" $ }}}
             - {name: REPLICAS, value: {{ include "parley.podCount" $ | quote }}}
             - {name: VOTERS, value: {{ $.Values.replicas | quote }}}
+            - {name: NEW_GENERATION, value: {{ include "parley.generation" $ | quote }}}
+            - {name: RESTORES, value: {{ or $.Values.restore.url $.Values.restore.claimName | empty | not | quote }}}
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 128Mi}

@@ -120,7 +120,16 @@ spec:
             timeoutSeconds: 5
             failureThreshold: {{ div .Values.probes.livenessSeconds 5 }}
           readinessProbe:
+            {{- if and .Values.auth.secretName (not .Values.tls.secretName) }}
+            # Keeps a new cluster out of the Service until authentication is enabled.
+            exec:
+              command:
+                - sh
+                - -c
+                - test ! -e "$AUTH_PENDING_FILE" && curl -fsS -m 2 --noproxy '*' http://127.0.0.1:7070/readyz
+            {{- else }}
             httpGet: {path: /readyz, port: api}
+            {{- end }}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3

@@ -49,6 +49,16 @@
 {{- if and (.Values.serviceAccount).annotations (not (.Values.serviceAccount).create) }}
 {{- fail "serviceAccount.annotations needs serviceAccount.create" }}
 {{- end }}
+{{- if and .Release.IsInstall (not $restores) }}
+{{- $maxReplicas := 9 }}
+{{- range $ordinal := until $maxReplicas }}
+{{- $claim := printf "data-%s-%d" $name $ordinal }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
+{{- if lt $ordinal (int $.Values.replicas) }}{{ break }}{{ end }}
+{{- fail (printf "this would start an empty cluster beside the data in %s: install with the earlier replicas, or delete the old claims" $claim) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members") }}
 {{- $old := splitList "," .data.PARLEY_JOIN | first }}
 {{- $new := include "parley.podURL" (list $ (print $name "-0")) }}
