@@ -20,6 +20,8 @@ package struct ClusterView: Sendable, Equatable {
     }
 
     package static let path = "/peer/cluster"
+    /// Names a host that may have been removed in its absence.
+    package static let returnParameter: String = "returning"
 
     /// The name of the responding node.
     var node: String

@@ -62,8 +62,7 @@ package struct PeerProbe: ~Copyable {
     }
 
     private mutating func requestView(at url: String, checkpoint: LogIndex?) -> ProbeResult {
-        var call = call(url + ClusterView.path + (checkpoint.map { "?checkpoint=\($0)" } ?? ""))
-        (call.connectTimeout, call.timeout, call.responseLimit) = (.seconds(1), .seconds(2), 1 << 20)
+        var call: CurlRequest = viewCall(url, query: checkpoint.map { "?checkpoint=\($0)" } ?? "")
         if let authorization, seeds.contains(url) { call.headers.append(("Authorization", authorization)) }
         do throws(CurlError) {
             let response = try client.perform(call)
@@ -74,6 +73,14 @@ package struct PeerProbe: ~Copyable {
         } catch {
             return .unreachable(error.reason)
         }
+    }
+
+    mutating func announceReturn(of identity: String, at ownURL: String, to url: String) -> (Int, [UInt8]) {
+        var call: CurlRequest = viewCall(url, query: "?\(ClusterView.returnParameter)=\(identity)")
+        call.headers.append(("Parley-Peer-URL", ownURL))
+        guard let response = try? client.perform(call) else { return (0, []) }
+        if response.status == 403, keyring.secret == nil { _ = obtainSecret(from: url) }
+        return (response.status, response.body)
     }
 
     /// Downloads a checkpoint to `path` that includes everything that the node at `url` has applied so far.
@@ -120,6 +127,14 @@ package struct PeerProbe: ~Copyable {
             wanted = wanted ?? view.appliedIndex
         }
         throw .failure("\(url) has not written a checkpoint within ten minutes")
+    }
+
+    private func viewCall(_ url: String, query: String) -> CurlRequest {
+        var call: CurlRequest = call(url + ClusterView.path + query)
+        call.connectTimeout = .seconds(1)
+        call.timeout = .seconds(2)
+        call.responseLimit = 1 << 20
+        return call
     }
 
     private func call(_ url: String) -> CurlRequest {

@@ -15,6 +15,7 @@ package final class RootComponents: EnvironmentAccess {
     package let locator: NodeLocator
     package let peerSlots: PeerSlots
     package let discovery: DiscoveryHandler
+    package let readmission: ReadmissionRequester
     package let collector: DiagnosticsCollector
     package let queries: NodeQueryHandler
     package let stateObserver: RootStateObserver
@@ -48,7 +49,8 @@ package final class RootComponents: EnvironmentAccess {
             services: services, network: network, replica: hosted, operations: replica.operations)
         let faultEndpoint: FaultEndpoint = FaultEndpoint(
             services: services, faultControl: resources.faultControl, injector: network.injector)
-        discovery = DiscoveryHandler(services: services)
+        discovery = DiscoveryHandler(services: services, validator: network.validator)
+        readmission = ReadmissionRequester(core: services.core, validator: network.validator)
         gossip = GossipDriver(
             services: services, faultControl: resources.faultControl, peerSender: network.peerSender,
             transitions: hosted.transitions)
@@ -71,7 +73,7 @@ package final class RootComponents: EnvironmentAccess {
             diagnostics.endpoint, collector, gossip, AuditPublisher(services: services), services.rateLimits,
             auth.largeBodies, messaging.receiver, MemberBootstrapper(services: services), peerAuth,
             messaging.snapshotRecorder, discovery, shutdown, InboxNotifier(services: services),
-            diagnostics.metrics,
+            diagnostics.metrics, readmission,
         ]
         for component in components { component.register(with: scheduler) }
         scheduler.addDeadline { [sampler = replica.operations.sampler] in sampler.nextSample }

@@ -132,14 +132,27 @@ package final class PeerValidator: EnvironmentAccess {
         return UInt64(fields[2]).map { NodeID($0) }
     }
 
-    /// An expired host learns of its removal only once it has been added again.
-    func rejectRemoved(_ peer: NodeID, _ request: Request, on handle: RequestHandle) {
+    /// Names a node of this cluster and history, for a recipient whose ID the sender does not know.
+    package func identity(of node: NodeID) -> String {
+        "\(memberList.cluster),\(core.keyspace.history),\(node)"
+    }
+
+    package func expiredHost(withIdentity text: String) -> NodeID? {
+        let node: NodeID = NodeID(text.split(separator: ",").last.flatMap { UInt64($0) } ?? 0)
+        return text == identity(of: node) && core.keyspace.expiredHost(node) != nil ? node : nil
+    }
+
+    /// An expired host learns of its removal only once it has been added again. It may contact all nodes at
+    /// once, so only voters and the nodes in its `--join` propose that.
+    package func rejectRemoved(
+        _ peer: NodeID, _ request: Request, on handle: RequestHandle, isSeed: Bool = false
+    ) {
         var detail: String = "node \(peer) \(Self.removalMessage)"
         if let name = core.keyspace.expiredHost(peer),
             let url = request.fieldText("parley-peer-url").flatMap({ ClusterMember.normalised(url: $0) })
         {
             guard let member = core.keyspace.memberList.member(named: name) else {
-                readmit(peer, at: url)
+                if isSeed || core.raft.configuration.isVoter(memberList.localID) { readmit(peer, at: url) }
                 return responder.rejectPeer(handle, .noLeader, "node \(peer) has yet to be added again")
             }
             if member.url == url { detail += Self.expiryMessage }
@@ -149,7 +162,7 @@ package final class PeerValidator: EnvironmentAccess {
 
     private func readmit(_ peer: NodeID, at url: String) {
         readmissions = readmissions.filter { now < $0.value }
-        guard readmissions[peer] == nil, core.raft.configuration.isVoter(memberList.localID) else { return }
+        guard readmissions[peer] == nil else { return }
         readmissions[peer] = now + Self.readmissionInterval
         var action: ReadmitHost = ReadmitHost()
         action.node = peer
@@ -159,7 +172,7 @@ package final class PeerValidator: EnvironmentAccess {
     }
 
     /// Whether a response reports that this node was removed.
-    func indicatesRemoval(_ status: Int, _ body: [UInt8]) -> Bool {
+    package func indicatesRemoval(_ status: Int, _ body: [UInt8]) -> Bool {
         status == 421
             && String(decoding: body, as: UTF8.self).contains(
                 "node \(memberList.localID) \(Self.removalMessage)")
@@ -170,16 +183,18 @@ package final class PeerValidator: EnvironmentAccess {
         guard !core.isRemoved else { return }
         core.node.handleRemoval(reportedBy: peer, at: now, wall: logTime)
         guard !policy.isMovable else { return }
-        if String(decoding: response, as: UTF8.self).contains(Self.expiryMessage),
-            let url = memberList.member(peer)?.url
-        {
-            if !environment.isStopping { environment.restart = .rejoin(through: url) }
-            return
-        }
+        if let url = memberList.member(peer)?.url, rejoinIfOffered(response, through: url) { return }
         report(
             .warning(
                 "this node was removed from the cluster, according to \(name(of: peer)): stop it, and "
                     + "empty its data directory before it joins again"))
+    }
+
+    /// Restarts as a new member, if the report of this node's removal says that it has been added again.
+    @discardableResult package func rejoinIfOffered(_ response: [UInt8], through url: String) -> Bool {
+        guard String(decoding: response, as: UTF8.self).contains(Self.expiryMessage) else { return false }
+        if !environment.isStopping { environment.restart = .rejoin(through: url) }
+        return true
     }
 
     /// Handles a 403 response from a peer. Such responses are normal just after startup, until this node has

@@ -35,10 +35,12 @@ package final class DiscoveryHandler: LoopComponent {
     private let gate: ConnectionAdmission
     private let responder: Responder
     private let permissions: PermissionChecker
+    private let validator: PeerValidator
     /// The search for a running cluster. Set only while this node waits to bootstrap and has no data.
     private var search: DiscoveryWatch?
 
-    init(services: RequestServices) {
+    init(services: RequestServices, validator: PeerValidator) {
+        self.validator = validator
         environment = services.environment
         core = services.core
         transport = services.transport
@@ -69,6 +71,9 @@ package final class DiscoveryHandler: LoopComponent {
                 || mayAddMembers(request, on: handle)
         else {
             return responder.rejectPeer(handle, .unprovenPeer, "the token may not administer the cluster")
+        }
+        if let host = request.peerParameter(ClusterView.returnParameter).flatMap(validator.expiredHost) {
+            return validator.rejectRemoved(host, request, on: handle, isSeed: true)
         }
         let state = core.node.replica
         var view = ClusterView(

@@ -116,6 +116,28 @@ def test_dead_host_is_removed_and_joins_again(cluster, checks, is_paused):
     cluster.wait_until_available(host, "/readyz")
 
 
+@pytest.mark.cluster(voters=1, hosts=1, spares=1, shards=0)
+@pytest.mark.parametrize("loss", ["membership", "secret"])
+def test_host_returns_after_all_voters_were_replaced(cluster, checks, loss):
+    founder, host = cluster.nodes
+    admin = cluster.client(user=ADMIN)
+    checks.allow_moves()
+    wait_until("the host has reported", lambda: admin.get("/placement").body.count(b"memory_limit_bytes") > 1)
+    cluster.kill(host)
+    if loss == "secret":
+        (host.data_directory / "peer-secret").unlink()
+    else:
+        run(cluster, "placement", "set", "--remove-after=3s")
+        wait_until("it is removed", lambda: host.name not in cluster.member_names())
+    with mock.patch.object(cluster, "options", return_value=[*cluster.options(cluster.spares[0]), "--as=voter"]):
+        cluster.add_hosts(1)
+    cluster.voters = cluster.nodes[-1:]
+    run(cluster, "members", "remove", founder.name, "--wait=30s")
+    cluster.kill(founder)
+    cluster.start_nodes(host)
+    assert host.name in cluster.member_names()
+
+
 @pytest.mark.cluster(hosts=6, spares=1, shards=4)
 def test_hosts_of_a_large_cluster_find_a_moved_one(cluster, checks):
     checks.allow_moves()
@@ -163,9 +185,23 @@ def test_findings_and_metrics_cover_namespaces(cluster):
     wait_until("the watch is counted", lambda: watchers() == 1)
     wait_until("the queue is reported", lambda: b"In team, a queue is full" in admin.get("/doctor").body)
     assert b"secret" not in admin.get("/doctor").body
+    assert b"\nparley_namespace_queue_messages 1\n" in admin.get("/metrics").body
     cluster.delete_namespace("team")
     wait_until("the watch is no longer counted", lambda: watchers() == 0)
     watch.close()
+
+
+@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+def test_console_history_covers_shards(cluster):
+    admin = cluster.client(user=ADMIN)
+
+    def is_shown():
+        for number in range(WRITES // 10):
+            admin.put(f"/ns/{SHARDED}/kv/{number}", b"")
+        series = admin.get("/metrics/history").json()["series"]
+        return series["keys"] and series["keys"][-1] >= WRITES // 10 and series["writes_per_second"][-1] >= WRITES // 10
+
+    wait_until("the history has the keys and the writes", is_shown)
 
 
 @pytest.mark.cluster(voters=1, hosts=0, shards=4)
