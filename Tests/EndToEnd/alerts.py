@@ -83,7 +83,7 @@ BAD = {
     "CertificateEnds": {r'parley_tls_expiry_timestamp_seconds.*kind="authority"': f"900000{ALL}"},
     "TLSReloadFailed": {"parley_tls_reload_failed": f"1{ALL}"},
     "ClockWrong": {"parley_clock_wrong": f"1{ALL}"},
-    "TasksFailed": {r'parley_tasks.*state="failed"': f"0+1{ALL}"},
+    "TasksFailed": {"parley_tasks_failed_total": f"0+1{ALL}"},
     "FaultsActive": {"parley_faults_active": f"1{ALL}"},
 }
 

@@ -11,7 +11,7 @@ struct MetricSumTests {
         let latency = source.histogram("latency", help: "")
         _ = source.gauge("term", help: "")
         func contribute() -> [Substring] {
-            total.add(source, since: earlier) { $0 != "term" }
+            total.add(source, since: earlier) { $0 == "term" ? nil : $0 }
             earlier = source
             return String(decoding: total.exposition(.prometheus), as: UTF8.self).split(separator: "\n")
         }

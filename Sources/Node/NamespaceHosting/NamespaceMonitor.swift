@@ -57,8 +57,15 @@ final class NamespaceMonitor: EnvironmentAccess {
                     Self.replicationProblems.map(\.rawValue).contains($0.code)
                 }
         }
-        counts.pendingRequests = replicas.reduce(0) { $0 + $1.requests.pending }
-        counts.waiters = replicas.reduce(0) { $0 + $1.requests.waiting }
+        for replica in replicas {
+            counts.pendingRequests += replica.requests.pending
+            counts.waiters += replica.requests.waiting
+            counts.leaders += replica.isLeader ? 1 : 0
+            counts.keys += replica.keyCount
+            counts.logicalBytes += replica.logicalBytes
+            counts.logBytes += replica.logBytes
+            counts.unappliedEntries += replica.unappliedEntries
+        }
         return counts
     }
 

@@ -37,6 +37,8 @@ final class ReplicaObserver: EnvironmentAccess {
 
     var requests: (pending: Int, waiting: Int) { components.operations.exporter.requests }
 
+    var logBytes: Int { components.services.metrics.logBytes }
+
     func update() {
         if core.isQuiescent { quiescentAt = now }
         guard doctor.nextSample <= now else { return }

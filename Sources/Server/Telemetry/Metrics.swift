@@ -187,8 +187,9 @@ public struct Metrics: Sendable {
     }
 
     /// Adds the changes of another registry since an earlier copy of it. Missing series are created.
+    /// `rename` returns nil to leave a family out.
     package mutating func add(
-        _ other: Metrics, since earlier: Metrics = Metrics(), where includes: (String) -> Bool = { _ in true }
+        _ other: Metrics, since earlier: Metrics = Metrics(), renaming rename: (String) -> String? = { $0 }
     ) {
         func change<Value: AdditiveArithmetic>(_ new: [Value], _ old: [Value], at slot: Int) -> Value {
             slot < old.count ? new[slot] - old[slot] : new[slot]
@@ -196,10 +197,11 @@ public struct Metrics: Sendable {
         guard
             other.counters != earlier.counters || other.gauges != earlier.gauges || other.sums != earlier.sums
         else { return }
-        for record in other.families where includes(record.name) {
+        for record in other.families {
+            guard let name = rename(record.name) else { continue }
             let own: Family =
-                families.firstIndex { $0.name == record.name }.map(Family.init)
-                ?? family(record.name, record.kind, help: record.help, labels: record.labelNames)
+                families.firstIndex { $0.name == name }.map(Family.init)
+                ?? family(name, record.kind, help: record.help, labels: record.labelNames)
             for source in record.series {
                 let target: Series = series(in: own, source.labels)
                 switch record.kind {
@@ -217,6 +219,9 @@ public struct Metrics: Sendable {
             }
         }
     }
+
+    /// Returns the label values of each series of a family.
+    package func labels(in family: Family) -> [[String]] { families[family.index].series.map(\.labels) }
 
     package mutating func resetGauges() { gauges = gauges.map { _ in 0 } }
 

@@ -55,20 +55,24 @@ package final class MetricsExporter: EnvironmentAccess {
 
     /// Adds the work of a namespace's replica to the node's metrics.
     package func contribute(isClosing: Bool = false) {
-        metrics.record(watches.table, streams, streamer.lockStates)
+        recordReplica()
         metrics.contribute(to: account.ledger.metrics, isClosing: isClosing)
     }
 
-    func exposition(of status: NodeStatus, openMetrics: Bool) -> [UInt8] {
+    private func recordReplica() {
         metrics.record(watches.table, streams, streamer.lockStates)
+        metrics.record(core.keyspace.coordination)
+        metrics.record(core.keyspace.registry.counts)
+    }
+
+    func exposition(of status: NodeStatus, openMetrics: Bool) -> [UInt8] {
+        recordReplica()
         metrics.record(clocks.wallClock)
         metrics.record(consistency.stats, count: core.node.consistency.comparisons, core.outOfService)
         metrics.record(resources.memoryBreakdown)
         let namespaces: NamespaceMetrics.Counts = namespaceCounts()
         metrics.record(namespaces)
         metrics.record(auditRecords: node.auditRecordCount, auditFile)
-        metrics.record(core.keyspace.coordination)
-        metrics.record(core.keyspace.registry.counts)
         metrics.record(node.messageCounters)
         metrics.record(node.gossip.status(memberList, at: now))
         if let faultControl { metrics.record(faultControl.table) }
@@ -82,8 +86,9 @@ package final class MetricsExporter: EnvironmentAccess {
             connectionLimit: transport.maxConnections,
             requests: core.pending.count + namespaces.pendingRequests,
             waiters: waiters.count + namespaces.waiters)
+        let sampled: NodeLoad? = configuration.namespace == nil ? nil : account.ledger.metrics.load
         let load: LoadMetrics = LoadMetrics(
-            load: admission.scheduler.node.load,
+            load: sampled ?? admission.scheduler.node.load,
             namesSource: admission.knowsAuthState && !admission.access.isEnabled)
         return metrics.exposition(
             openMetrics: openMetrics, sample, load: load,

@@ -1,4 +1,5 @@
 package import API
+import Admission
 import HTTPServer
 import NodeServices
 import NodeSettings
@@ -21,15 +22,18 @@ package final class MetricsSampler: LoopComponent {
     private let core: ReplicaCore
     private let metrics: NodeMetrics
     private let transport: any ClientTransport
+    private let calls: NodeScheduler
     private var previous: Totals?
     package private(set) var nextSample = Instant.zero
     package private(set) var history = MetricsHistory()
+    package var namespaceCounts: () -> NamespaceMetrics.Counts = { .init() }
 
     init(services: RequestServices) {
         environment = services.environment
         core = services.core
         metrics = services.metrics
         transport = services.transport
+        calls = services.admission.scheduler.node
     }
 
     package func register(with scheduler: TurnScheduler) {
@@ -39,11 +43,15 @@ package final class MetricsSampler: LoopComponent {
     private func sample() {
         // The first interval is short, so that a new node has something to show.
         nextSample = now + (previous == nil ? .seconds(1) : MetricsHistory.interval)
-        let current = Totals(time: now, activity: metrics.activity(), server: transport.counters)
+        let totals: MetricTotals? = configuration.namespace == nil ? account.ledger.metrics : nil
+        totals?.load = calls.load
+        let current = Totals(
+            time: now, activity: metrics.activity(adding: totals), server: transport.counters)
         defer { previous = current }
         guard let earlier = previous else { return }
         let (new, old) = (current.activity, earlier.activity)
         let seconds = (current.time - earlier.time).seconds
+        let namespaces: NamespaceMetrics.Counts = namespaceCounts()
         history.record(at: Clock.wallTime()) { series -> Double? in
             switch series {
             case .reads: Double(new.reads - old.reads) / seconds
@@ -59,9 +67,9 @@ package final class MetricsSampler: LoopComponent {
             case .received: Double(current.server.bytesReceived - earlier.server.bytesReceived) / seconds
             case .sent: Double(current.server.bytesSent - earlier.server.bytesSent) / seconds
             case .memory: Double(Memory.resident())
-            case .log: Double(metrics.logBytes)
-            case .store: Double(core.keyspace.logicalBytes)
-            case .keys: Double(core.keyspace.count)
+            case .log: Double(metrics.logBytes + namespaces.logBytes)
+            case .store: Double(core.keyspace.logicalBytes + namespaces.logicalBytes)
+            case .keys: Double(core.keyspace.count + namespaces.keys)
             }
         }
     }

@@ -10,6 +10,11 @@ package struct NamespaceMetrics {
         package var degraded: Int = 0
         package var pendingRequests: Int = 0
         package var waiters: Int = 0
+        package var leaders: Int = 0
+        package var keys: Int = 0
+        package var logicalBytes: Int = 0
+        package var logBytes: Int = 0
+        package var unappliedEntries: Int = 0
         /// The largest backup lag of the node's namespace replicas, whether open or closed.
         package var backupLag: Instant.TimeAmount = .zero
 
@@ -20,6 +25,7 @@ package struct NamespaceMetrics {
     private let unavailablePorts: Metrics.Gauge
     private let full: Metrics.Gauge
     private let degraded: Metrics.Gauge
+    private let leaders, keys, logicalBytes, logBytes, unappliedEntries: Metrics.Gauge
 
     init(_ metrics: inout Metrics) {
         namespaces = metrics.gauge(
@@ -50,6 +56,17 @@ package struct NamespaceMetrics {
         full = metrics.gauge(
             "parley_namespaces_full",
             help: "Namespaces with a replica on this node that reject writes at their size limit.")
+        leaders = metrics.gauge(
+            "parley_namespace_leaders", help: "Namespace replicas on this node that lead.")
+        keys = metrics.gauge("parley_namespace_store_keys", help: "Keys in this node's namespace replicas.")
+        logicalBytes = metrics.gauge(
+            "parley_namespace_store_bytes",
+            help: "Bytes of keys and values in this node's namespace replicas.")
+        logBytes = metrics.gauge(
+            "parley_namespace_wal_bytes", help: "Size of the logs of this node's namespace replicas.")
+        unappliedEntries = metrics.gauge(
+            "parley_namespace_unapplied_entries",
+            help: "Committed entries that this node's namespace replicas have yet to apply.")
     }
 
     func set(_ counts: Counts, in metrics: inout Metrics) {
@@ -63,5 +80,10 @@ package struct NamespaceMetrics {
         metrics.set(unavailablePorts, to: counts.unavailablePorts)
         metrics.set(degraded, to: counts.degraded)
         metrics.set(full, to: counts.full)
+        metrics.set(leaders, to: counts.leaders)
+        metrics.set(keys, to: counts.keys)
+        metrics.set(logicalBytes, to: counts.logicalBytes)
+        metrics.set(logBytes, to: counts.logBytes)
+        metrics.set(unappliedEntries, to: counts.unappliedEntries)
     }
 }

@@ -10,6 +10,7 @@ import NodeCore
 import NodeServices
 import NodeSettings
 import NodeStorage
+import Platform
 package import Primitives
 import Store
 import TLS
@@ -42,6 +43,7 @@ package final class NodeMetrics {
     private let audited: Metrics.Counter, auditLost: Metrics.Counter
     private let commits: Metrics.Histogram
     private let expiredLeases: Metrics.Counter
+    private let failedTasks: Metrics.Counter
     private let loopDelay: Metrics.Gauge
     private let dns: DNSMetrics
     private let certificates: CertificateMetrics
@@ -64,7 +66,7 @@ package final class NodeMetrics {
     private var timed: (index: LogIndex, since: Instant)?
 
     /// Bytes of the log on disk.
-    var logBytes = 0
+    package internal(set) var logBytes = 0
 
     /// The delay above which an event loop iteration counts as late.
     package static let delayThreshold = Instant.TimeAmount.milliseconds(100)
@@ -126,6 +128,8 @@ package final class NodeMetrics {
             bounds: Metrics.latencyBounds)
         expiredLeases = metrics.counter(
             "parley_leases_expired_total", help: "Leases that expired without being renewed.")
+        failedTasks = metrics.counter(
+            "parley_tasks_failed_total", help: "Tasks that failed finally while this node led their group.")
         loopDelay = metrics.gauge(
             in: metrics.family(
                 "parley_late_seconds_total", .total,
@@ -169,7 +173,7 @@ package final class NodeMetrics {
     /// Records the link, event and message metrics.
     func record(_ counters: MessageCounters) { links.set(counters, in: &metrics) }
 
-    /// Records the size of the coordination state and the process's resource usage.
+    /// Records the size of the coordination state.
     func record(_ coordination: Coordination) { state.set(coordination, in: &metrics) }
 
     func record(_ instances: HealthCounts) { services.set(instances, in: &metrics) }
@@ -254,7 +258,9 @@ package final class NodeMetrics {
     /// Records an event loop delay.
     package func recordDelay(by span: Instant.TimeAmount) { metrics.add(span.seconds, to: loopDelay) }
 
-    func recordCoordination(_ step: CoordinationTransition) {
+    func recordCoordination(_ step: CoordinationTransition, isLeader: @autoclosure () -> Bool) {
+        // A replica that catches up repeats old failures.
+        if case .task(_, _, _, _, .failed, _) = step, isLeader() { metrics.increment(failedTasks) }
         if case .lease(_, .expired) = step { metrics.increment(expiredLeases) }
     }
 
@@ -297,26 +303,33 @@ package final class NodeMetrics {
         "schedules", "jobs", "groups", "services",
     ]
 
+    private static let safeMethods: Set<String> = ["get", "head", "options"]
+    private static let timedWrites: Set<[String]> = Set(
+        RouteIndex.all.map(\.entry).filter(isTimedWrite).map { [$0.pattern, "\($0.method)".lowercased()] })
+
     /// Whether a route counts towards the write latency. One that can wait for another client does not.
     private static func isTimedWrite(_ entry: RouteEntry) -> Bool {
         !entry.method.isSafe && !entry.parameters.contains(.wait)
             && storedResources.contains(entry.pattern.dropFirst().prefix(while: { $0 != "/" }))
     }
 
-    func activity() -> Activity {
-        let gets = metrics.histogram(in: durationFamily, ["/kv/{key...}", "get"])
+    func activity(adding totals: MetricTotals?) -> Activity {
+        var all: Metrics = metrics
+        if let totals { all.add(totals.value) }
+        let gets: Metrics.Histogram = all.histogram(in: durationFamily, ["/kv/{key...}", "get"])
         var activity = Activity(
-            gets: metrics.bucketCounts(of: gets), updates: BucketCounts(emptyWith: Metrics.latencyBounds),
-            syncs: metrics.bucketCounts(of: syncs))
-        // All statuses of a route share one histogram.
-        var added: Set<RouteIndex> = []
-        for (key, series) in series {
-            let count = metrics.value(of: series.count)
-            if key.method.isSafe { activity.reads += count } else { activity.writes += count }
-            if key.status >= 500 { activity.errors += count }
-            if let route = key.route, Self.isTimedWrite(route.entry), added.insert(route).inserted {
-                activity.updates.add(metrics.bucketCounts(of: series.duration))
-            }
+            gets: all.bucketCounts(of: gets), updates: BucketCounts(emptyWith: Metrics.latencyBounds),
+            syncs: all.bucketCounts(of: syncs))
+        for labels in all.labels(in: requestsFamily) {
+            let counter: Metrics.Counter = all.counter(in: requestsFamily, labels)
+            let count: UInt64 = all.value(of: counter)
+            let isRead: Bool = labels.contains(where: Self.safeMethods.contains)
+            if isRead { activity.reads += count } else { activity.writes += count }
+            if labels.last?.hasPrefix("5") == true { activity.errors += count }
+        }
+        for labels in all.labels(in: durationFamily) where Self.timedWrites.contains(labels) {
+            let durations: Metrics.Histogram = all.histogram(in: durationFamily, labels)
+            activity.updates.add(all.bucketCounts(of: durations))
         }
         return activity
     }
@@ -330,6 +343,7 @@ package final class NodeMetrics {
         openMetrics: Bool, _ sample: StatusMetrics.Sample, load: LoadMetrics, totals: MetricTotals?
     ) -> [UInt8] {
         status.set(sample, in: &metrics)
+        state.set(ProcessUsage.now(), in: &metrics)
         var scrape: Metrics = metrics
         load.add(to: &scrape)
         if let totals { scrape.add(totals.value) }

@@ -40,7 +40,9 @@ struct StateMetrics {
             metrics.set(metrics.gauge(in: waiters, ["\(kind)"]), to: locks.waiters)
         }
         for (gauge, total) in zip(totals, coordination.totals) { metrics.set(gauge, to: total.count) }
-        let usage = ProcessUsage.now()
+    }
+
+    func set(_ usage: ProcessUsage, in metrics: inout Metrics) {
         metrics.set(processorSeconds, to: usage.cpuSeconds)
         metrics.set(descriptors, to: usage.descriptors)
         metrics.set(descriptorLimit, to: usage.descriptorLimit)

@@ -30,7 +30,7 @@ package struct LoopLoad: @unchecked Sendable {
 }
 
 /// The load on all of a node's event loops.
-package struct NodeLoad {
+package struct NodeLoad: Sendable {
     private let loops: [LoopLoad]
 
     init(_ loops: [LoopLoad]) { self.loops = loops }

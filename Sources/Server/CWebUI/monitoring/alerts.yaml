@@ -178,7 +178,7 @@ groups:
           impact: All requests through this node take longer. At 20,000 pending requests it rejects new ones.
           action: Check whether the disks or the leader are slow, or a client sends too many requests (parley_http_requests_total by route).
       - alert: ParleyApplyBehind
-        expr: parley_raft_commit_index - parley_raft_applied_index > 5000
+        expr: parley_raft_commit_index - parley_raft_applied_index > 5000 or parley_namespace_unapplied_entries > 5000
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -296,7 +296,7 @@ groups:
         annotations:
           summary: "At the last hour's growth rate, {{ $labels.instance }} will run out of memory within four hours."
           impact: None yet. Once memory is full, writes that consume space will be rejected.
-          action: Find out what is growing (parley_store_keys, parley_queue_messages, parley_tasks), and shorten the history (PATCH /compaction).
+          action: Find out what is growing (parley_store_keys, parley_queue_messages, parley_tasks, or their parley_namespace_ sums), and shorten the history (PATCH /compaction).
       - alert: ParleyDescriptorsFull
         expr: process_open_fds{job="parley"} > 0.8 * process_max_fds{job="parley"}
         for: 5m
@@ -391,10 +391,7 @@ groups:
           impact: None, because the node compensates. But its log timestamps are wrong, and certificates may appear expired.
           action: Check NTP on the machine. GET /clock/skew compares all clocks.
       - alert: ParleyTasksFailed
-        # The second series comes from /metrics/work, and also covers the namespaces that are scraped.
-        expr: >-
-          max without (instance) (delta(parley_tasks{state="failed"}[15m])) > 0
-          or max without (instance) (delta(parley_kind_tasks{state="failed"}[15m])) > 0
+        expr: sum without (instance) (increase(parley_tasks_failed_total[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: Tasks have failed within 15 minutes, and are not retried.
