@@ -36,14 +36,17 @@ with Cluster(memory_mib=1024, has_tls=True) as cluster, ThreadPoolExecutor(1000)
     )
     cluster.client.require("GET", "/ns/big/kv?count", None, quiet)
 
-    def start(*arguments):
-        source = "127.0.0.2" if quiet in arguments else "127.0.0.1"
-        return pool.submit(repeat, Client(cluster.native[0], cluster.tls, source, timeout=8), *arguments)
+    def client(source):
+        return Client(cluster.native[0], cluster.tls, source, timeout=8)
 
     for connections in map(int, sys.argv[1:]):
+        # Handshakes beside the first lists would spread the burst over seconds, and use up the clients' timeout.
+        clients = [client("127.0.0.1") for _ in range(connections)]
+        for each in clients:
+            each.connection.connect()
         loads = {
-            "loud": [start(0, "GET", "/ns/big/kv?limit=1000", None, loud) for _ in range(connections)],
-            "puts": [start(0.05, "PUT", "/ns/big/kv/quiet", b"1", quiet)],
-            "lists": [start(0.5, "GET", "/ns/big/kv?limit=10", None, quiet)],
+            "loud": [pool.submit(repeat, each, 0, "GET", "/ns/big/kv?limit=1000", None, loud) for each in clients],
+            "puts": [pool.submit(repeat, client("127.0.0.2"), 0.05, "PUT", "/ns/big/kv/quiet", b"1", quiet)],
+            "lists": [pool.submit(repeat, client("127.0.0.2"), 0.5, "GET", "/ns/big/kv?limit=10", None, quiet)],
         }
         print(json.dumps({"connections": connections} | {name: summary(each) for name, each in loads.items()}))
