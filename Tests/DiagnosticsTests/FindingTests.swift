@@ -152,6 +152,7 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         (tasks(2, completed: 0), []), (tasks(3, completed: 13), []), (tasks(3, completed: 2), [.tasksFail]),
         (ScheduleStats(name: "s", due: ago(.seconds(29)), task: nil), []),
         (ScheduleStats(name: "s", due: ago(minute), task: "t-1"), [.scheduleLate]),
+        (UnauthorizedScheduleStats(name: "s", owner: "ann"), [.scheduleLate]),
         (key(999, of: 999, bytes: 9), []), (key(1_000, of: 2_001, bytes: 9), []),
         (key(1_000, of: 2_000, bytes: 9), [.hotKey]), (key(10, of: 99, bytes: 1 << 20), [.bigValues]),
         (ReplicaStats.withoutVote("its disk is new"), [.noVote]),

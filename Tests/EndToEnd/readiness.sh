@@ -12,6 +12,8 @@ wait_ready
 within 20 parley ns create carts --shards $SHARDS >/dev/null
 for k in $(seq 24); do parley put --ns carts "k$k" v >/dev/null; done
 
+curl -s -m 15 -A kube-probe/1.34 -o /dev/null "$(url 1)/startupz"
+check "a kubelet's probe that needs a leader is reported" within 10 grep -q 'probe /livez' "$WORK/n1.log"
 same "any node of a healthy cluster may be stopped" 0 "$(exit_code members check-stop n2 --wait 30s)"
 same "the check covers all groups, also below a namespace's URL" $((SHARDS + 1)) \
     "$(parley members check-stop n3 --wait 30s --ns carts | jq .groups)"

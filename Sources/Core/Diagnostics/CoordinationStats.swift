@@ -150,3 +150,25 @@ package struct ScheduleStats: DiagnosticCheck {
         ]
     }
 }
+
+/// A schedule whose owner may no longer run it.
+package struct UnauthorizedScheduleStats: DiagnosticCheck {
+    private let name: String
+    private let owner: String
+
+    package init(name: String, owner: String) {
+        self.name = name
+        self.owner = owner
+    }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        [
+            Finding(
+                .scheduleLate, .warning,
+                "The schedule '\(name)' skips its runs, because its owner '\(owner)' lacks the permission.",
+                [Evidence("schedule", name), Evidence("owner", owner)],
+                effect: "The work is not done until a user with the permission defines the schedule again.",
+                next: "parley schedule list --endpoints \(reporter.url)")
+        ]
+    }
+}

@@ -1,6 +1,7 @@
 package import API
 import Admission
 package import NodeServices
+import NodeSettings
 import Primitives
 import ReplicaRuntime
 
@@ -21,6 +22,7 @@ package final class NodeQueryHandler: EnvironmentAccess {
     private let inboxReader: InboxReader
     private let participants: ParticipantHandler
     private let diagnostics: DiagnosticsComponents
+    private var hasWarnedOfProbe: Bool = false
     /// Serves the stop check of the named member.
     package var checkStop: (String, RequestTraits, RequestHandle) -> Void = { _, _, _ in }
     package var describeNamespaces: (NamespaceQuery, RequestTraits, RequestHandle) -> Void = { _, _, _ in }
@@ -56,6 +58,13 @@ package final class NodeQueryHandler: EnvironmentAccess {
         case .snapshot:
             longPolls.park(handle, .snapshot(plan, nil), until: now + plan.freshness.timeout, plan.traits)
             waiters.needsRecheck = true
+        case .probe(let query):
+            if query.kind == .startupz, query.isFromKubelet, !exchange(&hasWarnedOfProbe, with: true) {
+                report(
+                    .warning(
+                        "/startupz needs a leader, so this pod would restart without a quorum: probe /livez"))
+            }
+            return false
         case .doctor: diagnostics.endpoint.serve(plan.traits, on: handle)
         case .clusterMetrics: diagnostics.metrics.serve(plan.traits, on: handle)
         case .top(let query): serve(query, plan.traits, on: handle)

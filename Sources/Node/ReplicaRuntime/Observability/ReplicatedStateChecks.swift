@@ -86,8 +86,11 @@ package struct ReplicatedStateChecks {
     }
 
     private func schedules() -> [ScopedCheck] {
-        keyspace.schedules(limit: Self.maxResources).compactMap { schedule in
+        keyspace.schedules(limit: Self.maxResources).compactMap { schedule -> ScopedCheck? in
             let permission = RequiredPermission(.read, .schedules, schedule.name)
+            if let owner = schedule.owner, !schedule.isPaused, !keyspace.isAuthorized(schedule) {
+                return (permission, UnauthorizedScheduleStats(name: schedule.name, owner: owner))
+            }
             if schedule.next < time, span(since: schedule.next) >= ScheduleStats.threshold {
                 return (permission, ScheduleStats(name: schedule.name, due: schedule.next, task: nil))
             }

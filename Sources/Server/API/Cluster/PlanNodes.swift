@@ -85,6 +85,7 @@ extension HTTPAPI {
     private func probe(_ kind: ProbeQuery.Kind, _ request: RequestContext) throws(Problem) -> ProbeQuery {
         var query = ProbeQuery(kind: kind)
         if !request.capture.isEmpty { query.check = try request.name("check name") }
+        query.isFromKubelet = request.http.fieldText("user-agent")?.hasPrefix("kube-probe/") == true
         query.isVerbose = try request.parameters.flag(.verbose)
         if let excluded = try request.parameters.text(.exclude) {
             query.excluded = excluded.split(separator: ",").map(String.init)

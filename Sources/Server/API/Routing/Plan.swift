@@ -453,6 +453,8 @@ public struct ProbeQuery: Sendable, Equatable {
     public var check: String?
     /// Whether the response lists each health check on its own line.
     public var isVerbose = false
+    /// Whether Kubernetes sent the request.
+    public var isFromKubelet: Bool = false
     /// The checks to ignore.
     public var excluded: [String] = []
 }

@@ -186,7 +186,7 @@ extension Keyspace {
     }
 
     /// Checks the user and not its token, so that a schedule outlives a login.
-    private func isAuthorized(_ schedule: Schedule) -> Bool {
+    package func isAuthorized(_ schedule: Schedule) -> Bool {
         guard access.isEnabled, let owner = schedule.owner else { return true }
         let user: Authorizer = access.authorizer(Principal(user: owner), at: lastTime, level: agreedLevel)
         return user.allows(RequiredPermission(.write, .schedules, schedule.name))
