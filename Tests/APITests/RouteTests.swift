@@ -13,7 +13,7 @@ import Testing
         (.get, "/KV/a", 404, "no_such_route"),
         (.get, "/members/", 404, "no_such_route"),
         (.get, "/members/a/b", 404, "no_such_route"),
-        (.get, "/v1/kv/a", 404, "no_such_route"),
+        (.get, "/v1/kv/a", 400, "bad_request"), (.get, "/v2/kv/a", 404, "no_such_route"),
         (.get, "/%6bv/a", 404, "no_such_route"),
         (.get, "/leases/a/b", 404, "no_such_route"),
         (.get, "/txn", 405, "method_not_allowed"),

@@ -97,7 +97,7 @@ import Testing
         ("session/create", #"{"LockDelay":-1}"#, 400, "LockDelay"), ("acl/token", "", 501, "not support"),
         ("agent/service/register", #"{"Name":"a","Check":{"Args":["true"]}}"#, 400, "Args"),
         ("agent/service/register", #"{"Name":"a","Connect":{"SidecarService":{}}}"#, 400, "Connect"),
-        ("agent/service/register", #"{"Name":"a b"}"#, 400, "DNS label"),
+        ("agent/service/register", #"{"Name":"a/b"}"#, 400, "DNS label"),
         ("agent/service/register", #"{"Name":"a","Address":"0.0.0.0"}"#, 400, "0.0.0.0"),
         ("catalog/register", #"{"Node":"a","Address":"0::0"}"#, 400, "0::0"),
         ("agent/service/register", #"{"Name":"a","Port":-1}"#, 400, "Port"),

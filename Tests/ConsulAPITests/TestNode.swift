@@ -42,6 +42,7 @@ final class TestNode: ConsulBackend {
     let members = [ConsulMember(name: "n1", host: "::1", port: 7071)]
     var clusterNodes: [ConsulMember] = []
     let formerNodeNames = FormerNodeNames()
+    var warnings: [String] = []
     var readFailure: ConsulError?
     var leaderContact = (isKnown: true, age: Int64(0))
     /// Whether slow jobs wait for ``finishJobs()``.
@@ -101,6 +102,8 @@ final class TestNode: ConsulBackend {
         then(.success(apply(.act(action))))
     }
 
+    func isContainer(_ address: String) -> Bool { address.hasPrefix("172.17.") }
+    func warn(_ text: String) { warnings.append(text) }
     func row(_ key: [UInt8]) -> Row? { try? keyspace.row(key).get() }
     func readIndex(then: @escaping (ConsulError?) -> Void) { then(readFailure) }
 }

@@ -28,6 +28,9 @@ import Testing
         case ("cart", "orders"): return .instances([instance([10, 0, 0, 1])])
         case ("db", nil):
             return .instances([.init(host: .name(DomainName("db.test")!), port: 1, weight: 1, tags: [])])
+        case ("alias", nil), ("loop", nil):
+            let name = DomainName(service == "loop" ? "loop.service.parley" : "web.service.parley")!
+            return .instances([.init(host: .name(name), port: 1, weight: 1, tags: [])])
         case ("secret", _): return .hidden(reason: "not published")
         default:
             return .instances(
@@ -38,6 +41,15 @@ import Testing
     private func ask(_ message: [UInt8], tcp: Bool = false) throws -> Reply {
         let query = try #require(DNSQuery(message[...], isOverTCP: tcp))
         return try Reply(zone.respond(to: query, lookUp: lookUp).encoded(for: query))
+    }
+
+    @Test func `an address that names another service is resolved once`() throws {
+        let loop = RecordData.alias(DomainName("loop.service.parley")!)
+        for (name, answer) in [("alias", .address([10, 0, 0, 1])), ("loop", loop)] {
+            let request = try #require(DNSQuery(query("\(name).service.parley")[...], isOverTCP: false))
+            let response = zone.respond(to: request, lookUp: lookUp)
+            #expect(response.answers == [answer])
+        }
     }
 
     @Test func `a response has these bytes, and keeps the case of the question`() throws {

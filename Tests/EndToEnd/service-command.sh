@@ -42,6 +42,9 @@ same "a missing instance is exit code 3" 3 "$(exit_code parley service heartbeat
 same "a command knows its instance" web,10.0.0.7:80 "$("${register[@]}" -- printenv PARLEY_SERVICE PARLEY_INSTANCE | paste -sd,)"
 same "its exit code is passed on, and the instance removed" "7 []" "$(exit_code "${register[@]}" -- sh -c 'exit 7') $(statuses web)"
 same "also if it does not exist" "127 []" "$(exit_code "${register[@]}" -- "$WORK/missing") $(statuses web)"
+"${register[@]}" -- "${register[@]}" --ttl 1h >/dev/null
+same "but not after another process has registered it" '["passing"]' "$(statuses web)"
+quietly service deregister web 10.0.0.7:80
 check "an invalid name is explained" fails_with "DNS label" parley service register a..b --address 10.0.0.7 -- touch "$WORK/ran"
 check "and the command does not run" test ! -e "$WORK/ran"
 check "invalid metadata is explained" fails_with "name=value" "${register[@]}" --meta k

@@ -40,6 +40,22 @@ import Testing
         #expect(verdicts(at: 25) == ["critical"])
     }
 
+    @Test mutating func `failures count on through a warning`() {
+        var check = HealthCheck()
+        check.status = .passing
+        check.output = "known"
+        check.definition.kind = .tcp
+        check.definition.warningThreshold = 2
+        check.definition.failureThreshold = 3
+        scheduler.track([check], of: InstanceKey(), at: time(0))
+        #expect(verdicts(at: 0, probing: .critical) == [])
+        #expect(verdicts(at: 10, probing: .critical) == ["warning"])
+        check.status = .warning
+        check.version += 1
+        scheduler.track([check], of: InstanceKey(), at: time(10))
+        #expect(verdicts(at: 20, probing: .critical) == ["critical"])
+    }
+
     @Test mutating func `a leader that may not probe a healthy instance neither fails nor removes it`() {
         track(1, .tcp, .passing)
         for seconds in stride(from: 0, to: 100, by: 10) {

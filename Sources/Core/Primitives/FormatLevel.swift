@@ -89,7 +89,7 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let fleet: FormatLevel = FormatLevel(5)
     /// Adds the owners of schedules, and reports the grants that a recreated namespace inherits.
     public static let staleGrants: FormatLevel = FormatLevel(5)
-    /// Adds the failure of hosts, further fields of registrations, and Consul locks that outlast other writes.
+    /// Adds the failure of hosts, further registration fields, and Consul locks that outlast other puts.
     public static let hostLiveness: FormatLevel = FormatLevel(5)
     /// The highest level that this build reads.
     public static let newest: FormatLevel = FormatLevel(5)

@@ -17,6 +17,7 @@ package final class NamespaceComponents {
     private let stopChecks: StopCheckHandler
     private let shardStatus: ShardStatusHandler
     private let health: MemberHealth
+    private let hostFailures: HostFailureMonitor
     private let evictor: LeaderEvictor
     private let balancer: LeaderBalancer
     private let controller: PlacementController
@@ -30,6 +31,7 @@ package final class NamespaceComponents {
         root = RootReplica(components)
         host = NamespaceHost(root: root, peerSlots: components.peerSlots)
         health = MemberHealth(root: root, host: host)
+        hostFailures = HostFailureMonitor(root: root, host: host)
         relay = RelayService(root: root, host: host, health: health)
         router = NamespaceRouter(root: root, rootRouter: components, host: host, relay: relay)
         controller = PlacementController(root: root, host: host, health: health)
@@ -74,6 +76,7 @@ package final class NamespaceComponents {
         }
         components.collector.namespaceRejections = { [unowned monitor] in monitor.rejections }
         replica.operations.exporter.namespaceCounts = { [unowned monitor] in monitor.counts }
+        replica.operations.sampler.namespaceCounts = replica.operations.exporter.namespaceCounts
         replica.operations.resources.namespaceBytes = { [unowned monitor] in monitor.memoryBytes }
     }
 
@@ -96,6 +99,7 @@ package final class NamespaceComponents {
         restores.advance()
         shardStatus.advance()
         health.advance()
+        hostFailures.advance()
         evictor.advance()
         balancer.advance()
         controller.advance()

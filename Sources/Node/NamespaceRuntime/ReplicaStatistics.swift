@@ -39,6 +39,12 @@ package struct ReplicaStatistics: Sendable {
     /// Set only while the group has no leader.
     package var unreachableReplicas: Set<NodeID> = []
     package var hasEtcdURL: Bool = false
+    /// Set only on the leader of a group that must learn of failed hosts.
+    package var failedHosts: [String]?
+    package var keyCount: Int = 0
+    package var logicalBytes: Int = 0
+    package var logBytes: Int = 0
+    package var unappliedEntries: Int = 0
 
     package init(group: GroupID) { health.group = group }
 
@@ -81,6 +87,13 @@ package struct ReplicaStatistics: Sendable {
         if sampledAt - startedAt > Self.leaderTimeout * 2 { missingVote = core.missingVote }
         if isLeaderless { unreachableReplicas = replica.handle.quorum.unreachableMembers }
         hasEtcdURL = core.keyspace.etcdURL(of: replica.directory.replica) != nil
+        if core.isReady, core.keyspace.agreedLevel >= .hostLiveness, core.keyspace.dependsOnHosts {
+            failedHosts = core.keyspace.failedHosts
+        }
+        keyCount = core.keyspace.count
+        logicalBytes = core.keyspace.logicalBytes
+        logBytes = replica.observer.logBytes
+        unappliedEntries = Int(core.raft.commit - min(core.raft.commit, core.keyspace.appliedIndex))
     }
 }
 

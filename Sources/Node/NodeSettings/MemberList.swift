@@ -20,6 +20,11 @@ package import WAL
         var nextSwitch = Instant.zero
         /// In a namespace, whose members are replicas, the cluster member that hosts this one.
         package var node: NodeID?
+        /// The IP address of the host in the peer URL, once it has been looked up.
+        package var resolvedAddress: String?
+
+        /// The IP address if it is known, and otherwise the host name.
+        package var address: String { resolvedAddress ?? peerAddress?.host ?? "" }
 
         /// The URL at which clients reach the member.
         package var clientURL: String { advertisedURL ?? url }
@@ -140,6 +145,11 @@ package import WAL
     package mutating func advertise(_ url: String?, for member: NodeID) {
         guard let index = members.firstIndex(where: { $0.id == member }) else { return }
         members[index].advertisedURL = url == members[index].url ? nil : url
+    }
+
+    package mutating func setResolvedAddress(_ address: String, of member: NodeID) {
+        guard let index = members.firstIndex(where: { $0.id == member }) else { return }
+        members[index].resolvedAddress = address
     }
 
     /// Records the peer URL that a member reports for itself.

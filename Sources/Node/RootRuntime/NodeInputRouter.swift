@@ -3,8 +3,10 @@ import NodeServices
 import NodeSettings
 import PeerAuthentication
 import PeerTransport
+import Platform
 import Primitives
 import ReplicaRuntime
+import Store
 import TLS
 
 /// Passes what the node's own threads report to the components that it concerns.
@@ -34,14 +36,27 @@ package final class NodeInputRouter: EnvironmentAccess {
         switch input {
         case .clusterFound: discovery.recordClusterFound()
         case .addresses(let peer, let addresses):
+            if let first = addresses.first { recordAddress(first.host, of: peer) }
+            guard peer != memberList.localID else { return }
             if let first = addresses.first { datagrams.setAddress(first, of: peer) }
             peers.setAddresses(addresses, of: peer)
         case .lookup(let peer, let host, let took, let isFound):
+            guard peer != memberList.localID else { return }
             let name = DNSStats(of: name(of: peer), authority: host, elapsed: took, isResolved: isFound)
             doctor.record(name, of: peer)
         case .secrets(let event): handleSecrets(event)
         case .audit(let event): report(event)
         }
+    }
+
+    private func recordAddress(_ address: String, of member: NodeID) {
+        environment.memberList.setResolvedAddress(address, of: member)
+        let local: MemberList.Member = memberList.localMember
+        guard local.address != local.peerAddress?.host, CheckTarget.isLoopback(local.address),
+            memberList.peers.contains(where: { $0.resolvedAddress.map(CheckTarget.isLoopback) == false })
+        else { return }
+        let routable: String = memberList.networks(NetworkInterface.all() ?? []).routableAddress
+        environment.memberList.setResolvedAddress(routable, of: local.id)
     }
 
     private func handleSecrets(_ event: SecretReloader.Event) {

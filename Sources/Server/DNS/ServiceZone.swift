@@ -24,7 +24,8 @@ package struct ServiceZone {
 
     /// An instance that may receive traffic.
     package struct Instance: Sendable {
-        let host: Host, port: UInt16, weight: UInt16, tags: [String]
+        package var host: Host
+        let port: UInt16, weight: UInt16, tags: [String]
         /// Addresses for the IP version that `host` does not have.
         package var otherAddresses: [[UInt8]] = []
 
@@ -88,7 +89,7 @@ package struct ServiceZone {
                     // A node has no port.
                     if type == .srv, case .node? = readings.first?.subject, !instances.isEmpty { break }
                     let resolved: [Instance] =
-                        type == .a || type == .aaaa ? resolvingNodes(of: instances, lookUp) : instances
+                        type == .a || type == .aaaa ? resolvingAliases(of: instances, lookUp) : instances
                     return response(with: resolved, type, in: domain, maxBytes: query.maxResponseBytes)
                 }
             }
@@ -97,18 +98,21 @@ package struct ServiceZone {
         return DNSResponse(code: .refused, reason: "the name is outside --dns-domain")
     }
 
-    /// Replaces the names of this zone's nodes by their addresses, because forwarders do not follow an alias.
-    private func resolvingNodes(of instances: [Instance], _ lookUp: (Subject, String?) -> Lookup)
+    /// Replaces names in this zone by their instances, because forwarders do not follow an alias.
+    private func resolvingAliases(of instances: [Instance], _ lookUp: (Subject, String?) -> Lookup)
         -> [Instance]
     {
-        instances.map { instance in
+        var resolved: Set<DomainName> = []
+        return instances.flatMap { instance -> [Instance] in
             guard case .name(let name) = instance.host,
                 let labels = domains.lazy.compactMap({ name.labels(below: $0) }).first,
-                case .registered(let readings, let namespace) = ZoneName(labels, datacenter: datacenter),
-                let subject = readings.first?.subject, case .node = subject,
-                case .instances(let found) = lookUp(subject, namespace)
-            else { return instance }
-            return found.first ?? instance
+                case .registered(let readings, let namespace) = ZoneName(labels, datacenter: datacenter)
+            else { return [instance] }
+            guard resolved.insert(name).inserted else { return [] }
+            guard case .instances(let found) = Self.resolve(readings, lookUp: { lookUp($0, namespace) }),
+                !found.isEmpty
+            else { return [instance] }
+            return found
         }
     }
 

@@ -1,5 +1,6 @@
 import CLISupport
 import Glibc
+import JSON
 import ParleyClient
 import Platform
 import Primitives
@@ -7,16 +8,25 @@ import Primitives
 /// Keeps an instance registered while a command runs. A registration excludes no other process, so the
 /// command keeps running whatever happens to it.
 struct RegisteredCommandRunner {
+    /// The notes of the TTL check, which tell this process's registration from a successor's.
+    static let notes: String = "registration " + String(Entropy.seed(), radix: 16)
+
     private var client: ClusterClient<CurlTransport>
     private let requests: RegistrationRequests
+    private let lookup: ParleyRequest
     private let interval: Instant.TimeAmount
     private let timeout: Instant.TimeAmount
     /// Nil after the deregistration.
     private var nextHeartbeat: Instant?
     private var outage = OutageReporter()
 
-    init(_ client: ClusterClient<CurlTransport>, _ requests: RegistrationRequests, ttl: Instant.TimeAmount) {
-        (self.client, self.requests) = (client, requests)
+    init(
+        _ client: ClusterClient<CurlTransport>, _ instance: AsyncParley.ServiceInstance,
+        _ requests: RegistrationRequests, ttl: Instant.TimeAmount
+    ) {
+        self.client = client
+        lookup = .instance("GET", instance.service, instance.id)
+        self.requests = requests
         interval = RegistrationRequests.heartbeatInterval(ttl: ttl)
         timeout = RegistrationRequests.heartbeatTimeout(ttl: ttl)
     }
@@ -63,8 +73,16 @@ struct RegisteredCommandRunner {
     }
 
     private mutating func deregister() {
-        guard nextHeartbeat.take() != nil else { return }
+        guard nextHeartbeat.take() != nil, !hasSuccessor() else { return }
         do { _ = try send(requests.deregister) } catch { warn("the instance is left to expire: \(error)") }
+    }
+
+    private mutating func hasSuccessor() -> Bool {
+        let body: [UInt8]? = try? client.renewing(within: timeout) { [lookup] client throws(ClientError) in
+            try client.sendChecked(lookup).body
+        }
+        let checks: [JSONValue] = (try? JSONValue(parsing: body ?? []))?["checks"]?.elements ?? []
+        return !checks.isEmpty && !checks.contains { $0["notes"]?.string == Self.notes }
     }
 
     /// Returns false if the instance or its check does not exist.

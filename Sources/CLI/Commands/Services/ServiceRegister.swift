@@ -67,7 +67,7 @@ struct ServiceRegister: ParsableCommand, AcceptsRawBytes {
         let client = try connection.client()
         let environment = ChildEnvironment(
             [("PARLEY_SERVICE", service), ("PARLEY_INSTANCE", instance.id)], endpoints: client.endpoints)
-        var runner = RegisteredCommandRunner(client, requests, ttl: timeToLive)
+        var runner = RegisteredCommandRunner(client, instance, requests, ttl: timeToLive)
         let code = try runner.run(command, environment: environment)
         if code != 0 { throw ExitCode(code) }
     }
@@ -87,6 +87,7 @@ struct ServiceRegister: ParsableCommand, AcceptsRawBytes {
         let removal = field(
             "deregister_after_ms", deregisterAfter?.span ?? (command.isEmpty ? nil : .seconds(60)))
         var checks = timeToLive == nil ? [] : [field("ttl_ms", timeToLive) + removal]
+        if !command.isEmpty { checks[0].append(.init("notes", .string(RegisteredCommandRunner.notes))) }
         // While the command runs, a removed instance would only be registered again.
         let options = field("interval_ms", interval?.span) + (command.isEmpty ? removal : [])
         if let http { checks.append([.init("http", .string(http))] + options) }

@@ -78,7 +78,12 @@ package struct CheckScheduler {
             let previous = old.first { $0.check.id == check.id && $0.check.definition == check.definition }
             let start = now + (isInherited ? Self.delay(ofInherited: check) : .zero)
             var entry = Entry(instance: instance, check: check, due: previous?.due ?? start)
-            if let previous, previous.check.status == check.status { entry.streak = previous.streak }
+            // Failures keep counting after the warning that they have caused.
+            if let previous,
+                previous.check.status == check.status || previous.hasFailed && check.status == .warning
+            {
+                entry.streak = previous.streak
+            }
             entry.preferredNode = previous?.preferredNode
             entry.hasFailed = previous?.hasFailed ?? false
             if check.definition.isActive,
@@ -145,6 +150,8 @@ package struct CheckScheduler {
             || isUnexplained
         {
             decide(entry, status, result.output)
+        } else if check.status == .passing, streak < 0, -streak == check.definition.warningThreshold {
+            decide(entry, .warning, result.output)
         }
     }
 

@@ -206,6 +206,8 @@ public enum RowKind: UInt8, Sendable {
     case instanceByCheck = 165
     /// An index of instances, keyed by node and the instance's key.
     case instanceByNode = 166
+    /// The names of the nodes whose machines have failed; a single row, from level 5.
+    case failedHosts = 167
 
     /// A Consul session, keyed by the id of its lease.
     case session = 170

@@ -168,7 +168,8 @@ extension Keyspace {
         return .put(
             PutOutcome(
                 revision: revision, createRevision: written.createRevision, version: written.version,
-                previous: previous, lease: id))
+                previous: previous,
+                lease: unsafe written.keptSession ? written.old.flatMap { unsafe Row($0).lease } : id))
     }
 
     mutating func delete(
@@ -307,13 +308,17 @@ extension Keyspace {
         let createRevision: Revision
         let version: UInt64
         let old: Unmanaged<Record>?
+        /// Whether a Consul session took the place of the requested lease.
+        let keptSession: Bool
     }
 
     /// Writes a value, optionally with a lease, at ``revision``, which the caller has already incremented.
     mutating func write(
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, type: UnsafeRawBufferPointer? = nil,
-        lease: UnsafeRawBufferPointer? = nil
+        lease: UnsafeRawBufferPointer? = nil, keepsSession: Bool = true
     ) -> Written {
+        var type: UnsafeRawBufferPointer? = unsafe type
+        var lease: UnsafeRawBufferPointer? = unsafe lease
         let slot = unsafe current.position(at: SearchKey(key))
         let old = unsafe current.element(at: slot)
         var (createRevision, version) = (revision, UInt64(1))
@@ -330,6 +335,16 @@ extension Keyspace {
         } else {
             logicalBytes += key.count
         }
+        var keptSession: Bool = false
+        if keepsSession, let held = unsafe oldLease,
+            unsafe outlastsPut(lease: held)
+        {
+            keptSession = true
+            unsafe lease = unsafe held
+            // Consul's clients recognise a lock by its flags.
+            let attributes: UnsafeRawBufferPointer? = unsafe old?.takeUnretainedValue().type
+            if unsafe attributes?.first == KeyAttributes.marker { unsafe type = unsafe attributes }
+        }
         if !quotas.isEmpty {
             let before = unsafe old?._withUnsafeGuaranteedRef { $0.keyCount + $0.valueCount } ?? 0
             unsafe recordGrowth(of: key, by: key.count + value.count - before)
@@ -340,7 +355,8 @@ extension Keyspace {
         let replaced: Unmanaged<Record>? = unsafe current.exchange(record, at: slot)
         if unsafe oldLease != nil || lease != nil { unsafe moveKey(key, from: oldLease, to: lease) }
         unsafe recordChange(written: record, over: replaced)
-        return unsafe Written(createRevision: createRevision, version: version, old: old)
+        return unsafe Written(
+            createRevision: createRevision, version: version, old: old, keptSession: keptSession)
     }
 
     private mutating func moveKey(

@@ -36,7 +36,8 @@ extension Keyspace {
     mutating func write(copyOf row: Row) {
         let record = unsafe row.record
         defer { withExtendedLifetime(record) {} }
-        _ = unsafe write(key: record.key, value: record.value, type: record.type, lease: record.lease)
+        _ = unsafe write(
+            key: record.key, value: record.value, type: record.type, lease: record.lease, keepsSession: false)
     }
 
     /// Turns this state into the initial state of a cluster restored from a backup. Old key versions are

@@ -29,6 +29,9 @@ package struct Session: ActionResult, FieldCodable {
         try f.check(checks.count <= Self.maxChecks, "checks", "are too many")
     }
 
+    /// The checks that have a row in the registry.
+    package var registeredChecks: [String] { checks.filter { $0 != HealthCheck.livenessID } }
+
     fileprivate func selector(ofCheck check: String) -> InstanceSelector {
         .check(check, node: node)
     }
@@ -49,14 +52,25 @@ package struct CreateSession: Action {
         try f("ttl", &timeToLive, .lifetime)
     }
 
+    package var requiredLevel: FormatLevel {
+        session.checks.contains(HealthCheck.livenessID) ? .hostLiveness : .consulAPI
+    }
+
     package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         [RequiredPermission(.acquire, .leases, session.id)]
-            + session.checks.map { state.requiredPermission(to: .read, session.selector(ofCheck: $0)) }
+            + session.registeredChecks.map {
+                state.requiredPermission(to: .read, session.selector(ofCheck: $0))
+            }
     }
 
     package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> Session {
         var owners: [InstanceKey] = []
         for check in session.checks {
+            // A client that creates a session is alive, even if its node has failed.
+            if check == HealthCheck.livenessID {
+                owners.append(InstanceKey(host: session.node))
+                continue
+            }
             let instance = try state.instance(selectedBy: session.selector(ofCheck: check))
             guard instance.isAlive(check) else {
                 throw .service(.invalid("Check '\(check)' is in critical state"))
@@ -100,6 +114,11 @@ extension Keyspace {
 
     func hasSession(_ id: String) -> Bool { coordination.contains(RowKey(.session, id)) }
 
+    /// Returns whether a put leaves a key attached to this lease, so that it frees no lock.
+    func outlastsPut(lease id: UnsafeRawBufferPointer) -> Bool {
+        unsafe agreedLevel >= .hostLiveness && hasSession(String(decoding: id, as: UTF8.self))
+    }
+
     func isInLockDelay(_ key: [UInt8]) -> Bool { coordination.contains(RowKey(.keyLockDelay, "", key)) }
 
     @discardableResult fileprivate mutating func advanceSessionIndex() -> UInt64 {
@@ -112,13 +131,15 @@ extension Keyspace {
     /// stops, so that the registry's commands never change keys.
     mutating func expireSessions(boundTo old: ServiceInstance, replacedBy new: ServiceInstance?) {
         for check in old.checks where new?.isAlive(check.id) != true {
-            let prefix = RowKey(.checkSession, names: [old.node, check.id])
-            for row in coordination.keys(prefix)
-            where coordination.value(row, as: InstanceKey.self) == old.key {
-                coordination.remove(row)
-                let id = String(decoding: row.bytes.dropFirst(prefix.count).dropLast(), as: UTF8.self)
-                _ = coordination.arm(.lease(id), milliseconds: 1)
-            }
+            expireSessions(boundTo: check.id, of: old.key)
+        }
+    }
+
+    mutating func expireSessions(boundTo check: String, of owner: InstanceKey) {
+        for row in coordination.keys(RowKey(.checkSession, names: [owner.node, check]))
+        where coordination.value(row, as: InstanceKey.self) == owner {
+            coordination.remove(row)
+            _ = coordination.arm(.lease(row.lastName), milliseconds: 1)
         }
     }
 
@@ -127,11 +148,14 @@ extension Keyspace {
         for check in old.checks {
             for row in coordination.keys(RowKey(.checkSession, names: [old.node, check.id])) {
                 guard var session = session(row.lastName),
-                    session.checks.allSatisfy({ old.indexOfCheck($0) != nil })
+                    session.registeredChecks.allSatisfy({ old.indexOfCheck($0) != nil })
                 else { continue }
                 for id in session.checks { coordination.remove(session.row(ofCheck: id)) }
                 session.node = new.node
-                for id in session.checks { coordination.set(session.row(ofCheck: id), new) }
+                for id in session.checks {
+                    let owner: InstanceKey = id == HealthCheck.livenessID ? InstanceKey(host: new.node) : new
+                    coordination.set(session.row(ofCheck: id), owner)
+                }
                 coordination.set(RowKey(.session, session.id), session)
                 advanceSessionIndex()
             }

@@ -7,6 +7,7 @@ import NamespaceRuntime
 import NodeCore
 import NodeServices
 import NodeSettings
+import Platform
 import Primitives
 import ReplicaRuntime
 import Replication
@@ -14,7 +15,13 @@ import Store
 
 /// Gives the Consul API access to a replica.
 final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
+    private static let interfaceLifetime: Instant.TimeAmount = .seconds(1)
+    private static let warningInterval: Instant.TimeAmount = .seconds(600)
+
     private let shared: SharedServices
+    private var interfaces: [NetworkInterface] = []
+    private var nextInterfaceRead: Instant = .zero
+    private var nextWarning: Instant = .zero
     let formerNodeNames: FormerNodeNames = FormerNodeNames()
 
     init(_ handle: ReplicaHandle, namespace: NamespaceReplica?, shared: SharedServices) {
@@ -45,7 +52,23 @@ final class ConsulReplicaAdapter: ReplicaAdapter, ConsulBackend {
         let (host, port) = known.peerAddress ?? ("", 0)
         var member: ConsulMember = ConsulMember(name: known.name, host: host, port: port)
         member.isLocal = known.id == list.localID
+        member.resolvedAddress = known.resolvedAddress
         return member
+    }
+
+    func isContainer(_ address: String) -> Bool {
+        guard !CheckTarget.isLoopback(address) else { return false }
+        if nextInterfaceRead <= now {
+            nextInterfaceRead = now + Self.interfaceLifetime
+            interfaces = NetworkInterface.all() ?? interfaces
+        }
+        return (namespace?.nodes ?? memberList).networks(interfaces).isContainer(address)
+    }
+
+    func warn(_ text: String) {
+        guard nextWarning <= now else { return }
+        nextWarning = now + Self.warningInterval
+        report(.warning(text))
     }
 
     var leaderContact: (isKnown: Bool, age: Int64) {

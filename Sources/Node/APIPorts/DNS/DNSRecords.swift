@@ -49,6 +49,22 @@ final class DNSRecords {
     }
 
     func lookUp(_ subject: ServiceZone.Subject, in source: Source) -> ServiceZone.Lookup {
+        let found: ServiceZone.Lookup = find(subject, in: source)
+        guard case .instances(var instances) = found else { return found }
+        // Forwarders do not follow an alias, so the nodes' host names are replaced by their addresses.
+        lazy var addresses: [DomainName: String] = source.nodes.members.reduce(into: [:]) { addresses, node in
+            if let name = DomainName(node.peerAddress?.host ?? "") { addresses[name] = node.address }
+        }
+        for index in instances.indices {
+            guard case .name(let name) = instances[index].host,
+                let host = addresses[name].flatMap({ ServiceZone.Host($0) })
+            else { continue }
+            instances[index].host = host
+        }
+        return .instances(instances)
+    }
+
+    private func find(_ subject: ServiceZone.Subject, in source: Source) -> ServiceZone.Lookup {
         switch subject {
         case .service(let name):
             let found: [ServiceZone.Instance] = source.isPublic(name) ? instances(of: name, in: source) : []
@@ -70,7 +86,9 @@ final class DNSRecords {
 
     /// The cluster's own nodes, as in the catalog of the Consul API.
     private func members(in source: Source) -> [ServiceZone.Instance] {
-        source.nodes.members.compactMap(\.peerAddress).compactMap { host, port in
+        let failed: [String] = source.core.keyspace.failedHosts
+        return source.nodes.members.filter { !failed.contains($0.name) }.compactMap(\.peerAddress).compactMap
+        { host, port in
             ServiceZone.Host(host).map { ServiceZone.Instance(host: $0, port: port, weight: 1, tags: []) }
         }
     }

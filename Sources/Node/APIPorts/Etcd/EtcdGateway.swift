@@ -27,6 +27,9 @@ struct EtcdGateway {
         } catch { return exchange.respond(Self.text(error.code.status, error.detail)) }
         guard let method = EtcdMethod.at(gatewayPath: request.path) else {
             if delegate.serve(request, from: exchange.client, respond: { exchange.respond($0) }) { return }
+            if let problem = Problem(misdirectedConsulRequest: request) {
+                return exchange.respond(Self.text(problem.code.status, problem.detail))
+            }
             return exchange.respond(Self.text(404, "Not Found"))
         }
         guard request.method == .post else {

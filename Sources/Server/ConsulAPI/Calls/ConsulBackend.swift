@@ -7,6 +7,8 @@ package struct ConsulMember: Sendable {
     package var isLeader = false, isVoter = true
     package var isLocal: Bool = false
     package var isAlive: Bool = true
+    /// The IP address of `host`, if that is a name.
+    package var resolvedAddress: String?
 
     package init(name: String, host: String, port: UInt16) {
         (self.name, self.host, self.port) = (name, host, port)
@@ -33,5 +35,8 @@ package protocol ConsulBackend: AnyObject {
         then: @escaping (Result<Outcome, ConsulError>) -> Void)
     /// Waits until the replica has applied everything that was committed before the call.
     func readIndex(then: @escaping (ConsulError?) -> Void)
-
+    /// Returns whether an address belongs to a container on this node's machine.
+    func isContainer(_ address: String) -> Bool
+    /// Logs a client's probable mistake, unless one was logged recently.
+    func warn(_ text: String)
 }

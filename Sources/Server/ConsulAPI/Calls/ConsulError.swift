@@ -53,7 +53,11 @@ package struct ConsulError: Error, Equatable {
     init(_ rejection: ServiceRejection) {
         switch rejection {
         case .instanceNotFound(let id): self.init(404, "Unknown service ID \(quoted(id.utf8)) on this host")
-        case .checkNotFound(let id): self.init(404, "Unknown check ID \(quoted(id.utf8)) on this host")
+        case .checkNotFound(let id):
+            self.init(
+                404,
+                "Unknown check ID \(quoted(id.utf8)) on this host: a check belongs to the "
+                    + "machine that registered it")
         case .ambiguous(let id): self.init(409, "several checks or services have the ID \(quoted(id.utf8))")
         case .invalid(let reason): self = .badRequest(reason)
         case .tooMany: self.init(507, "the registry holds \(Store.Limits.serviceInstances) instances at most")

@@ -42,6 +42,9 @@ package struct ConsulRequest: Sendable {
         let (route, argument) = try ConsulRoute.match(request)
         self.route = route
         self.argument = argument
+        guard ["", "default"].contains(request.fieldText("x-consul-namespace") ?? "") else {
+            throw .unsupported("the header X-Consul-Namespace: a namespace has a port of its own")
+        }
         guard !request.query.isEmpty else { return }
         // Go skips empty parameters, and some clients send them.
         let ampersand = UInt8(ascii: "&")

@@ -3,6 +3,11 @@ import Primitives
 
 /// An object in a request body, read as Go does: names match in any case, and `null` means absent.
 struct RequestObject {
+    /// The only values that these fields can have without Consul Enterprise and Connect.
+    private static let defaults: [[UInt8]: String] = [
+        key("Namespace"): "default", key("Partition"): "default", key("Kind"): "typical",
+    ]
+
     private let members: [(name: String, key: [UInt8], value: JSONValue)]
 
     static func parse(_ body: [UInt8]) throws(ConsulError) -> JSONValue {
@@ -44,10 +49,13 @@ struct RequestObject {
 
     var isEmpty: Bool { members.allSatisfy { Self.isZero($0.value) } }
 
+    func has(_ name: String) -> Bool { members.contains { $0.key == Self.key(name) } }
+
     /// Throws if any other field is set.
     func allowOnly(_ names: [String]) throws(ConsulError) {
         let keys = names.map(Self.key)
         for member in members where !keys.contains(member.key) && !Self.isZero(member.value) {
+            if Self.defaults[member.key].map(JSONValue.string) == member.value { continue }
             throw .unsupported("the field \(quoted(member.name.utf8))")
         }
     }

@@ -43,16 +43,39 @@ struct SessionEndpoints {
         action.session.deletesKeys = behavior == "delete"
         var checks = try fields.strings("Checks") + fields.strings("NodeChecks")
         for check in try fields.objects("ServiceChecks") { checks.append(try check.string("ID") ?? "") }
-        action.session.checks = Set(checks).subtracting([CatalogNode.livenessCheck]).sorted()
+        action.session.checks = Set(checks).subtracting([HealthCheck.livenessID]).sorted()
         guard checks.count <= Session.maxChecks, checks.allSatisfy(Store.Limits.isValidName) else {
             throw .badRequest("a session may name \(Session.maxChecks) checks at most, each by a valid ID")
         }
         if action.session.node == host.name, let check = action.session.checks.first {
             action.session.node = host.node(ofCheck: check, in: executor.backend.keyspace)
         }
+        // As in Consul, a list of node checks replaces the default.
+        if checks.contains(HealthCheck.livenessID)
+            || !["Checks", "NodeChecks"].contains(where: fields.has)
+        {
+            try bindToHost(&action, caller: host)
+        }
         call.audit([Array(action.session.id.utf8)])
         executor.write(call, action) { session in
             call.finish(.json { $0.object { $0.field("ID", session.id) } })
+        }
+    }
+
+    private func bindToHost(_ action: inout CreateSession, caller: CallerHost) throws(ConsulError) {
+        let node: String = action.session.node
+        let state: Keyspace = executor.backend.keyspace
+        guard node == caller.name || !state.failedHosts.contains(node) else {
+            throw .badRequest("Check '\(HealthCheck.livenessID)' is in critical state")
+        }
+        let hasLiveness: Bool = state.agreedLevel >= .hostLiveness
+        if hasLiveness { action.session.checks.append(HealthCheck.livenessID) }
+        if action.timeToLive == nil, action.session.registeredChecks.isEmpty,
+            !hasLiveness || !executor.backend.clusterNodes.contains(where: { $0.name == node })
+        {
+            executor.backend.warn(
+                "a Consul session of the host \(quoted(node.utf8)) has no TTL, and no node reports that "
+                    + "host's failure, so its locks can outlive it")
         }
     }
 
@@ -63,7 +86,8 @@ struct SessionEndpoints {
             call, RenewLease(id: id, timeToLive: nil),
             recover: { $0 == .coordination(.leaseNotFound(id)) ? missing : nil },
             then: { _ in
-                call.finish(executor.backend.keyspace.session(id).map { Self.response([$0]) } ?? missing)
+                let state: Keyspace = executor.backend.keyspace
+                call.finish(state.session(id).map { Self.response([$0], at: state.agreedLevel) } ?? missing)
             })
     }
 
@@ -86,7 +110,7 @@ struct SessionEndpoints {
                     (node == nil || $0.node == node) && state.readerDenial(ofLease: $0.id) == nil
                 }
                 let bytes: Int = visible.reduce(0) { $0 + 256 + $1.name.utf8.count + $1.node.utf8.count }
-                return bytes <= maxBytes ? Self.response(visible) : nil
+                return bytes <= maxBytes ? Self.response(visible, at: state.agreedLevel) : nil
             })
         try queries.run(query, for: call)
     }
@@ -99,18 +123,20 @@ struct SessionEndpoints {
         return id
     }
 
-    private static func response(_ sessions: [Session]) -> Response {
+    private static func response(_ sessions: [Session], at level: FormatLevel) -> Response {
         .json { json in
             json.objects(of: sessions) { json, session in
+                let isBound: Bool = session.checks.contains(HealthCheck.livenessID)
                 json.field("ID", session.id)
                 json.field("Name", session.name)
                 json.field("Node", session.node)
                 json.field("LockDelay", session.lockDelay * 1_000_000)
                 json.field("Behavior", session.deletesKeys ? "delete" : "release")
                 json.field("TTL", session.ttlText)
-                json.strings("NodeChecks", of: [CatalogNode.livenessCheck])
+                json.strings(
+                    "NodeChecks", of: level < .hostLiveness || isBound ? [HealthCheck.livenessID] : [])
                 json.null("ServiceChecks")
-                if !session.checks.isEmpty { json.strings("Checks", of: session.checks) }
+                if !session.registeredChecks.isEmpty { json.strings("Checks", of: session.registeredChecks) }
                 json.field("CreateIndex", session.index)
                 json.field("ModifyIndex", session.index)
             }

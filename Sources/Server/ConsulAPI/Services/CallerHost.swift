@@ -4,14 +4,16 @@ import Store
 
 /// The host of a client, which takes the place of Consul's agent.
 ///
-/// A machine that runs a node has that node's name, and includes its `localhost` clients. Any other host is
-/// named by its address.
+/// A machine that runs a node has that node's name, and includes its `localhost` clients and its containers.
+/// Any other host is named by its address.
 struct CallerHost: Sendable {
     private(set) var name: String
     private(set) var address: String
     /// The names under which the host may have registered before an upgrade or a change of members.
     private var formerNames: [String] = []
     private var otherMachines: [String] = []
+    /// The caller's address, if each machine has a container with it.
+    private var containerAddress: String?
     /// Whether no node can reach the host's `localhost`.
     private(set) var isRemote: Bool = false
 
@@ -22,8 +24,15 @@ struct CallerHost: Sendable {
         // Nodes of the previous release must find the same instances.
         guard let backend = call.backend, backend.keyspace.agreedLevel >= .serviceHosts else { return }
         let nodes: [ConsulMember] = backend.clusterNodes
-        let machine: String =
-            (HostAddress.isLocalhost(client) ? nodes.first(where: \.isLocal)?.host : nil) ?? client
+        var member: ConsulMember?
+        if backend.keyspace.agreedLevel >= .hostLiveness, !nodes.contains(where: { $0.host == client }) {
+            member = nodes.first { $0.resolvedAddress == client }
+            if member == nil, backend.isContainer(client) { containerAddress = client }
+        }
+        if HostAddress.isLocalhost(client) || containerAddress != nil {
+            member = nodes.first(where: \.isLocal)
+        }
+        let machine: String = member?.host ?? client
         let names: [String] = nodes.filter { $0.host == machine }.map(\.name).sorted()
         formerNames = backend.formerNodeNames.names(
             at: machine, nodes: nodes, in: backend.keyspace, now: backend.now)
@@ -41,9 +50,9 @@ struct CallerHost: Sendable {
         var host: CallerHost = self
         host.name =
             ([name] + formerNames).first { candidate in
-                let entry: ServiceInstance? = state.instance(
-                    InstanceKey(service: "", id: "", node: candidate))
-                return !HostAddress.isLocalhost(candidate) && entry?.checks.isEmpty == false
+                let entry: ServiceInstance? = state.instance(InstanceKey(host: candidate))
+                return !HostAddress.isLocalhost(candidate) && !isShared(candidate)
+                    && entry?.checks.isEmpty == false
             } ?? name
         return host
     }
@@ -84,5 +93,7 @@ struct CallerHost: Sendable {
         instances(in: state).filter { $0.node != name && (!isShared($0.node) || $0.address == address) }
     }
 
-    private func isShared(_ node: String) -> Bool { HostAddress.isLocalhost(node) && !otherMachines.isEmpty }
+    private func isShared(_ node: String) -> Bool {
+        (HostAddress.isLocalhost(node) || node == containerAddress) && !otherMachines.isEmpty
+    }
 }

@@ -4,8 +4,6 @@ import Store
 
 /// A host in the catalog.
 struct CatalogNode {
-    /// The check by which Consul reports that a host's agent is alive.
-    static let livenessCheck = "serfHealth"
     static let maintenanceCheck: String = "_node_maintenance"
 
     let name: String
@@ -59,11 +57,15 @@ struct CatalogCheck {
     static let example: CatalogCheck = CatalogCheck(
         check: HealthCheck(), node: "", type: "", instance: ServiceInstance())
 
-    static func liveness(of node: CatalogNode) -> [CatalogCheck] {
-        let check = HealthCheck {
-            ($0.id, $0.name, $0.status) = (CatalogNode.livenessCheck, "Serf Health Status", .passing)
-        }
-        return node.hasAgent ? [CatalogCheck(check: check, node: node.name, type: "", instance: .init())] : []
+    static func liveness(of node: CatalogNode, failedHosts: [String]) -> [CatalogCheck] {
+        var check: HealthCheck = HealthCheck()
+        check.id = HealthCheck.livenessID
+        check.name = "Serf Health Status"
+        check.status =
+            failedHosts.contains(node.name) ? .critical : .passing
+        if check.status == .critical { check.output = "Agent not live or unreachable" }
+        guard node.hasAgent || check.status == .critical else { return [] }
+        return [CatalogCheck(check: check, node: node.name, type: "", instance: .init())]
     }
 
     static func all(of instance: ServiceInstance) -> [CatalogCheck] {
@@ -102,8 +104,27 @@ struct CatalogCheck {
         json.field("ServiceName", instance.service)
         json.strings("ServiceTags", of: instance.tags)
         json.field("Type", type)
-        json.pairs("Definition", [])
+        json.object("Definition", writeDefinition)
         json.indexes(of: instance)
+    }
+
+    /// Only an outside program runs a catalog check, so it must be able to read its definition.
+    private func writeDefinition(to json: inout JSONWriter) {
+        let definition: CheckDefinition = check.definition
+        guard definition.kind == .manual, !definition.target.isEmpty else { return }
+        json.field(definition.target.contains("/") ? "HTTP" : "TCP", definition.target)
+        json.field("Method", definition.method)
+        json.object("Header") { json in
+            for name in Set(definition.headers.map(\.name)).sorted() {
+                json.strings(name, of: definition.headers.filter { $0.name == name }.map(\.value))
+            }
+        }
+        json.field("Body", definition.options.body)
+        json.field("TLSServerName", definition.options.serverName)
+        json.field("TLSSkipVerify", definition.skipsTLSVerification)
+        json.field("Interval", "\(definition.interval)ms")
+        json.field("Timeout", "\(definition.timeout)ms")
+        json.field("DeregisterCriticalServiceAfter", "\(definition.deregisterAfter)ms")
     }
 }
 

@@ -46,12 +46,16 @@ struct CatalogQueries {
                 let node: CatalogNode = CatalogNode(of: entry.instance)
                 json.object("Node") { node.write(to: &$0, datacenter: datacenter) }
                 json.object("Service") { $0.service(entry.instance) }
-                json.objects("Checks", of: CatalogCheck.liveness(of: node) + entry.checks) {
-                    $1.write(to: &$0)
-                }
+                json.objects("Checks", of: entry.checks) { $1.write(to: &$0) }
             }
             return { instances, state in
-                listing.response(instances.map { ($0, CatalogCheck.affecting($0, in: state)) })
+                let failed: [String] = state.failedHosts
+                let entries: [HealthEntry] = instances.map {
+                    let liveness: [CatalogCheck] = CatalogCheck.liveness(
+                        of: CatalogNode(of: $0), failedHosts: failed)
+                    return ($0, liveness + CatalogCheck.affecting($0, in: state))
+                }
+                return listing.response(entries)
             }
         }
     }
@@ -69,7 +73,7 @@ struct CatalogQueries {
         let filter = try InstanceFilter(call)
         guard filter.nodeMeta.isEmpty, call.filter == nil else {
             let listing: Listing<ServiceInstance> = try flatListing(call)
-            return scan(call, filter) { instances in
+            return scan(call, filter) { instances, _ in
                 listing.response(instances.filter { !$0.key.isNodeEntry }) { json, selected in
                     Self.write(tags: selected.map { ($0.service, $0.tags) }, to: &json)
                 }
@@ -94,8 +98,9 @@ struct CatalogQueries {
         }
         let filter: InstanceFilter = try InstanceFilter(call)
         let listing: Listing<CatalogCheck> = try call.checkListing()
-        return scan(call, filter) { instances in
-            let checks: [CatalogCheck] = filter.nearestFirst(Self.checks(of: instances), node: \.node)
+        return scan(call, filter) { instances, state in
+            let checks: [CatalogCheck] = filter.nearestFirst(
+                Self.checks(of: instances, in: state), node: \.node)
             return listing.response(checks.filter { status == "any" || $0.check.status.word == status })
         }
     }
@@ -105,8 +110,8 @@ struct CatalogQueries {
         let listing: Listing<CatalogNode> = try Listing(call, example: CatalogNode(of: Self.example)) {
             [datacenter] json, node in node.write(to: &json, datacenter: datacenter)
         }
-        return scan(call, filter) {
-            listing.response(filter.nearestFirst(CatalogNode.all(of: $0), node: \.name))
+        return scan(call, filter) { instances, _ in
+            listing.response(filter.nearestFirst(CatalogNode.all(of: instances), node: \.name))
         }
     }
 
@@ -114,24 +119,22 @@ struct CatalogQueries {
     func node(_ call: ConsulCall, _ route: ConsulRoute) throws(ConsulError) -> ConsulQuery {
         let name = try call.name(of: "node name")
         let own: [ServiceInstance] = [CallerHost(of: call).entry].filter { $0.node == name }
-        let render: @Sendable ([ServiceInstance]) -> Response = try nodeRenderer(call, route)
-        var query: ConsulQuery = scan(call, try InstanceFilter(call)) { all in
+        let render: Render = try nodeRenderer(call, route)
+        var query: ConsulQuery = scan(call, try InstanceFilter(call)) { all, state in
             let instances: [ServiceInstance] = all.filter { CatalogNode(of: $0).name == name }
-            return render(instances.isEmpty ? own : instances)
+            return render(instances.isEmpty ? own : instances, state)
         }
         query.cacheKey?.append(UInt8(own.count))
         return query
     }
 
-    private func nodeRenderer(_ call: ConsulCall, _ route: ConsulRoute) throws(ConsulError)
-        -> @Sendable ([ServiceInstance]) -> Response
-    {
+    private func nodeRenderer(_ call: ConsulCall, _ route: ConsulRoute) throws(ConsulError) -> Render {
         if route == .nodeChecks {
             let listing: Listing<CatalogCheck> = try call.checkListing()
-            return { listing.response(Self.checks(of: $0)) }
+            return { listing.response(Self.checks(of: $0, in: $1)) }
         }
         let listing: Listing<ServiceInstance> = try call.serviceListing()
-        return { [datacenter] instances in
+        return { [datacenter] instances, _ in
             listing.response(instances.filter { !$0.key.isNodeEntry }) { json, selected in
                 guard let node = CatalogNode.all(of: instances).first else {
                     if route == .catalogNode { return json.null() }
@@ -148,8 +151,7 @@ struct CatalogQueries {
 
     /// A query that examines all instances.
     private func scan(
-        _ call: ConsulCall, _ filter: InstanceFilter,
-        _ render: @escaping @Sendable ([ServiceInstance]) -> Response
+        _ call: ConsulCall, _ filter: InstanceFilter, _ render: @escaping Render
     ) -> ConsulQuery {
         var filter: InstanceFilter = filter
         filter.members = backend.members
@@ -158,12 +160,14 @@ struct CatalogQueries {
             topic: .registry, isSlow: { _ in true },
             cacheKey: filter.cacheKey(path: call.request.path) + members,
             render: { [filter] state, maxBytes in
-                filter.instances(in: state, maxBytes: maxBytes).map(render)
+                filter.instances(in: state, maxBytes: maxBytes).map { render($0, state) }
             })
     }
 
-    private static func checks(of instances: [ServiceInstance]) -> [CatalogCheck] {
-        CatalogNode.all(of: instances).flatMap(CatalogCheck.liveness) + instances.flatMap(CatalogCheck.all)
+    private static func checks(of instances: [ServiceInstance], in state: Keyspace) -> [CatalogCheck] {
+        let failed: [String] = state.failedHosts
+        return CatalogNode.all(of: instances).flatMap { CatalogCheck.liveness(of: $0, failedHosts: failed) }
+            + instances.flatMap(CatalogCheck.all)
     }
 
     private static func write(tags: [(service: String, tags: [String])], to json: inout JSONWriter) {

@@ -1,5 +1,6 @@
 // Reads the checks in registrations.
 
+import HTTP
 import JSON
 import Primitives
 import Store
@@ -26,7 +27,8 @@ extension HealthCheck {
     /// Reads a check whose status only further registrations change.
     init(catalog fields: RequestObject) throws(ConsulError) {
         let derived = ["Node", "ServiceName", "ServiceTags", "Type", "CreateIndex", "ModifyIndex"]
-        try self.init(fields, defaultID: nil, others: ["Output"] + derived)
+        try self.init(fields, defaultID: nil, others: ["Output", "Definition"] + derived)
+        try definition.readExternal(fields.object("Definition"))
         (definition.kind, output) = (.manual, Self.truncated(try fields.string("Output") ?? ""))
     }
 
@@ -43,23 +45,87 @@ extension HealthCheck {
                 "TTL", "HTTP", "TCP", "GRPC", "Interval", "Timeout", "Method", "Header", "Body",
                 "DisableRedirects", "TLSSkipVerify", "TLSServerName", "GRPCUseTLS", "TCPUseTLS",
                 "DeregisterCriticalServiceAfter", "SuccessBeforePassing", "FailuresBeforeCritical",
+                "FailuresBeforeWarning", "OutputMaxSize",
             ])
+        guard
+            try fields.number("OutputMaxSize").map({ $0 == 0 || $0 >= Store.Limits.checkOutputBytes })
+                != false
+        else {
+            throw .unsupported("an OutputMaxSize below \(Store.Limits.checkOutputBytes)")
+        }
         try definition.readKind(fields)
+        try definition.readRequest(fields)
+        try definition.readThresholds(fields)
+        if definition.kind == .http { definition.moveCredentialsToHeader() }
         if definition.isActive {
             definition.normalizeTarget(on: host, isRemote: isRemote)
             try definition.readOptions(fields)
             // Consul's default must not make plain HTTP checks impossible during an upgrade.
             if level < .extendedProbes { definition.options.followsRedirects = false }
         }
-        definition.timeout = try definition.isActive ? fields.milliseconds("Timeout") ?? 10_000 : 10_000
-        definition.method = try fields.string("Method") ?? "GET"
-        definition.headers = try fields.value("Header", "an object of arrays of strings", Self.headers) ?? []
-        definition.skipsTLSVerification = try fields.flag("TLSSkipVerify")
-        definition.successThreshold = max(1, Int(try fields.number("SuccessBeforePassing", upTo: 100) ?? 0))
-        definition.failureThreshold = max(1, Int(try fields.number("FailuresBeforeCritical", upTo: 100) ?? 0))
         // Consul waits for a minute at least, so clients get away with times that are too short to start up.
         definition.deregisterAfter =
             try fields.milliseconds("DeregisterCriticalServiceAfter").map { max($0, 60_000) } ?? 0
+    }
+}
+
+extension CheckDefinition {
+    private static let defaultMilliseconds: Int64 = 10_000
+    private static let maxThreshold: UInt64 = 100
+
+    /// Reads the definition of a check that an outside program, such as consul-esm, runs.
+    fileprivate mutating func readExternal(_ fields: RequestObject) throws(ConsulError) {
+        guard !fields.isEmpty else { return }
+        try fields.allowOnly([
+            "HTTP", "TCP", "Method", "Header", "Body", "TLSServerName", "TLSSkipVerify", "Interval",
+            "Timeout",
+            "DeregisterCriticalServiceAfter",
+        ])
+        let url: String? = try fields.string("HTTP")
+        let address: String? = try fields.string("TCP")
+        guard url == nil || address == nil else { throw .badRequest("a Definition has either HTTP or TCP") }
+        kind = url == nil ? .tcp : .http
+        target = url ?? address ?? ""
+        interval = try fields.milliseconds("Interval") ?? Self.defaultMilliseconds
+        deregisterAfter = try fields.milliseconds("DeregisterCriticalServiceAfter") ?? 0
+        try readRequest(fields)
+        try readOptions(fields)
+    }
+
+    fileprivate mutating func readRequest(_ fields: RequestObject) throws(ConsulError) {
+        let given: Int64? = try isActive ? fields.milliseconds("Timeout") : nil
+        timeout = given ?? Self.defaultMilliseconds
+        method = try fields.string("Method")?.uppercased() ?? "GET"
+        headers = try fields.value("Header", "an object of arrays of strings", Self.headers) ?? []
+        skipsTLSVerification = try fields.flag("TLSSkipVerify")
+    }
+
+    fileprivate mutating func readThresholds(_ fields: RequestObject) throws(ConsulError) {
+        func count(_ name: String) throws(ConsulError) -> Int {
+            Int(try fields.number(name, upTo: Self.maxThreshold) ?? 0)
+        }
+        successThreshold = max(1, try count("SuccessBeforePassing"))
+        failureThreshold = max(1, try count("FailuresBeforeCritical"))
+        let warning: Int = try count("FailuresBeforeWarning")
+        guard warning <= failureThreshold else {
+            throw .badRequest("FailuresBeforeWarning can't be higher than FailuresBeforeCritical")
+        }
+        if warning < failureThreshold { warningThreshold = warning }
+    }
+
+    /// Listings and a probe's output show the URL, but no header. As in Go, an explicit header wins.
+    fileprivate mutating func moveCredentialsToHeader() {
+        let parts: CheckTarget.Parts = CheckTarget.Parts(of: self)
+        let authority: String = parts.host + parts.port
+        guard let at = authority.lastIndex(of: "@"),
+            var credentials = PercentEncoding.decode(Array(authority[..<at].utf8)[...])
+        else { return }
+        if !authority[..<at].contains(":") { credentials.append(UInt8(ascii: ":")) }
+        target = parts.scheme + String(authority[at...].dropFirst()) + parts.path
+        guard !headers.contains(where: { $0.name.lowercased() == "authorization" }) else { return }
+        var value: [UInt8] = Array("Basic ".utf8)
+        Base64.encode(credentials, into: &value)
+        headers.append(NamedValue("Authorization", String(decoding: value, as: UTF8.self)))
     }
 
     private static func headers(_ value: JSONValue) -> [NamedValue]? {
@@ -70,9 +136,7 @@ extension HealthCheck {
             (member.value.elements ?? []).map { NamedValue(member.name, $0.string ?? "") }
         }
     }
-}
 
-extension CheckDefinition {
     fileprivate mutating func readKind(_ fields: RequestObject) throws(ConsulError) {
         var targetCount: Int = 0
         for (name, candidate) in [("HTTP", Kind.http), ("TCP", .tcp), ("GRPC", .grpc)] {

@@ -70,7 +70,7 @@ struct InstanceFilter {
                 ($0.service, $0.id, $0.port) = (Self.ownService, Self.ownService, Int(member.port))
                 ($0.node, $0.nodeAddress) = (member.name, member.host)
             }
-        }.filter { !isPassingOnly || state.hostEntry(of: $0)?.status ?? .passing == .passing }
+        }.filter { !isPassingOnly || state.hostStatus(of: $0) == .passing }
         return nearestFirst(own + registered, node: { CatalogNode(of: $0).name }).filter { instance in
             (!isPassingOnly || instance.status == .passing) && tags.allSatisfy(instance.hasTag)
                 && nodeMeta.allSatisfy { pair in

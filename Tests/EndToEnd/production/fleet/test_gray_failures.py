@@ -1,5 +1,6 @@
 """While one of nine nodes or one link works only in part, the clients of the others must not notice."""
 
+import base64
 import contextlib
 import http.client
 import itertools
@@ -14,8 +15,9 @@ import pytest
 from fixture import programs
 from fixture.client import StatusError
 from fixture.cluster import ADMIN, SHARDED
+from fixture.node import APIS
 
-pytestmark = pytest.mark.cluster(hosts=6, isolated=True, election_timeout=None)
+pytestmark = pytest.mark.cluster(hosts=6, shards=48, isolated=True, election_timeout=None)
 NORMAL_SECONDS = 8
 # Longer than the TTL of the locks.
 CHECKED_SECONDS = 12
@@ -75,14 +77,21 @@ FAULTS = {
 }
 
 
-def access_keys(client, name, namespace, done):
+def requests(api, namespace, key):
+    """Returns a write and a read."""
+    if api == "etcd":
+        return [("POST", f"/v3/kv/{call}", {"key": base64.b64encode(key.encode()).decode()}) for call in ("put", "range")]
+    return [(method, f"{'/v1' if api == 'consul' else namespace}/kv/{key}") for method in ("PUT", "GET")]
+
+
+def access_keys(client, name, api, namespace, done):
     """Returns the start, the duration and the error of each request."""
     results = []
     for number in itertools.takewhile(lambda _: not done.wait(PAUSE_SECONDS), itertools.count()):
-        for method in ("PUT", "GET"):
+        for request in requests(api, namespace, f"app/{name}/{number}"):
             start = time.monotonic()
             try:
-                client.request(method, f"{namespace}/kv/app/{name}/{number}")
+                client.request(*request)
                 results.append((start, time.monotonic() - start, None))
             except (StatusError, OSError, http.client.HTTPException) as error:
                 results.append((start, time.monotonic() - start, f"{name}: {error}"))
@@ -118,7 +127,10 @@ def test_healthy_nodes_keep_serving(cluster, checks, fault, role):
     done = threading.Event()
     with ThreadPoolExecutor(2 * len(clients)) as pool:
         holds = [pool.submit(hold_lock, cluster.client(node, ADMIN), node.name, path, done) for node, path in clients]
-        loads = [pool.submit(access_keys, cluster.client(node), node.name, path, done) for node, path in clients]
+        loads = []
+        for node, path in clients:
+            api = "native" if path else APIS[healthy.index(node) % len(APIS)]
+            loads.append(pool.submit(access_keys, cluster.client(node, api=api), node.name, api, path, done))
         try:
             time.sleep(NORMAL_SECONDS)
             normal_end = time.monotonic() - 1

@@ -140,6 +140,7 @@ extension Keyspace {
 
     mutating func replaceMembers(by list: inout ClusterMembers, expiring hosts: [NodeID]) {
         recordExpiry(of: hosts)
+        recordChangeOfNodes()
         for member in memberList.active where list.hasRemoved(member.id) { removePlacement(of: member.id) }
         set(&list)
     }

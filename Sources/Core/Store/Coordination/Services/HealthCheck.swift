@@ -57,6 +57,8 @@ package struct CheckDefinition: FieldCodable, Equatable {
     package var options: ProbeOptions = ProbeOptions()
     /// How many probes in a row must succeed, or fail, to change the status.
     package var successThreshold = 1, failureThreshold = 1
+    /// How many failures in a row turn a passing check into a warning; zero for no such step.
+    package var warningThreshold: Int = 0
     /// How long the check may be critical before its instance is removed; zero for no limit.
     package var deregisterAfter: Int64 = 0
 
@@ -66,7 +68,8 @@ package struct CheckDefinition: FieldCodable, Equatable {
     package var isActive: Bool { kind == .http || kind == .tcp || kind == .grpc }
 
     package var requiredLevel: FormatLevel {
-        kind == .grpc || options != ProbeOptions() ? .extendedProbes : .services
+        if warningThreshold > 0 { return .hostLiveness }
+        return kind == .grpc || options != ProbeOptions() ? .extendedProbes : .services
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -76,7 +79,9 @@ package struct CheckDefinition: FieldCodable, Equatable {
         try f.hidden(&timeout)
         try f.hidden(&method)
         try f.hidden(&headers)
-        try f.hidden(&skipsTLSVerification, extendedBy: &options, unless: ProbeOptions())
+        try f.hidden(
+            &skipsTLSVerification, extendedBy: &options, unless: ProbeOptions(), and: &warningThreshold,
+            unless: 0)
         try f.hidden(&successThreshold)
         try f.hidden(&failureThreshold)
         try f.hidden(&deregisterAfter)

@@ -6,6 +6,7 @@ enum ServiceActions {
     static let all: [any Action.Type] = [
         RegisterInstance.self, DeregisterInstance.self, SetMaintenance.self, DeregisterNode.self,
         PutCheck.self, RemoveCheck.self, UpdateCheck.self, RecordVerdicts.self, UpdateHost.self,
+        SetFailedHosts.self,
     ]
 }
 
@@ -175,10 +176,7 @@ package struct DeregisterNode: Action {
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> Acknowledgement {
-        // Removing the node entry changes the other instances, so each is read again.
-        for key in state.instances(onNode: node).map(\.key) {
-            if let instance = state.instance(key) { state.removeInstance(instance) }
-        }
+        state.removeInstances(onNode: node)
         return Acknowledgement()
     }
 }

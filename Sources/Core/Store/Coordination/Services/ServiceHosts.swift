@@ -29,7 +29,22 @@ extension Keyspace {
         }
         // Earlier levels merged the local clients of all machines. One of them must not fail the others.
         if instance.origin == .agent, HostAddress.isLocalhost(instance.node) { return nil }
-        return self.instance(InstanceKey(service: "", id: "", node: instance.node))
+        return self.instance(InstanceKey(host: instance.node))
+    }
+
+    /// Returns the status that an instance inherits from its host.
+    package func hostStatus(of instance: ServiceInstance) -> HealthStatus {
+        if !instance.key.isNodeEntry, failedHosts.contains(instance.node) {
+            return .critical
+        }
+        return hostEntry(of: instance)?.status ?? .passing
+    }
+
+    mutating func removeInstances(onNode node: String) {
+        // Removing the node entry changes the other instances, so each is read again.
+        for key in instances(onNode: node).map(\.key) {
+            if let instance = instance(key) { removeInstance(instance) }
+        }
     }
 
     /// Stores a host's instances again, so that their statuses, counts and indexes follow its checks.
@@ -69,6 +84,7 @@ package struct UpdateHost: Action {
 
     /// The checks and registrations, in the order in which they apply.
     package var steps: [any Action] { (checks as [any Action]) + (registrations as [any Action]) }
+    package var requiredLevel: FormatLevel { steps.reduce(Self.minLevel) { max($0, $1.requiredLevel) } }
     package var storedBytes: Int { steps.reduce(0) { $0 + $1.storedBytes } }
 
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {

@@ -16,6 +16,9 @@ package struct InstanceKey: FieldCodable, Hashable {
         (self.service, self.id, self.node) = (ServiceName.folded(service), id, node)
     }
 
+    /// The key of a host's node entry.
+    package init(host: String) { node = host }
+
     package var isNodeEntry: Bool { service.isEmpty && id.isEmpty && !node.isEmpty }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -33,14 +36,14 @@ package struct InstanceKey: FieldCodable, Hashable {
 /// The rules for names of services, which appear in DNS.
 package enum ServiceName {
     package static let rule: String =
-        "DNS labels joined by dots, 253 bytes at most: each has 1 to 63 letters, digits or any of '-_:#@', "
-        + "with a letter or digit at each end"
+        "DNS labels joined by dots, 253 bytes at most: each has 1 to 63 letters, digits, spaces or any "
+        + "of '-_:#@', with a letter or digit at each end"
     private static let maxBytes: Int = 253
 
     package static func isValid(_ name: String) -> Bool {
         name.utf8.count <= maxBytes
             && name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
-                .allSatisfy { isLabel($0, punctuation: "-_:#@") }
+                .allSatisfy { isLabel($0, punctuation: "-_:#@ ") }
     }
 
     /// Returns whether a name is a single, plain DNS label.
@@ -179,7 +182,12 @@ package struct ServiceInstance: FieldCodable, Equatable {
 
     /// The format level that the instance needs, apart from its checks.
     var formatLevel: FormatLevel {
-        details == InstanceDetails() && (service.isEmpty || ServiceName.isLabel(service))
+        if service.utf8.contains(UInt8(ascii: " "))
+            || tags.contains(where: { $0.utf8.count > Limits.shortTagBytes })
+        {
+            return .hostLiveness
+        }
+        return details == InstanceDetails() && (service.isEmpty || ServiceName.isLabel(service))
             ? .services : .serviceHosts
     }
 
@@ -197,8 +205,10 @@ package struct ServiceInstance: FieldCodable, Equatable {
         guard 1...65_535 ~= passingWeight, 0...65_535 ~= warningWeight else {
             return "a weight must be at most 65535, and the passing weight at least 1"
         }
-        guard tags.count <= 256, tags.allSatisfy({ $0.utf8.count <= 1_024 && $0.isPrintable }) else {
-            return "an instance may have 256 tags of up to 1024 bytes, without control characters"
+        guard tags.count <= 256, tags.allSatisfy({ $0.utf8.count <= Limits.tagBytes && $0.isPrintable })
+        else {
+            return
+                "an instance may have 256 tags of up to \(Limits.tagBytes) bytes, without control characters"
         }
         guard
             [meta, nodeMeta].allSatisfy({ $0.count <= 64 && $0.allSatisfy { Limits.isValidName($0.name) } })
@@ -219,6 +229,9 @@ extension Limits {
     package static let serviceInstances = 100_000
     package static let checksPerInstance = 16
     package static let instanceBytes = 64 << 10
+    static let tagBytes: Int = 16 << 10
+    /// The limit below ``FormatLevel/hostLiveness``.
+    static let shortTagBytes: Int = 1_024
     /// The maximum length of a check's output, and of the reason for maintenance.
     package static let checkOutputBytes = 1_024
     static let nameRule = "1 to \(nameBytes) bytes without control characters"

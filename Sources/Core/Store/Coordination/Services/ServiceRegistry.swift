@@ -180,7 +180,7 @@ extension Keyspace {
     ) -> ServiceInstance {
         var new = instance
         (new.createIndex, new.modifyIndex) = (old?.createIndex ?? 0, old?.modifyIndex ?? 0)
-        new.details.hostStatus = hostEntry(of: new)?.status ?? .passing
+        new.details.hostStatus = hostStatus(of: new)
         if hasHostChanged || old?.visibleBytes != new.visibleBytes {
             new.modifyIndex = recordChange(of: new, from: old, to: new)
             if old == nil { new.createIndex = new.modifyIndex }
@@ -198,6 +198,16 @@ extension Keyspace {
         coordination.remove(row)
         coordination.notifications.append(.changed(row))
         if old.key.isNodeEntry { propagateHealth(ofHost: old.node) }
+    }
+
+    /// Wakes the queries that list the cluster's own nodes, which have no rows here.
+    mutating func recordChangeOfNodes() {
+        guard agreedLevel >= .hostLiveness else { return }
+        var registry: RegistrySummary = registry
+        registry.index = coordination.nextNumber() + 1
+        registry.removalIndex = registry.index
+        coordination.set(.registry, registry)
+        coordination.notifications.append(.changed(.registry))
     }
 
     /// Moves all indexes after a restore, because clients may have seen later states of the old cluster.
