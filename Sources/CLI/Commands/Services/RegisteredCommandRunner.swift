@@ -73,15 +73,18 @@ struct RegisteredCommandRunner {
     }
 
     private mutating func deregister() {
-        guard nextHeartbeat.take() != nil, !hasSuccessor() else { return }
-        do { _ = try send(requests.deregister) } catch { warn("the instance is left to expire: \(error)") }
+        guard nextHeartbeat.take() != nil else { return }
+        do { if try !hasSuccessor() { _ = try send(requests.deregister) } } catch {
+            warn("the instance is left to expire: \(error)")
+        }
     }
 
-    private mutating func hasSuccessor() -> Bool {
-        let body: [UInt8]? = try? client.renewing(within: timeout) { [lookup] client throws(ClientError) in
-            try client.sendChecked(lookup).body
+    /// Throws in an outage, so that the command does not wait for a second timeout.
+    private mutating func hasSuccessor() throws(ClientError) -> Bool {
+        let body: [UInt8] = try client.renewing(within: timeout) { [lookup] client throws(ClientError) in
+            try client.perform(lookup).body
         }
-        let checks: [JSONValue] = (try? JSONValue(parsing: body ?? []))?["checks"]?.elements ?? []
+        let checks: [JSONValue] = (try? JSONValue(parsing: body))?["checks"]?.elements ?? []
         return !checks.isEmpty && !checks.contains { $0["notes"]?.string == Self.notes }
     }
 
