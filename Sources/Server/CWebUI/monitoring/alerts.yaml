@@ -296,7 +296,7 @@ groups:
         annotations:
           summary: "At the last hour's growth rate, {{ $labels.instance }} will run out of memory within four hours."
           impact: None yet. Once memory is full, writes that consume space will be rejected.
-          action: Find out what is growing (parley_store_keys, parley_queue_messages, parley_tasks, or their parley_namespace_ sums), and shorten the history (PATCH /compaction).
+          action: Find out what is growing (parley_store_keys, parley_namespace_store_keys, parley_queue_messages, parley_tasks), and shorten the history (PATCH /compaction).
       - alert: ParleyDescriptorsFull
         expr: process_open_fds{job="parley"} > 0.8 * process_max_fds{job="parley"}
         for: 5m
