@@ -31,6 +31,11 @@ struct HealthTests {
         #expect(run(seconds: 12, syncs: [1]) == .healthy)
     }
 
+    @Test mutating func `a busy node counts as slow before an idle one with the same disk is degraded`() {
+        #expect(run(seconds: 10, syncs: [1]) == .healthy)
+        #expect(run(seconds: 3, syncs: [500]) == .slow)
+    }
+
     @Test mutating func `neither one pause nor hard work is starvation`() {
         #expect(run(seconds: 1, delays: [20_000]) == .healthy)
         #expect(run(seconds: 10) == .healthy)

@@ -73,7 +73,7 @@ package struct ProgressMonitor {
         if starvation != nil || syncs(reaching: Self.degradedDisk) != nil {
             degradedUntil = now + Self.recoveryTime
         }
-        if delays(reaching: Self.slowProcess) != nil || slowSyncs != nil {
+        if delays(reaching: Self.slowProcess) != nil || slowSyncs != nil || areLastSyncsSlow {
             slowUntil = now + Self.recoveryTime
         }
         health = now < degradedUntil ? .degraded : now < slowUntil ? .slow : .healthy
@@ -83,6 +83,12 @@ package struct ProgressMonitor {
     package var starvation: Totals? { delays(reaching: Self.starvedProcess) }
     /// The slow syncs of the last ten seconds, if the disk is slow.
     package var slowSyncs: Totals? { syncs(reaching: Self.slowDisk) }
+
+    /// Earlier fast syncs must not hide this until an equally slow peer counts as degraded.
+    private var areLastSyncsSlow: Bool {
+        let last: [Totals] = samples.map(\.syncs).filter { $0.count > 0 }.suffix(Self.slowDisk.count)
+        return last.count(where: { $0.duration >= Self.slowDisk.duration * $0.count }) == Self.slowDisk.count
+    }
 
     private func delays(reaching limit: Totals) -> Totals? {
         let sum: Totals = samples.reduce(Totals()) { $0.adding($1.delays) }

@@ -205,6 +205,9 @@ final class RelayCall {
             response.removeField(RelayMessage.servedHeader)
             if preference == .leader, let leader = response.fieldText("Parley-Served-By") {
                 client.selector.recordLeader(leader, of: content.group)
+            } else if preference == .leader, status < 300, let node {
+                // Otherwise writes would go back to a deposed leader as soon as it responds again.
+                client.selector.recordLeader(client.name(of: node), of: content.group)
             }
             head = response
         }

@@ -31,7 +31,7 @@ final class ReplicaSelector: EnvironmentAccess {
     private let health: MemberHealth
     private let zone: [Substring]
     private var avoided: [Route: Instant] = [:]
-    /// The name of each group's leader, according to the last follower that has forwarded a write.
+    /// The name of each group's leader, according to the response to the last write.
     private var leaders: [GroupID: String] = [:]
     /// How many leading parts of its zone each node shares with this one.
     private var sharedDomains: [NodeID: Int] = [:]
