@@ -8,6 +8,7 @@ import sys
 import time
 
 from openapi_validator import Client
+from production.fixture.issuer import AUDIENCE, Issuer
 
 MIN_ERROR_CODES = 60
 NDJSON = {"Accept": "application/x-ndjson"}
@@ -289,8 +290,9 @@ def users():
     call("PUT /kv/q/a", b"too large", [507])
     call("PUT /auth?enabled=true")
     token = call("POST /auth/tokens", {"user": "u", "roles": ["r"], "prefix": "kv:s/", "ttl": "1h"})
-    for path in ("users", "users/u", "roles", "roles/r", "limits", "quotas", "tokens", "whoami"):
+    for path in ("users", "users/u", "roles", "roles/r", "limits", "limits/u", "quotas", "quotas/q/", "tokens", "whoami"):
         call(f"GET /auth/{path}")
+    call("GET /auth/owners")
     call(f"GET /auth/tokens/{token['id']}")
     call("GET /auth/roles/missing", status=[404])
     call("DELETE /auth/roles/r", status=[409])
@@ -314,10 +316,22 @@ def users():
     call("DELETE /auth/roles/r")
 
 
+def identities() -> None:
+    with Issuer() as issuer:
+        call("PUT /auth/issuers/i", {"url": issuer.url, "audience": AUDIENCE, "client_id": "c"})
+        call("PUT /auth/bindings/b", {"issuer": "i", "user_claim": "email", "groups": {"developers": ["admin"]}})
+        call("POST /auth/jwt", {"jwt": issuer.token(**issuer.person)})
+        call("POST /auth/sso", issuer.sign_on("i", "c"))
+        for path in ("issuers", "issuers/i", "bindings", "bindings/b", "sso"):
+            call(f"GET /auth/{path}")
+        call("DELETE /auth/bindings/b")
+        call("DELETE /auth/issuers/i")
+
+
 def main():
     try:
         steps = (examples, keys, locks, queues, tasks, jobs, groups_and_barriers, messages, cluster, namespaces)
-        for step in (*steps, services, users):
+        for step in (*steps, services, users, identities):
             step()
     finally:
         for failure in dict.fromkeys(call.failures):

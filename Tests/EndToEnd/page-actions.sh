@@ -202,6 +202,11 @@ confirm
 press Edit viewer
 confirm
 same "a role survives an edit unchanged" '[["*",false],["kv:a b ",true]]' "$(field /auth/roles/viewer '.grants | map([.resource, .deny == true])')"
+press Edit viewer
+send PUT /auth/roles/viewer --json '{"grants":[{"resource":"*","actions":["read"]}]}'
+submit
+sees "an edit does not undo a concurrent change" 'text("dialog .problem").includes("changed meanwhile")'
+dismiss
 view users
 press Create
 fill '[name=name]' root
@@ -230,6 +235,21 @@ status -u zoe:correct-horse -X DELETE "$PROXY/kv/payroll" >/dev/null
 view audit
 fill 'main select' denied change
 sees "the audit log shows denials, newest first" '/zoe.*payroll.*403/.test(text("tbody tr:first-child")) && !all(".badge.plain").length'
+
+say "a namespace's owner"
+send PUT /ns/team --json '{"nodes":["n1"]}'
+send PUT /ns/team/kv/ours -d 1
+send PUT /auth/roles/owner --json '{"grants":[{"resource":"team/*","actions":["admin"]}]}'
+send PUT /auth/users/owner --json '{"roles":["owner"]}'
+use_token() { page "do" "sessionStorage.setItem('parley-token', '$1') ?? true"; page go "$PROXY/ui/"; }
+use_token "$(api POST /auth/tokens --json '{"user":"owner"}' | jq -r .token)"
+sees "an owner starts in its namespace" 'text("main").includes("ours") && all("#namespace")[0].value === "team"'
+page go "$PROXY/ui/?ns=team#namespaces"
+sees "and sees its health, without actions" '/team.*available/.test(text("tbody")) && !text(".actions button")'
+page go "$PROXY/ui/?ns=team#backups"
+sees "and may back it up" 'text("main header button").includes("Back up") && !text(".problem")'
+use_token "$TOKEN"
+send DELETE '/ns/team?confirm=team'
 
 say "backups and members"
 page downloads "$WORK/downloads"

@@ -70,6 +70,18 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         #expect(trail.lastPosition == 26 + 20 + 1 + 1)
     }
 
+    @Test func `requests that changed nothing are counted, and evict neither changes nor denials`() {
+        trail.record(record("/kv/a"))
+        trail.record(record("/kv/a", .permissionDenied))
+        for _ in 0..<100 { trail.record(record("/kv/a", .preconditionFailed)) }
+        trail.flushBursts(at: WallTime(milliseconds: 59_000))
+        #expect(trail.lastPosition == 22)
+        trail.flushBursts(at: WallTime(milliseconds: 60_000))
+        #expect(trail.newest(AuditQuery(), limit: 1).map(\.suppressedCount) == [79])
+        for number in 0..<5_000 { trail.record(record("/kv/a", by: "u\(number)", .preconditionFailed)) }
+        #expect(numbers(limit: 3) == [1, 2, 24])
+    }
+
     @Test func `retained records are limited in total bytes`() {
         let long = "/kv/" + String(repeating: "k", count: 4_096)
         for _ in 0..<1_000 { trail.record(record(long)) }

@@ -44,15 +44,31 @@ enum ResourceLookup {
     }
 }
 
-/// Turns `set` into `create`. The check is a separate request, so it guards against mistakes, not races.
+/// Turns `set` into `create`.
 struct CreationOptions: ParsableArguments {
-    @Flag(help: "Check first that it does not exist, or exit with 4. The verb create implies this.")
+    @Flag(help: "Exit with 4 if it already exists. The verb create implies this.")
     var ifAbsent: Bool = false
 
-    func check(_ name: String, in lookup: ResourceLookup, _ connection: ClientOptions) throws(CommandFailure)
+    /// Sends the PUT, and prints its response.
+    func send(_ put: ParleyRequest, _ name: String, in lookup: ResourceLookup, _ connection: ClientOptions)
+        throws(CommandFailure)
     {
-        guard ifAbsent, try lookup.find(name, connection) != nil else { return }
-        throw CommandFailure(
+        guard ifAbsent else { return try sendAndPrint(put, connection) }
+        var conditional: ParleyRequest = put
+        conditional.headers.append(("If-None-Match", "*"))
+        do throws(CommandFailure) { return try sendAndPrint(conditional, connection) } catch {
+            if error.code == .preconditionFailed { throw Self.exists(name) }
+            let isUnsupported: Bool =
+                error.message.hasPrefix("upgrade_unfinished") || error.message.hasSuffix("if-none-match")
+            guard isUnsupported else { throw error }
+        }
+        // On an older cluster, the check is a separate request, which guards against mistakes but not races.
+        guard try lookup.find(name, connection) == nil else { throw Self.exists(name) }
+        try sendAndPrint(put, connection)
+    }
+
+    private static func exists(_ name: String) -> CommandFailure {
+        CommandFailure(
             .preconditionFailed, "'\(Terminal.printable(name.rawBytes))' already exists: use set to change it"
         )
     }

@@ -91,6 +91,16 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let staleGrants: FormatLevel = FormatLevel(5)
     /// Adds the failure of hosts, further registration fields, and Consul locks that outlast other puts.
     public static let hostLiveness: FormatLevel = FormatLevel(5)
+    /// Conditional changes of settings, and results that say when a change had no effect.
+    public static let conditionalSettings: FormatLevel = FormatLevel(5)
+    /// A maximum lifetime for a user's tokens.
+    public static let tokenLifetimes: FormatLevel = FormatLevel(5)
+    /// Keeps logins and other tenants' users out of namespaces, and adds the last use of tokens.
+    public static let rootLogins: FormatLevel = FormatLevel(5)
+    /// Adds the replacement of the peer secret after a removal, and the members' own keys.
+    public static let secretRotation: FormatLevel = FormatLevel(5)
+    /// Adds issuers, bindings and logins with a JWT.
+    public static let issuers: FormatLevel = FormatLevel(5)
     /// The highest level that this build reads.
     public static let newest: FormatLevel = FormatLevel(5)
 

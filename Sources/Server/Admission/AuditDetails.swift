@@ -12,6 +12,9 @@ package struct AuditDetails: Sendable {
     package private(set) var parameters: [(name: String, value: String)] = []
     /// Whether the call's condition did not hold, which its status may not show.
     package var conditionFailed: Bool = false
+    /// Whether the call is known to have had no effect, which its status may not show.
+    package var isUnchanged: Bool = false
+    package var access: [AuditedAccess] = []
 
     package init() {}
 
@@ -34,6 +37,7 @@ package struct AuditDetails: Sendable {
         for name in names { count += name.count }
         for range in deletedRanges { count += range.start.count + (range.end?.count ?? 0) }
         for parameter in parameters { count += parameter.value.utf8.count }
+        for field in access { count += field.byteCount }
         return count
     }
 }

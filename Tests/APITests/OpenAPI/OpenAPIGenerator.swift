@@ -4,6 +4,7 @@ import API
 import HTTP
 import JSON
 import Primitives
+import Store
 
 struct OpenAPIGenerator {
     /// A route with its hand-written entry.
@@ -136,10 +137,12 @@ struct OpenAPIGenerator {
         }
         list += (operation.entry["headers"]?.members ?? []).map(Self.headerParameter)
         let takesPrefer = route.parameters.contains { [.redirect, .wait, .consistency].contains($0) }
+        let isConditional: Bool = route.settingKind != nil && route.method != .get
         let headers = [
             ("Prefer", takesPrefer), ("traceparent", true), ("tracestate", true),
             ("Idempotency-Key", route.takesIdempotencyKey),
             ("Parley-Fence", route.parameters.contains(.fence)),
+            ("If-Match", isConditional), ("If-None-Match", isConditional),
         ]
         return list + headers.filter(\.1).map { .reference("parameters", $0.0) }
     }

@@ -4,12 +4,12 @@ import ArgumentParser
 import CLISupport
 import JSON
 import ParleyClient
-
-private let concurrencyNote: String = "Reads the list and writes it back, so run one change of it at a time."
+import Platform
+import Primitives
 
 struct GrantRole: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "grant-role", abstract: "Give a user one more role.", discussion: concurrencyNote)
+        commandName: "grant-role", abstract: "Give a user one more role.")
     @Argument(help: "The user.") var user: String
     @Argument(help: "The role.") var role: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -23,7 +23,7 @@ struct GrantRole: ParsableCommand {
 
 struct RevokeRole: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "revoke-role", abstract: "Remove one of a user's roles.", discussion: concurrencyNote)
+        commandName: "revoke-role", abstract: "Remove one of a user's roles.")
     @Argument(help: "The user.") var user: String
     @Argument(help: "The role.") var role: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -42,8 +42,7 @@ struct GrantPermission: ParsableCommand {
     enum Access: String, CaseIterable, ExpressibleByArgument { case read, write, readwrite }
 
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "grant-permission", abstract: "Set a role's access to a key or prefix.",
-        discussion: concurrencyNote)
+        commandName: "grant-permission", abstract: "Set a role's access to a key or prefix.")
     @Argument(help: "The role.") var role: String
     @Argument(help: "The access; reading includes watching.") var access: Access
     @Argument(help: "The key, in the default namespace.") var key: String
@@ -68,13 +67,26 @@ struct GrantPermission: ParsableCommand {
     }
 }
 
+private let maxAttempts: Int = 20
+private let backoffStepMilliseconds: Int = 25
+
+/// Edits a list, and starts again if another client changes it meanwhile.
 private func change(
     _ field: String, at path: String, _ connection: ClientOptions, _ edit: ([JSONValue]) throws -> [JSONValue]
 ) throws {
     var client: ClusterClient<CurlTransport> = try connection.client()
-    let old: JSONValue = try withClientErrors { () throws(ClientError) in
-        try client.sendChecked(ParleyRequest("GET", path)).json()
+    for attempt in 1...maxAttempts {
+        let (old, tag): (JSONValue, String?) = try withClientErrors { () throws(ClientError) in
+            let response: ParleyResponse = try client.sendChecked(ParleyRequest("GET", path))
+            return (try response.json(), response.header("etag"))
+        }
+        let new: JSONValue = .object([.init(field, .array(try edit(old.items(field) ?? [])))])
+        var request: ParleyRequest = .json("PUT", path, new.serialized())
+        // A cluster that cannot check conditions sends no ETag. A proxy that compresses marks it as weak.
+        if let tag { request.headers.append(("If-Match", String(tag.drop { $0 != "\"" }))) }
+        do throws(CommandFailure) { return try sendAndPrint(request, connection) } catch {
+            guard error.code == .preconditionFailed, attempt < maxAttempts else { throw error }
+        }
+        CurrentThread.sleep(for: .milliseconds(Int.random(in: 0...backoffStepMilliseconds * attempt)))
     }
-    let new: JSONValue = .object([.init(field, .array(try edit(old.items(field) ?? [])))])
-    try sendAndPrint(.json("PUT", path, new.serialized()), connection)
 }

@@ -51,7 +51,6 @@ struct RateLimitSubcommand: ParsableCommand, ListedResource {
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
-            try creation.check(user, in: RateLimitSubcommand.lookup, connection)
             let limits = [
                 ("requests_per_s", requests), ("bytes_per_s", bytes?.bytes), ("connections", connections),
                 ("watches", watches), ("waiters", waiters),
@@ -63,7 +62,9 @@ struct RateLimitSubcommand: ParsableCommand, ListedResource {
             let json = jsonObject { json in
                 for (name, limit) in limits { if let limit { json.field(name, limit) } }
             }
-            try sendAndPrint(.json("PUT", ParleyRequest.path("/auth/limits", user), json), connection)
+            try creation.send(
+                .json("PUT", ParleyRequest.path("/auth/limits", user), json), user,
+                in: RateLimitSubcommand.lookup, connection)
         }
     }
 
@@ -114,9 +115,10 @@ struct QuotaSubcommand: ParsableCommand, ListedResource {
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            try creation.check(prefix, in: QuotaSubcommand.lookup, connection)
             let path = ParleyRequest.path("/auth/quotas", prefix)
-            try sendAndPrint(ParleyRequest("PUT", path, query: [("max_bytes", "\(bytes.bytes)")]), connection)
+            try creation.send(
+                ParleyRequest("PUT", path, query: [("max_bytes", "\(bytes.bytes)")]), prefix,
+                in: QuotaSubcommand.lookup, connection)
         }
     }
 

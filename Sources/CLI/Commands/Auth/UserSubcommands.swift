@@ -11,6 +11,7 @@ struct UserSubcommand: ParsableCommand {
         discussion: """
               parley user set alice --role reader --role deployer --password
               parley user set ci --role deployer        # authenticates only by token
+              parley user set ci --max-token-ttl 720h
               parley user list
               parley user remove alice
             """,
@@ -46,6 +47,12 @@ struct UserSubcommand: ParsableCommand {
         var roles: [String] = []
         @Flag(help: "Remove all roles.") var noRoles = false
         @Flag(help: "Set a new password, from a prompt or standard input.") var password = false
+        @Option(
+            name: .customLong("max-token-ttl"),
+            help: ArgumentHelp(
+                "Limit the lifetime of its new and existing tokens, and forbid it to set its own password; "
+                    + "0 for no limit.", valueName: "time"))
+        var maxTokenLifetime: DurationArgument?
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -53,7 +60,6 @@ struct UserSubcommand: ParsableCommand {
             guard !name.contains(":") else {
                 throw CommandFailure.usage("a user name has no colon: to set a password, use --password")
             }
-            try creation.check(name, in: .item("/auth/users"), connection)
             guard !noRoles || roles.isEmpty else {
                 throw CommandFailure.usage("--role and --no-roles exclude each other")
             }
@@ -61,8 +67,14 @@ struct UserSubcommand: ParsableCommand {
             let json = jsonObject { json in
                 if let secret { json.field("password", secret.text) }
                 if noRoles || !roles.isEmpty { json.texts("roles", roles) }
+                if let limit = maxTokenLifetime?.span.milliseconds {
+                    json.name("max_token_ttl")
+                    json.value(maxTokenLifetime?.span == .zero ? .null : .string("\(limit)ms"))
+                }
             }
-            try sendAndPrint(.json("PUT", ParleyRequest.path("/auth/users", name), json), connection)
+            try creation.send(
+                .json("PUT", ParleyRequest.path("/auth/users", name), json), name, in: .item("/auth/users"),
+                connection)
         }
     }
 
@@ -123,14 +135,15 @@ struct RoleSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
-            try creation.check(name, in: .item("/auth/roles"), connection)
             for text in allow + deny where !text.contains("=") {
                 throw CommandFailure.usage("'\(text)' is not of the form read,write=kv:app/*")
             }
             let grants: [JSONValue] =
                 try allow.map { try grant($0, isDenial: false) } + deny.map { try grant($0, isDenial: true) }
             let json: [UInt8] = JSONValue.object([.init("grants", .array(grants))]).serialized()
-            try sendAndPrint(.json("PUT", ParleyRequest.path("/auth/roles", name), json), connection)
+            try creation.send(
+                .json("PUT", ParleyRequest.path("/auth/roles", name), json), name, in: .item("/auth/roles"),
+                connection)
         }
 
         private func grant(_ text: String, isDenial: Bool) throws -> JSONValue {

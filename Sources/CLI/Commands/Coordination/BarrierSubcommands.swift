@@ -85,11 +85,11 @@ struct BarrierSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
-            try creation.check(barrier, in: .item("/barriers"), connection)
             var query = [("parties", "\(parties)")] + durationQueryItems(("ttl", ttl))
             if once { query.append(("generations", "once")) }
-            try sendAndPrint(
-                ParleyRequest("PUT", ParleyRequest.path("/barriers", barrier), query: query), connection)
+            try creation.send(
+                ParleyRequest("PUT", ParleyRequest.path("/barriers", barrier), query: query), barrier,
+                in: .item("/barriers"), connection)
         }
     }
 

@@ -250,11 +250,10 @@ struct SemaphoreSubcommand: LockKindSubcommand {
         @OptionGroup var creation: CreationOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            try creation.check(name, in: .item("/semaphores"), connection)
-            try sendAndPrint(
+            try creation.send(
                 ParleyRequest(
-                    "PUT", ParleyRequest.path("/semaphores", name), query: [("permits", "\(permits)")]),
-                connection)
+                    "PUT", ParleyRequest.path("/semaphores", name), query: [("permits", "\(permits)")]), name,
+                in: .item("/semaphores"), connection)
         }
     }
 

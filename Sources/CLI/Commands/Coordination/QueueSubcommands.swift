@@ -43,7 +43,8 @@ struct QueueSubcommand: ParsableCommand {
                 ParleyRequest(
                     "POST", ParleyRequest.path("/queues", queue), query: query,
                     headers: [("Content-Type", "application/octet-stream")],
-                    body: try readArgument(message, limit: 1 << 20)), connection)
+                    body: try readArgument(message, limit: 1 << 20)
+                ).traced, connection)
         }
     }
 
@@ -187,7 +188,6 @@ struct QueueSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
-            try creation.check(queue, in: .item("/queues"), connection)
             var json = JSONWriter()
             json.beginObject()
             if let visibility { json.field("visibility_ms", visibility.span.milliseconds) }
@@ -197,7 +197,9 @@ struct QueueSubcommand: ParsableCommand {
             if let retention { json.field("retention_ms", retention.span.milliseconds) }
             if let order { json.field("order", order) }
             json.endObject()
-            try sendAndPrint(.json("PUT", ParleyRequest.path("/queues", queue), json.take()), connection)
+            try creation.send(
+                .json("PUT", ParleyRequest.path("/queues", queue), json.take()), queue, in: .item("/queues"),
+                connection)
         }
     }
 

@@ -35,7 +35,6 @@ struct ScheduleSubcommand: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
-            try creation.check(name, in: .item("/schedules"), connection)
             var json = JSONWriter()
             json.beginObject()
             json.field("cron", cron)
@@ -47,7 +46,9 @@ struct ScheduleSubcommand: ParsableCommand {
             terms.write(to: &json)
             json.endObject()
             json.endObject()
-            try sendAndPrint(.json("PUT", ParleyRequest.path("/schedules", name), json.take()), connection)
+            try creation.send(
+                .json("PUT", ParleyRequest.path("/schedules", name), json.take()), name,
+                in: .item("/schedules"), connection)
         }
     }
 

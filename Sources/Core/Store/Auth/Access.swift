@@ -60,75 +60,27 @@ public struct AccessRole: Sendable, Equatable {
     }()
 }
 
-/// A bearer token that authenticates a user. It can have an expiry and fewer permissions than the user.
-public struct AccessToken: Sendable, Equatable {
-    /// The token's id.
-    public package(set) var id = ""
-    /// The SHA-256 digest of the token's secret.
-    public package(set) var digest = Redacted([])
-    /// The name of the user that owns the token.
-    public package(set) var user = ""
-    /// A human-readable label.
-    public package(set) var name = ""
-    /// The roles that the token is restricted to, or nil for all of the user's roles.
-    public package(set) var roles: [String]?
-    /// A grant that restricts the token to certain resources, or nil if the token covers all resources.
-    public package(set) var scope: Grant?
-    /// The time at which the token expires, or nil if it never does.
-    public package(set) var expiresAt: WallTime?
-    /// Whether a login created the token. Changing the password revokes such tokens.
-    public package(set) var isLogin = false
-    /// The time at which the token was created, taken from the leader's timestamp on the log entry.
-    public package(set) var createdAt = WallTime(milliseconds: 0)
-
-    /// Whether the token has all of its user's permissions.
-    public var isUnrestricted: Bool { roles == nil && scope == nil }
-}
-
-/// The identity behind a request: a user and the token, if any, that authenticated it.
-public struct Principal: Hashable, Sendable {
-    /// The user's name.
-    public let user: String
-    /// The token's id, or nil if a password or a certificate was used.
-    public let token: String?
-
-    /// Creates a principal.
-    public init(user: String, token: String? = nil) { (self.user, self.token) = (user, token) }
-
-    /// Parses `user` or `user:token`, the format of ``text``.
-    public init(_ text: String) {
-        let colon = text.utf8.firstIndex(of: UInt8(ascii: ":"))
-        user = String(text[..<(colon ?? text.endIndex)])
-        token = colon.map { String(text[text.utf8.index(after: $0)...]) }
-    }
-
-    /// The principal as it is encoded in commands: `user` or `user:token`. This is unambiguous because user
-    /// names cannot contain a colon.
-    public var text: String { token.map { "\(user):\($0)" } ?? user }
-
-    /// The principal for commands that a node issues itself. No real user can have this name, because user
-    /// names cannot contain a slash.
-    public static let node = Principal(user: "/node")
-}
-
 /// The access control state: users, roles, tokens and rate limits.
 public struct Access: Sendable {
     /// Whether access control is enforced.
     public internal(set) var isEnabled = false
-    /// A counter that is incremented on every change to the access control state.
+    /// A counter that is incremented on every change that can affect a namespace or an open request.
     public internal(set) var version: UInt64 = 0
     /// The users by name.
     public internal(set) var users: [String: AccessUser] = [:]
     /// The roles by name, except the built-in `admin` role.
     public internal(set) var roles: [String: AccessRole] = [:]
     /// The tokens by id. Some may have expired.
-    public internal(set) var tokens: [String: AccessToken] = [:]
-    /// Maps the id of each derived token to the id of its parent. Revoking the parent also revokes the
-    /// derived token.
-    var tokenParents: [String: String] = [:]
+    package internal(set) var tokens: TokenTable = TokenTable()
+    /// By user name.
+    var revokedLogins: [String: RevokedLogins] = [:]
     /// The per-node rate limits by user name. The entry ``RateLimits/defaultUser`` applies to users without
     /// their own.
     public internal(set) var limits: [String: RateLimits] = [:]
+    /// The maximum lifetime of tokens by user, in milliseconds. Only the root group has it.
+    var tokenLifetimes: [String: Int64] = [:]
+    /// Only the root group has issuers and bindings.
+    package internal(set) var identities: IdentitySettings = IdentitySettings()
     /// In a namespace, the ``version`` of the root group's state that was copied last; nil if none was.
     var mirroredVersion: UInt64?
 
@@ -153,10 +105,14 @@ public struct Access: Sendable {
     public func permissions(
         of principal: Principal, at time: WallTime, level: FormatLevel = .newest
     ) -> Permissions? {
+        if principal.attestation == .foreignUser { return Permissions([], nil) }
         guard let user = users[principal.user] else { return nil }
         guard let id = principal.token else { return Permissions(grants(of: user.roles), nil) }
-        guard let token = tokens[id], token.user == principal.user, token.expiresAt.map({ time < $0 }) ?? true
-        else {
+        if principal.attestation == .login {
+            let isRevoked: Bool = revokedLogins[principal.user]?.contains(id) == true
+            return isRevoked ? nil : Permissions(grants(of: user.roles), nil)
+        }
+        guard let token = tokens[id], token.user == principal.user, !token.hasExpired(at: time) else {
             return nil
         }
         guard let roles = token.roles else { return Permissions(grants(of: user.roles), token.scope) }
@@ -178,7 +134,7 @@ public struct Access: Sendable {
         users.values.contains { user in
             user.isAdministrator
                 && (user.password != nil
-                    || tokens.values.contains {
+                    || tokens.explicit.values.contains {
                         $0.user == user.name && $0.expiresAt == nil && $0.isUnrestricted
                     })
         }
@@ -310,20 +266,6 @@ extension AccessRole: BinaryCodable {
     }
 }
 
-extension AccessToken: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) {
-        writer.values(id, digest, user, name, roles, scope, expiresAt, isLogin, createdAt)
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        (id, digest, user, name) = (
-            try reader.next(), try reader.next(), try reader.next(), try reader.next()
-        )
-        (roles, scope, expiresAt) = (try reader.next(), try reader.next(), try reader.next())
-        (isLogin, createdAt) = (try reader.next(), try reader.next())
-    }
-}
-
 /// The stored form of `Access.isEnabled` and `Access.version`.
 private struct AccessSettings: BinaryCodable {
     var isEnabled = false, version: UInt64 = 0
@@ -341,19 +283,28 @@ extension Access {
         guard let settings = state.singleton(.access, or: AccessSettings()),
             let users: [String: AccessUser] = Self.read(.user, state),
             let roles: [String: AccessRole] = Self.read(.role, state),
-            let tokens: [String: AccessToken] = Self.read(.token, state),
+            let tokens: [String: StoredToken] = Self.read(.token, state),
+            let revoked: [String: RevokedLogins] = Self.read(.revokedLogins, state),
             let parents: [String: String] = Self.read(.tokenParent, state),
+            let lifetimes: [String: Int64] = Self.read(.tokenLifetime, state),
+            let identities = IdentitySettings(state),
             let limits: [String: RateLimits] = Self.read(.rateLimits, state)
         else { return nil }
         (isEnabled, version) = (settings.isEnabled, settings.version)
-        (self.users, self.roles, self.tokens, self.limits) = (users, roles, tokens, limits)
-        tokenParents = parents
+        self.users = users
+        self.roles = roles
+        self.limits = limits
+        self.identities = identities
+        revokedLogins = revoked
+        for (id, stored) in tokens { self.tokens[id] = stored.token }
+        for (id, parent) in parents { self.tokens.link(id, to: parent) }
+        tokenLifetimes = lifetimes
         if state.contains(RowKey(.mirroredAccess)) {
             mirroredVersion = state.singleton(.mirroredAccess, or: UInt64.zero)
         }
     }
 
-    private static func read<Value: BinaryCodable>(_ kind: RowKind, _ state: Coordination) -> [String: Value]?
+    static func read<Value: BinaryCodable>(_ kind: RowKind, _ state: Coordination) -> [String: Value]?
     {
         var (values, isValid): ([String: Value], Bool) = ([:], true)
         state.forEach(RowKey(kind)) { key, bytes in
@@ -378,44 +329,20 @@ extension Keyspace {
         coordination.set(RowKey(.role, role.name), role)
     }
 
-    mutating func set(_ token: AccessToken) {
-        access.tokens[token.id] = token
-        coordination.set(RowKey(.token, token.id), token)
-    }
-
     mutating func removeUser(_ name: String) {
         access.users[name] = nil
         coordination.remove(RowKey(.user, name))
+        coordination.remove(RowKey(.boundUser, name))
+        coordination.remove(OwnerLabel.row(.user, name))
         removeLimits(of: name)
+        removeTokenLifetime(of: name)
+        setRevokedLogins(nil, of: name)
     }
 
     mutating func removeRole(_ name: String) {
         access.roles[name] = nil
         coordination.remove(RowKey(.role, name))
-    }
-
-    mutating func setParent(_ parent: String, ofToken id: String) {
-        access.tokenParents[id] = parent
-        coordination.set(RowKey(.tokenParent, id), parent)
-    }
-
-    /// Removes the matching tokens and all tokens derived from them.
-    mutating func removeTokens(where shouldRemove: (AccessToken) -> Bool) {
-        // The dictionary's iteration order differs between replicas. That is harmless here, because the same
-        // token rows are removed in any order.
-        var toRemove = access.tokens.values.filter(shouldRemove).map(\.id)
-        let children = Dictionary(grouping: access.tokenParents, by: \.value)
-        while let id = toRemove.popLast() {
-            guard access.tokens[id] != nil else { continue }
-            removeToken(id)
-            toRemove += children[id, default: []].map(\.key)
-        }
-    }
-
-    mutating func removeToken(_ id: String) {
-        (access.tokens[id], access.tokenParents[id]) = (nil, nil)
-        coordination.remove(RowKey(.token, id))
-        coordination.remove(RowKey(.tokenParent, id))
+        coordination.remove(OwnerLabel.row(.role, name))
     }
 
     /// Increments `Access.version`, and optionally enables or disables access control.

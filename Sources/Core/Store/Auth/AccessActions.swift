@@ -8,7 +8,7 @@ enum AccessActions {
         BootstrapAccess.self, SetAccessEnabled.self, PutUser.self, DeleteUser.self, PutRole.self,
         DeleteRole.self,
         CreateToken.self, RevokeToken.self, PutRateLimits.self, DeleteRateLimits.self,
-        PutQuota.self, DeleteQuota.self, RenewTokens.self,
+        PutQuota.self, DeleteQuota.self, RenewTokens.self, RecordTokenUse.self,
     ]
 }
 
@@ -37,10 +37,12 @@ package struct AccessChange: ActionResult, FieldCodable {
     package var name = "", isNew = false
     /// If the resource is a token, the user that owns it and its expiry time.
     package var user = "", expiresAt: WallTime?
+    /// Whether the resource already had these settings.
+    package var isUnchanged: Bool = false
     package init() {}
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
-        try f.hidden(&isNew)
+        try f.hidden(&isNew, extendedBy: &isUnchanged, unless: false)
         try f.hidden(&user)
         try f.hidden(&expiresAt)
     }
@@ -92,18 +94,23 @@ package struct PutUser: AccessAction {
     package var user = "", password: Redacted?, roles: [String]?
     /// Whether to remove the user's password.
     package var removesPassword = false
+    /// In milliseconds; zero removes the limit.
+    package var maxTokenLifetime: Int64?
     package init() {}
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&user)
         try f.hidden(&password)
         try f.hidden(&roles)
-        try f.hidden(&removesPassword)
+        try f.hidden(&removesPassword, extendedBy: &maxTokenLifetime, unless: nil)
     }
+
+    package var requiredLevel: FormatLevel { maxTokenLifetime == nil ? .users : .tokenLifetimes }
 
     /// A user that authenticated without a token may change its own password.
     package func requiredPermissions(in _: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         let principal = authorizer.principal
-        let isOwn = principal == Principal(user: user) && roles == nil && !removesPassword
+        let isOwn =
+            principal == Principal(user: user) && roles == nil && !removesPassword && maxTokenLifetime == nil
         return isOwn ? [] : [RequiredPermission(.admin, .auth)]
     }
 
@@ -114,15 +121,24 @@ package struct PutUser: AccessAction {
         if let role = roles?.first(where: { state.access.role($0) == nil }) {
             throw .access(.roleNotFound(role))
         }
+        if password != nil { try state.checkSenderMaySetPassword(of: user) }
+        if let result = state.unchanged(user, if: hasNoEffect(on: state.access)) { return result }
         try state.changeWithoutLockout { state in
             let changesPassword = password != nil || removesPassword
             state.setUser(user) { user in
                 if changesPassword { user.password = password }
                 user.roles = roles ?? user.roles
             }
-            if changesPassword { state.removeTokens { $0.user == user && $0.isLogin } }
+            if changesPassword { state.revokeLogins(of: user) }
+            if let maxTokenLifetime { state.limitTokens(of: user, to: maxTokenLifetime) }
         }
         return AccessChange { ($0.name, $0.isNew) = (user, isNew) }
+    }
+
+    private func hasNoEffect(on access: Access) -> Bool {
+        guard let old = access.users[user], password == nil, !removesPassword else { return false }
+        let lifetime: Int64 = access.maxTokenLifetime(of: user) ?? 0
+        return roles ?? old.roles == old.roles && maxTokenLifetime ?? lifetime == lifetime
     }
 }
 
@@ -139,7 +155,7 @@ package struct DeleteUser: AccessAction, AuthorizedAction {
         guard state.access.users[user] != nil else { throw .access(.userNotFound(user)) }
         try state.changeWithoutLockout { state in
             state.removeUser(user)
-            state.removeTokens { $0.user == user }
+            state.revokeTokens(state.access.tokens.ids(of: user))
         }
         return AccessChange { $0.name = user }
     }
@@ -163,6 +179,9 @@ package struct PutRole: AccessAction, AuthorizedAction {
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
         guard role != AccessRole.administrator else { throw .access(.builtInRole) }
+        if let result = state.unchanged(role, if: state.access.roles[role]?.grants == grants) {
+            return result
+        }
         let isNew = state.access.roles[role] == nil
         guard grants.count <= Limits.roles, !isNew || state.access.roles.count < Limits.roles else {
             throw .access(.tooMany(Limits.roles))
@@ -204,6 +223,15 @@ extension Rejection {
 }
 
 extension Keyspace {
+    /// Returns the result of a write that repeats the stored settings, and so need not reach the namespaces.
+    func unchanged(_ name: String, if isSame: Bool) -> AccessChange? {
+        guard isSame, agreedLevel >= .conditionalSettings else { return nil }
+        return AccessChange {
+            $0.name = name
+            $0.isUnchanged = true
+        }
+    }
+
     mutating func setUser(_ name: String, _ change: (inout AccessUser) -> Void) {
         var user = access.users[name] ?? AccessUser()
         if user.name.isEmpty { (user.name, user.createdAt) = (name, lastTime) }

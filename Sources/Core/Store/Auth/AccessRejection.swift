@@ -11,6 +11,8 @@ public enum AccessRejection: Error, Sendable, Equatable {
     case alreadyBootstrapped
     /// No administrator has been created yet.
     case notBootstrapped
+    /// An action on the named issuer, binding or user failed.
+    case identity(IdentityRejection, name: String)
     /// The user does not exist.
     case userNotFound(String)
     /// The role does not exist.
@@ -30,17 +32,21 @@ public enum AccessRejection: Error, Sendable, Equatable {
     case unsupportedByCluster
     /// The write would exceed the storage quota of this prefix.
     case overQuota(prefix: String, maximum: Int, used: Int)
+    /// The caller's credentials must expire, so it may not set this password.
+    case passwordNotAllowed
 }
 
 extension AccessRejection: BinaryCodable {
     var status: OutcomeStatus {
         switch self {
-        case .denied, .unknownPrincipal: .conditionFailed
+        case .denied, .unknownPrincipal, .passwordNotAllowed: .conditionFailed
         case .userNotFound, .roleNotFound, .tokenNotFound: .notFound
         case .alreadyBootstrapped, .notBootstrapped, .roleInUse, .builtInRole, .lastAdministrator,
             .unsupportedByCluster:
             .conflict
         case .tooMany, .overQuota: .full
+        case .identity(let reason, _):
+            reason == .issuerNotFound || reason == .bindingNotFound ? .notFound : .conflict
         }
     }
 
@@ -56,9 +62,11 @@ extension AccessRejection: BinaryCodable {
         case .tokenNotFound(let id): writer.tagged(7, id)
         case .roleInUse(let role, let user): writer.tagged(8, role, user)
         case .builtInRole: writer.byte(9)
+        case .identity(let reason, let name): writer.tagged(30, reason, name)
         case .lastAdministrator: writer.byte(10)
         case .tooMany(let maximum): writer.tagged(11, maximum)
         case .unsupportedByCluster: writer.byte(12)
+        case .passwordNotAllowed: writer.byte(20)
         case .overQuota(let prefix, let maximum, let used): writer.tagged(13, prefix, maximum, used)
         }
     }
@@ -81,6 +89,8 @@ extension AccessRejection: BinaryCodable {
         case 12: self = .unsupportedByCluster
         case 13:
             self = .overQuota(prefix: try reader.next(), maximum: try reader.next(), used: try reader.next())
+        case 20: self = .passwordNotAllowed
+        case 30: self = .identity(try reader.next(), name: try reader.next())
         default: throw .malformed
         }
     }

@@ -8,14 +8,24 @@ struct AuthorizedReader: Sendable {
     let authorizer: Authorizer
     /// The keys that the principal may read.
     let keys: ReadableRanges
+    var caller: ResolvedPrincipal?
 }
 
 extension Keyspace {
     /// Returns a copy of the state that shows only the keys that the principal may read, or watch.
     public func restricted(to principal: Principal, with permission: Permission = .read) -> Keyspace {
         var copy = self
+        let authorizer: Authorizer = authorizer(principal)
+        let keys: ReadableRanges? = authorizer.permissions?.readableRanges(permission, .kv)
         copy.authorizedReader = AuthorizedReader(
-            authorizer: authorizer(principal), keys: readableRanges(of: principal, with: permission))
+            authorizer: authorizer, keys: keys ?? ReadableRanges([], without: []))
+        return copy
+    }
+
+    /// The same, with a ``caller``.
+    package func restricted(for caller: ResolvedPrincipal, with permission: Permission) -> Keyspace {
+        var copy: Keyspace = restricted(to: caller.principal, with: permission)
+        copy.authorizedReader?.caller = caller
         return copy
     }
 
@@ -47,10 +57,27 @@ extension Keyspace {
     /// filtered.
     package var reader: Principal? { authorizedReader?.authorizer.principal }
 
+    /// The reader with its user and token, of which a namespace may have no copy.
+    package var caller: ResolvedPrincipal? {
+        authorizedReader?.caller ?? reader.map { ResolvedPrincipal($0, in: access, at: lastTime) }
+    }
+
     /// Returns whether the principal that reads this copy of the keyspace has a permission. Always true if
     /// the copy is not restricted to a principal.
     package func allowsReader(_ requirement: RequiredPermission) -> Bool {
         authorizedReader?.authorizer.allows(requirement) ?? true
+    }
+
+    /// The namespaces that the reading principal administers through grants that name them, in order.
+    package var ownedNamespaces: [String] {
+        guard let caller = authorizedReader?.authorizer else { return [] }
+        let tokenRoles: [String]? = caller.principal.token.flatMap { access.tokens[$0]?.roles }
+        let roles: [String] = tokenRoles ?? access.users[caller.principal.user]?.roles ?? []
+        let grants: [Grant] = roles.flatMap { access.role($0)?.grants ?? [] }
+        return Set(grants.compactMap(\.namespace)).sorted().filter { name in
+            !shards(of: name).isEmpty
+                && (try? access.requireAdministrator(of: name, caller, at: lastTime)) != nil
+        }
     }
 
     /// Returns users in name order, starting after `cursor`.
@@ -66,12 +93,17 @@ extension Keyspace {
     /// Returns unexpired tokens in id order. The caller sees only its own tokens, unless it has the `read`
     /// permission on `auth`.
     package func tokens(after cursor: String?, limit: Int) -> [AccessToken] {
-        let seesAll = allowsReader(RequiredPermission(.read, .auth))
         var tokens: [AccessToken] = []
+        if let reader, !allowsReader(RequiredPermission(.read, .auth)) {
+            let ids: [String] = access.tokens.ids(of: reader.user).filter { $0 > cursor ?? "" }
+            for id in ids.sorted() where tokens.count < limit {
+                if let token = token(id) { tokens.append(token) }
+            }
+            return tokens
+        }
         coordination.forEach(RowKey(.token), after: cursor.map { RowKey(.token, $0) }) { _, value in
-            let token: AccessToken = Coordination.decode(value)
-            let isUnexpired = token.expiresAt.map { lastTime < $0 } ?? true
-            if isUnexpired, seesAll || token.user == reader?.user { tokens.append(token) }
+            let stored: StoredToken = Coordination.decode(value)
+            if !stored.token.hasExpired(at: lastTime) { tokens.append(stored.token) }
             return tokens.count < limit
         }
         return tokens

@@ -51,6 +51,7 @@ package struct EditAccess: Action {
         if wasProtected, state.sender?.authorizer.allows(RequiredPermission(.admin, .auth)) != true {
             throw .access(.denied(user: state.sender?.principal.user ?? "", .admin, .auth, name: []))
         }
+        if password != nil { try state.checkSenderMaySetPassword(of: user) }
         let before = (state.access, state.coordination)
         let status = try edit(&state)
         guard status == .done else { return status }
@@ -93,10 +94,10 @@ package struct EditAccess: Action {
         switch kind {
         case .deleteUser:
             state.removeUser(user)
-            state.removeTokens { $0.user == user }
+            state.revokeTokens(state.access.tokens.ids(of: user))
         case .setPassword:
             state.setUser(user) { $0.password = password }
-            state.removeTokens { $0.user == user && $0.isLogin }
+            state.revokeLogins(of: user)
         case .grantRole:
             guard state.access.role(assignedRole) != nil else { throw .access(.roleNotFound(role)) }
             if !roles.contains(assignedRole) { state.setUser(user) { $0.roles.append(assignedRole) } }

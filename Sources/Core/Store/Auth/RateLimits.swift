@@ -50,6 +50,7 @@ extension Keyspace {
     mutating func removeLimits(of user: String) {
         guard access.limits.removeValue(forKey: user) != nil else { return }
         coordination.remove(RowKey(.rateLimits, user))
+        coordination.remove(OwnerLabel.row(.limits, user))
     }
 }
 
@@ -67,6 +68,9 @@ package struct PutRateLimits: AccessAction, AuthorizedAction {
         guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
         let isKnown = state.access.users[limits.user] != nil || limits.user == RateLimits.defaultUser
         guard isKnown else { throw .access(.userNotFound(limits.user)) }
+        if let result = state.unchanged(limits.user, if: state.access.limits[limits.user] == limits) {
+            return result
+        }
         let isNew = state.access.limits[limits.user] == nil
         guard state.hasCapacity else { throw .coordination(.full) }
         state.set(limits)

@@ -206,8 +206,7 @@ extension Keyspace {
             guard let requiredPermissions = requiredPermissions(of: command, by: authorizer) else { return }
             try authorizer.requireIdentity()
             try authorizer.require(all: requiredPermissions)
-            guard case .act(let action) = command else { return }
-            for name in action.value.administeredNamespaces {
+            for name in command.action?.administeredNamespaces ?? [] {
                 try access.requireAdministrator(of: name, authorizer, at: lastTime)
             }
         }
@@ -263,6 +262,7 @@ extension Keyspace {
                 ? [] : [RequiredPermission(.write, .requests)]
         case .cancel(.key(_, let principal)):
             principal == authorizer.principal.user ? [] : [RequiredPermission(.write, .requests)]
+        case .conditional(_, let command): requiredPermissions(of: command, by: authorizer)
         case .announce: [RequiredPermission(.write, .participants)]
         case .act(let action):
             action.value.requiredPermissions(in: self, by: authorizer).map {
@@ -287,7 +287,7 @@ extension OperationView {
     /// Whether the operation changes users, roles or tokens.
     fileprivate var changesAccess: Bool {
         switch unsafe self {
-        case .coordinate(.act(let action)): action.value is any AccessAction
+        case .coordinate(let command): command.action is any AccessAction
         default: false
         }
     }
@@ -297,6 +297,9 @@ extension Operation {
     /// The format level that the cluster must have agreed on before this operation is proposed.
     public var minLevel: FormatLevel {
         if case .fenced(_, let operation) = self { return operation.minLevel }
+        if case .coordinate(.conditional(_, let command)) = self {
+            return max(.conditionalSettings, Operation.coordinate(command).minLevel)
+        }
         guard case .coordinate(.act(let action)) = self else { return .first }
         return action.value.requiredLevel
     }

@@ -42,6 +42,7 @@ extension CoordinationCommand {
         switch self {
         case .timers, .abandon, .history, .cancel, .agree: false
         case .announce: true
+        case .conditional(_, let command): command.consumesSpace
         case .act(let action): action.value.consumesSpace
         }
     }
@@ -77,6 +78,7 @@ extension Keyspace {
     package func usesReserve(_ operation: Operation) -> Bool {
         switch operation {
         case .fenced(_, let operation): usesReserve(operation)
+        case .coordinate(.conditional(_, let command)): usesReserve(.coordinate(command))
         case .coordinate(.act(let action)): action.value.usesReserve(in: self)
         // A cancellation stores a record. If a cache budget (a memory limit for such records) is set, the new
         // record evicts an older one, so the state does not grow.

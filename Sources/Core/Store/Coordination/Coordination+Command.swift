@@ -4,7 +4,8 @@ public import Primitives
 // command family, and the family's own encoding follows.
 //
 // Families: 1 timers, 2 leases, 3 abandon, 4 cancel, 5 queues, 6 barriers, 7 announcements, 8 tasks, 10
-// locks, 11 participants, 12 groups, 13 jobs, 50 history retention, 51 format level, 52 members, 53 users.
+// locks, 11 participants, 12 groups, 13 jobs, 49 conditions, 50 history retention, 51 format level,
+// 52 members, 53 users.
 
 /// A command on state other than keys and values. Indirect, so that it does not increase the size of every
 /// put.
@@ -24,6 +25,8 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
     case act(AnyAction)
     /// Broadcasts a message to all nodes.
     case announce(Announcement)
+    /// Applies a command only if a setting is as the client expects. Cannot be nested.
+    case conditional(SettingCondition, CoordinationCommand)
 
     private enum Family: UInt8 {
         case timers = 1
@@ -32,6 +35,7 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
         case agree = 51
         case cancel = 4
         case announce = 7
+        case conditional = 49
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -63,6 +67,9 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
         case .announce(let announcement):
             writer.byte(Family.announce.rawValue)
             announcement.encode(into: &writer)
+        case .conditional(let condition, let command):
+            writer.tagged(Family.conditional.rawValue, condition)
+            command.encode(into: &writer)
         }
     }
 
@@ -81,6 +88,10 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
             default: throw .malformed
             }
         case .announce: self = .announce(try Announcement(reading: &reader))
+        case .conditional:
+            let condition: SettingCondition = try reader.next()
+            guard reader.rest.first != family else { throw .malformed }
+            self = .conditional(condition, try CoordinationCommand(reading: &reader))
         case nil: self = .act(try AnyAction(family: family, reading: &reader))
         }
     }
@@ -164,6 +175,7 @@ extension Keyspace {
             case .history(let command): apply(command)
             case .agree(let level): agree(on: level)
             case .announce(let announcement): announce(announcement, id: id)
+            case .conditional(let condition, let command): apply(command, if: condition, id: id, term: term)
             }
         grantLocks()
         coordination.rebalanceGroups()

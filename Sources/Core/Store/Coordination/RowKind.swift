@@ -37,6 +37,8 @@ public enum RowKind: UInt8, Sendable {
     case rateLimits = 57
     /// A storage quota, keyed by prefix.
     case quota = 58
+    /// The owner of a setting, keyed by its kind and name; from level 5.
+    case ownerLabel = 159
     /// The history ID (the cluster's random identity), which changes when the cluster is restored from a
     /// backup; a single row.
     case history = 59
@@ -163,6 +165,8 @@ public enum RowKind: UInt8, Sendable {
     case waiterOwner = 131
     /// The parent of a derived token, keyed by the derived token's id.
     case tokenParent = 132
+    /// A user's last revoked logins, keyed by its name; from level 5.
+    case revokedLogins = 139
     /// Maps a task kind and deduplication id to a task. Used when a task of another kind already has the same
     /// id.
     case kindDedupe = 133
@@ -191,6 +195,8 @@ public enum RowKind: UInt8, Sendable {
     case deletedLocks = 135
     /// The hosts that were removed without an operator's request; a single row, from level 5.
     case expiredHosts = 136
+    /// The fingerprints of the members' own keys; a single row, from level 5.
+    case memberKeys = 144
 
     /// The indexes and counts of the service registry; a single row.
     case serviceRegistry = 160
@@ -208,6 +214,17 @@ public enum RowKind: UInt8, Sendable {
     case instanceByNode = 166
     /// The names of the nodes whose machines have failed; a single row, from level 5.
     case failedHosts = 167
+
+    /// An issuer of JWTs, keyed by name. This and the next four kinds exist from level 5.
+    case issuer = 180
+    /// An issuer's discovered keys and endpoints, keyed by its name.
+    case issuerMetadata = 181
+    /// A claim binding, keyed by name.
+    case binding = 182
+    /// The issuer and subject of a user that a binding has created, keyed by user name.
+    case boundUser = 183
+    /// The number of changes to issuers and bindings that revoked tokens; a single row.
+    case identityEpoch = 184
 
     /// A Consul session, keyed by the id of its lease.
     case session = 170
@@ -230,4 +247,6 @@ public enum RowKind: UInt8, Sendable {
     case etcdURL = 142
     /// Present if any client may manage users while authentication is disabled; a single row.
     case openUserManagement = 143
+    /// The maximum lifetime of a user's tokens.
+    case tokenLifetime = 149
 }

@@ -14,6 +14,7 @@ extension Keyspace {
         case .deleteRange(let start, let end):
             unsafe countKeys(KeyRange(start: [UInt8](start), end: end.map { unsafe [UInt8]($0) })) > limit
         case .transaction(let transaction): countKeys(transaction, upTo: limit) > limit
+        case .coordinate(.conditional(_, let command)): unsafe changesMore(than: limit, .coordinate(command))
         case .coordinate(.act(let action)) where countKeys(action.value, upTo: limit) > limit: true
         case .coordinate(let command): mayEndLeases(command) && coordination.count(RowKey(.leasedKey)) > limit
         // The cost of these operations is bounded by the size of the command.
@@ -26,7 +27,7 @@ extension Keyspace {
         switch operation {
         case .deleteRange(let range): countKeys(in: range, upTo: limit)
         case .transaction(let transaction): countKeys(transaction, upTo: limit)
-        case .coordinate(.act(let action)): countKeys(action.value, upTo: limit)
+        case .coordinate(let command): command.action.map { countKeys($0, upTo: limit) } ?? 0
         case .typed(_, let inner), .fenced(_, let inner): scannedKeys(of: inner, upTo: limit)
         default: 0
         }

@@ -50,6 +50,11 @@ package struct PutQuota: AccessAction, AuthorizedAction {
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
         let index = state.quotas.firstIndex { $0.hasExactPrefix(quota.prefix) }
+        if let result = state.unchanged(
+            quota.prefix, if: state.quota(quota.prefix)?.maxBytes == quota.maxBytes)
+        {
+            return result
+        }
         guard index != nil || state.quotas.count < Limits.quotas else {
             throw .access(.tooMany(Limits.quotas))
         }
@@ -82,6 +87,7 @@ package struct DeleteQuota: AccessAction, AuthorizedAction {
         if state.quotas.contains(where: { $0.hasExactPrefix(prefix) }) {
             state.quotas.removeAll { $0.hasExactPrefix(prefix) }
             state.coordination.remove(RowKey(.quota, prefix))
+            state.coordination.remove(OwnerLabel.row(.quota, prefix))
         }
         return AccessChange { $0.name = prefix }
     }
@@ -209,4 +215,8 @@ extension Keyspace {
         }
         return growth.rejection(quotas) ?? sizeRejection(adding: growth.total)
     }
+}
+
+extension Keyspace {
+    package func quota(_ prefix: String) -> Quota? { quotas.first { $0.hasExactPrefix(prefix) } }
 }

@@ -169,6 +169,7 @@ enum ActionTable {
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
         ServiceActions.all, [GrantGrace.self],
         NamespaceActions.all,
+        IdentityActions.all,
         [IdentifyHistory.self, RecordClockStep.self, SetCacheBudget.self, FreeHistory.self],
         [
             ApplyRangeTransaction.self, CompactBelow.self, EditAccess.self, PublishEtcdURL.self,
@@ -228,6 +229,6 @@ extension Operation {
     /// The action that this operation wraps, or nil if it is not an action. An action inside a `fenced`
     /// operation is not returned.
     package var action: (any Action)? {
-        if case .coordinate(.act(let action)) = self { action.value } else { nil }
+        if case .coordinate(let command) = self { command.action } else { nil }
     }
 }

@@ -75,7 +75,8 @@ struct RowFootprint: Sendable, Equatable {
         case .loggedMessage, .loggedInbox: return .loggedMessages
         case .service, .serviceInstance, .serviceTag, .instanceByID, .instanceByCheck, .instanceByNode:
             return .services
-        case .user, .role, .token, .rateLimits: return .access
+        case .user, .role, .token, .revokedLogins, .tokenLifetime, .rateLimits: return .access
+        case .issuer, .issuerMetadata, .binding, .boundUser: return .access
         default: return .other
         }
     }
@@ -106,7 +107,7 @@ extension Keyspace {
         usage[.idempotencyRecords] = rows[.idempotencyRecords]
         usage[.evictedKeys] = rows[.evictedKeys]
         usage[.requestOutcomes] = requests.count * MemoryLayout<RequestRecord>.stride
-        usage[.coordination] = rows[.access] + rows[.other]
+        usage[.coordination] = rows[.access] + rows[.other] + access.tokens.byteCount
         return usage
     }
 }

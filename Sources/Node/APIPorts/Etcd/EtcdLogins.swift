@@ -34,7 +34,8 @@ final class EtcdLogins: EtcdAuthority {
     func recordUse(by caller: ResolvedPrincipal, on replica: ReplicaAdapter) {
         guard tokens.expiresSoon(caller.expiresAt, at: replica.wall),
             dueForRenewal.count < Self.maxRenewalsPerEntry, let id = caller.principal.token,
-            let token = replica.keyspace.access.tokens[id], tokens.needsRenewal(token, at: replica.wall)
+            let token = replica.handle.admission.authenticator.token(id),
+            tokens.needsRenewal(token, at: replica.wall)
         else { return }
         dueForRenewal.insert(id)
     }
@@ -66,8 +67,16 @@ final class EtcdLogins: EtcdAuthority {
             case .finished(let result): then(result)
             case .needsToken(let caller):
                 call.audit()
-                context.askRoot(
-                    { [tokens] _, reply in tokens.issueToken(for: caller, then: reply) }, then: then)
+                context.askRoot { [tokens] _, reply in
+                    tokens.issueToken(for: caller, then: reply)
+                } then: { (result: Result<String, EtcdError>) in
+                    if let text = try? result.get(),
+                        case .token(let id, _) = TokenFormat.parse(ArraySlice(text.utf8))
+                    {
+                        call.auditDetails.access = [.text("user", user), .text("token", id)]
+                    }
+                    then(result)
+                }
             }
         }
     }

@@ -40,7 +40,8 @@ final class ShardStatusHandler: EnvironmentAccess {
                 handle, .overloaded, traits,
                 detail: "too many queries for the health of shards are in progress")
         }
-        let namespaces: [[Namespace]] = query.namespaces(in: root.core.keyspace)
+        let namespaces: [[Namespace]] = query.namespaces(
+            in: root.services.permissions.visibleKeyspace(on: handle))
         let nodes: Set<NodeID> = Set(namespaces.joined().flatMap(\.replicas).map(\.node))
         pending.append(
             Pending(
@@ -63,7 +64,8 @@ final class ShardStatusHandler: EnvironmentAccess {
         root.responder.send(
             request.handle,
             root.responder.api.render(
-                request.query, request.namespaces, statuses: statuses, in: root.core.keyspace,
+                request.query, request.namespaces, statuses: statuses,
+                in: root.services.permissions.visibleKeyspace(on: request.handle),
                 traits: request.traits, context: root.core.responseContext()))
         return true
     }

@@ -11,8 +11,8 @@ package protocol AuditSink: AnyObject {
 
 /// The in-memory audit log.
 ///
-/// Only the node loop uses it. Rejections have their own buffer, so that a client cannot erase the record of
-/// its changes by provoking many rejections.
+/// Only the node loop uses it. Denials and requests that changed nothing each have their own buffer, so that
+/// they cannot displace the records of changes.
 package final class AuditTrail: StreamableLog, AuditSink {
     /// A ring buffer of records of one kind, oldest first.
     private struct RecordRing {
@@ -75,23 +75,44 @@ package final class AuditTrail: StreamableLog, AuditSink {
         }
     }
 
-    /// The rejected requests from one client address within one second.
-    private struct RejectionBurst {
-        /// The maximum number of rejections that are recorded individually. Without this limit, one client's
-        /// rejections could displace everything else in the audit file.
-        static let maxRecorded = 20
+    /// Limits each client's records in a period, so that they cannot displace everything else in the file.
+    private struct BurstLimiter {
+        private static let maxRecorded: Int = 20
 
-        var count = 0
-        /// The newest rejection that was counted but not recorded individually.
-        var last: AuditRecord?
+        private let periodMilliseconds: Int64
+        private var period: Int64 = 0
+        private var counts: [String: Int] = [:]
+        /// Each client's newest record that was counted but not recorded individually.
+        private var withheld: [String: AuditRecord] = [:]
+
+        init(period: Instant.TimeAmount) { periodMilliseconds = period.milliseconds }
+
+        mutating func admits(_ record: AuditRecord, from client: String) -> Bool {
+            let count: Int = counts[client, default: 0] + 1
+            counts[client] = count
+            guard count > Self.maxRecorded else { return true }
+            withheld[client] = record
+            withheld[client]?.suppressedCount = count - Self.maxRecorded - 1
+            return false
+        }
+
+        /// Returns one summary for each client that exceeded the limit, once the period has ended.
+        mutating func flush(at time: WallTime) -> [AuditRecord] {
+            guard time.milliseconds / periodMilliseconds != period else { return [] }
+            period = time.milliseconds / periodMilliseconds
+            counts = [:]
+            defer { withheld = [:] }
+            return withheld.sorted { $0.key < $1.key }.map(\.value)
+        }
     }
 
     package static let topic = StreamTopic.audit
     /// Identifies this run of the node; it changes with each restart.
     private let process: UInt64
     private var changes = RecordRing(), rejections = RecordRing()
-    /// The rejections of the current second, by address.
-    private var bursts: [String: RejectionBurst] = [:]
+    private var unchanged: RecordRing = RecordRing()
+    private var denialBursts: BurstLimiter = BurstLimiter(period: .seconds(1))
+    private var unchangedBursts: BurstLimiter = BurstLimiter(period: .seconds(60))
     private var second: Int64 = 0
     /// The total number of records ever appended.
     package private(set) var lastPosition: UInt64 = 0
@@ -106,28 +127,21 @@ package final class AuditTrail: StreamableLog, AuditSink {
 
     package func record(_ record: consuming AuditRecord) {
         flushBursts(at: record.time)
-        guard record.problem?.isAccessDenial == true else { return append(record) }
-        let count = (bursts[record.address]?.count ?? 0) + 1
-        bursts[record.address, default: RejectionBurst()].count = count
-        if count <= RejectionBurst.maxRecorded {
-            append(record)
-        } else {
-            bursts[record.address]?.last = record
+        if record.problem?.isAccessDenial == true {
+            guard denialBursts.admits(record, from: record.address) else { return }
+        } else if record.changedNothing {
+            let user: String? = record.principal?.user
+            let client: String = "\(record.address) \(user ?? "")"
+            guard unchangedBursts.admits(record, from: client) else { return }
         }
+        append(record)
     }
 
-    /// Once a second has ended, adds a summary record that counts the rejections that were not recorded
-    /// individually.
+    /// Adds the records that count the requests that were not recorded individually in a past period.
     package func flushBursts(at time: WallTime) {
         guard time.milliseconds / 1_000 != second else { return }
         second = time.milliseconds / 1_000
-        guard !bursts.isEmpty else { return }
-        for (_, burst) in bursts.sorted(by: { $0.key < $1.key }) {
-            guard var record = burst.last else { continue }
-            record.suppressedCount = burst.count - RejectionBurst.maxRecorded - 1
-            append(record)
-        }
-        bursts = [:]
+        for record in denialBursts.flush(at: time) + unchangedBursts.flush(at: time) { append(record) }
     }
 
     private func append(_ record: consuming AuditRecord) {
@@ -136,6 +150,8 @@ package final class AuditTrail: StreamableLog, AuditSink {
         unwritten?.append(copy record)
         if record.problem?.isAccessDenial == true {
             rejections.append(record)
+        } else if record.changedNothing {
+            unchanged.append(record)
         } else {
             changes.append(record)
         }
@@ -151,7 +167,9 @@ package final class AuditTrail: StreamableLog, AuditSink {
         return id.process == process && id.number <= lastPosition ? (id.number, true) : (0, false)
     }
 
-    package func dropped(_: AuditQuery) -> UInt64 { max(changes.dropped, rejections.dropped) }
+    package func dropped(_: AuditQuery) -> UInt64 {
+        max(changes.dropped, rejections.dropped, unchanged.dropped)
+    }
 
     package func chunk(
         _ query: AuditQuery, after position: UInt64, limit: Int, bytes: Int, _ format: WatchFormat,
@@ -167,37 +185,37 @@ package final class AuditTrail: StreamableLog, AuditSink {
         _ query: AuditQuery, after position: UInt64, limit: Int
     ) -> (records: [AuditRecord], isCut: Bool) {
         var found: [AuditRecord] = []
-        var cursors = (changes.count(upTo: position), rejections.count(upTo: position))
-        while found.count < limit, let record = next(&cursors) {
+        let rings: [RecordRing] = [changes, rejections, unchanged]
+        var rest: [Range<Int>] = rings.map { $0.count(upTo: position)..<$0.count }
+        while found.count < limit, let record = next(in: rings, &rest, isOldest: true) {
             if matches(record, query) { found.append(record) }
         }
-        return (found, cursors.0 < changes.count || cursors.1 < rejections.count)
+        return (found, rest.contains { !$0.isEmpty })
     }
 
     /// Returns the newest matching records, oldest first.
     package func newest(_ query: AuditQuery, limit: Int) -> [AuditRecord] {
         var found: [AuditRecord] = []
-        var (change, rejection) = (changes.count, rejections.count)
-        while found.count < limit, change + rejection > 0 {
-            let isChange =
-                rejection == 0
-                || change > 0 && changes[change - 1].id.number > rejections[rejection - 1].id.number
-            if isChange { change -= 1 } else { rejection -= 1 }
-            let record = isChange ? changes[change] : rejections[rejection]
+        let rings: [RecordRing] = [changes, rejections, unchanged]
+        var rest: [Range<Int>] = rings.map { 0..<$0.count }
+        while found.count < limit, let record = next(in: rings, &rest, isOldest: false) {
             if matches(record, query) { found.append(record) }
         }
         return found.reversed()
     }
 
-    private func next(_ cursors: inout (Int, Int)) -> AuditRecord? {
-        let change = cursors.0 < changes.count ? changes[cursors.0] : nil
-        let rejection = cursors.1 < rejections.count ? rejections[cursors.1] : nil
-        guard let change, change.id.number < rejection?.id.number ?? .max else {
-            cursors.1 += rejection == nil ? 0 : 1
-            return rejection
+    /// Takes the oldest or the newest record from the unread parts of the buffers.
+    private func next(in rings: [RecordRing], _ rest: inout [Range<Int>], isOldest: Bool) -> AuditRecord? {
+        var best: (ring: Int, record: AuditRecord)?
+        for ring in rings.indices {
+            guard let index = isOldest ? rest[ring].first : rest[ring].last else { continue }
+            let record: AuditRecord = rings[ring][index]
+            if let best, (best.record.id.number < record.id.number) == isOldest { continue }
+            best = (ring, record)
         }
-        cursors.0 += 1
-        return change
+        guard let best else { return nil }
+        rest[best.ring] = isOldest ? rest[best.ring].dropFirst() : rest[best.ring].dropLast()
+        return best.record
     }
 
     private func matches(_ record: AuditRecord, _ query: AuditQuery) -> Bool {

@@ -76,11 +76,11 @@ package final class PermissionChecker: LoopComponent {
     }
 
     /// Returns the part of the state that the connection's caller may see.
-    func visibleKeyspace(on handle: RequestHandle) -> Keyspace {
+    package func visibleKeyspace(on handle: RequestHandle) -> Keyspace {
         guard let caller = inFlight.caller(on: handle) else { return core.keyspace }
         let permission: Permission =
             inFlight.last(on: handle)?.heldPermissions.first?.permission == .watch ? .watch : .read
-        return core.keyspace.restricted(to: caller.principal, with: permission)
+        return core.keyspace.restricted(for: caller, with: permission)
     }
 
     /// Restricts a watch to the keys that its caller may see.
@@ -138,9 +138,8 @@ package final class PermissionChecker: LoopComponent {
 
     /// The caller's user, unless its token has fewer permissions.
     package func unrestrictedUser(on handle: RequestHandle) -> String? {
-        guard let principal = inFlight.caller(on: handle)?.principal else { return nil }
-        guard let token = principal.token else { return principal.user }
-        return core.keyspace.access.tokens[token]?.isUnrestricted == true ? principal.user : nil
+        guard let caller = inFlight.caller(on: handle) else { return nil }
+        return caller.token?.isUnrestricted == false ? nil : caller.principal.user
     }
 
     /// Whether the caller may learn which other clients cause load.

@@ -100,7 +100,7 @@ package final class QuorumMonitor: EnvironmentAccess {
         switch action {
         case var action as PutNamespace:
             action.unreachable = lagTracker.slowNodes.degraded.union(doubtfulMembers).sorted()
-            operation = .act(action)
+            operation = Store.Operation.act(action).requiring(operation.settingCondition)
         case var action as ChangeMembers where !core.keyspace.namespaces(limit: 1).isEmpty:
             action.unreachable = doubtfulMembers
             operation = .act(action)

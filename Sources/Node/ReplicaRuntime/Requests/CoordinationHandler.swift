@@ -209,6 +209,7 @@ final class CoordinationHandler: EnvironmentAccess {
         guard let (handle, plan) = oldest else { return }
         let id = core.nextRequestID()
         inFlight.record(id, on: handle)
+        inFlight[handle]?.isMutating = true
         submitter.submit(
             plan.operation(at: core.keyspace.revision),
             token: core.pending.insert(.write(handle, plan)), id: id,

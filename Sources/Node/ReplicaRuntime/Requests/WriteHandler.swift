@@ -57,6 +57,7 @@ package final class WriteHandler: LoopComponent {
     }
 
     func finish(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle) {
+        audit(outcome, of: plan, on: handle)
         if outcome.isCoordination || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.retry != nil {
             if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
             return coordination.finish(plan, id, outcome, on: handle)
@@ -69,11 +70,32 @@ package final class WriteHandler: LoopComponent {
                 return longPolls.awaitDelivery(of: original, message, on: handle)
             }
         }
-        if case .transaction(let result, _) = outcome, !result.succeeded {
-            inFlight[handle]?.audited.details.conditionFailed = true
-        }
         coordination.endAttempt(plan, on: handle)
         respond(to: plan, outcome, explainer.writeContext(plan, id), on: handle)
+    }
+
+    /// Adds to the audit record what the response's status will not show.
+    private func audit(_ outcome: Outcome, of plan: WritePlan, on handle: RequestHandle) {
+        switch outcome {
+        case .deleted(0, _, _), .coordinated(.lock(.released(false))):
+            inFlight[handle]?.audited.details.isUnchanged = true
+        case .transaction(let result, _) where !result.succeeded:
+            inFlight[handle]?.audited.details.conditionFailed = true
+            inFlight[handle]?.audited.details.isUnchanged = result.results.allSatisfy {
+                switch $0 {
+                case .item, .items: true
+                case .wrote, .transaction: false
+                }
+            }
+        case .coordinated(.done(let result)) where type(of: result.value) == AccessChange.self:
+            if let change = result.value as? AccessChange { inFlight[handle]?.audited.details.record(change) }
+        case .coordinated(.done), .coordinated(.task(.claimed)), .coordinated(.job), .rejected:
+            // A poll that finds no work is only a read.
+            if outcome.isEmptyReceive || outcome.isMissingQueue && plan.retry != nil {
+                inFlight[handle]?.isMutating = false
+            }
+        default: break
+        }
     }
 
     func fail(
@@ -90,7 +112,12 @@ package final class WriteHandler: LoopComponent {
         if case .coordinate = operation {
             if let warning = plan.warningOfTakeover(in: core.keyspace) { return write(warning, on: handle) }
             quorum.addUnreachableMembers(to: &operation)
-            if !mustLog, let action = operation.action, servesWithoutLog(action, plan, on: handle) { return }
+            if let action = operation.action {
+                if !mustLog, servesWithoutLog(action, plan, on: handle) { return }
+                if type(of: action).code.family == AccessChange.code.family {
+                    inFlight[handle]?.audited.details.access = AuditedAccess.fields(of: action)
+                }
+            }
         }
         if let risk = quorum.quorumRisk(in: operation) {
             return responder.reject(handle, .unsafeMembership, plan.traits, detail: risk)

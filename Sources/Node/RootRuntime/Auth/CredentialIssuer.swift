@@ -15,23 +15,30 @@ final class CredentialIssuer: EnvironmentAccess {
     private let transport: any ClientTransport
     private let inFlight: InFlightRequests
     private let passwords: PasswordVerifier
+    private let logins: IdentityLogins
     private let responder: Responder
     private let writes: WriteHandler
 
     init(
-        services: RequestServices, passwords: PasswordVerifier, writes: WriteHandler
+        services: RequestServices, passwords: PasswordVerifier, logins: IdentityLogins, writes: WriteHandler
     ) {
         environment = services.environment
         core = services.core
         transport = services.transport
         inFlight = services.inFlight
         self.passwords = passwords
+        self.logins = logins
         responder = services.responder
         self.writes = writes
     }
 
     /// Hashes the password or generates the token that a write needs.
     func issue(_ plan: SecretPlan, on handle: RequestHandle) {
+        if let proof = plan.proof {
+            return logins.begin(proof, plan.traits, on: handle) { [weak self] in
+                self?.commit(plan, nil, login: $0, on: handle)
+            }
+        }
         guard core.keyspace.agreedLevel >= .users else {
             return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }
@@ -58,9 +65,13 @@ final class CredentialIssuer: EnvironmentAccess {
         }
     }
 
-    private func commit(_ plan: SecretPlan, _ hash: Redacted?, on handle: RequestHandle) {
+    private func commit(
+        _ plan: SecretPlan, _ hash: Redacted?, login: LogInIdentity? = nil, on handle: RequestHandle
+    ) {
         var secrets = SecretPlan.Secrets()
         (secrets.caller, secrets.password) = (inFlight.caller(on: handle)?.principal, hash)
+        secrets.level = core.keyspace.agreedLevel
+        secrets.login = login
         if plan.createsToken {
             let secret = hexadecimal(Crypto.random(24))
             secrets.token = (

@@ -60,6 +60,7 @@ public struct AuditedRequest: Sendable {
     fileprivate var withoutNames: AuditedRequest {
         var kept: AuditDetails = AuditDetails()
         kept.conditionFailed = details.conditionFailed
+        kept.isUnchanged = details.isUnchanged
         return AuditedRequest(method, route, isMutating: isMutating, [], [], kept)
     }
 
@@ -99,13 +100,18 @@ public struct AuditRecord: Sendable {
     public var problem: ProblemCode?
     /// The ID for looking up the outcome of a write.
     public var requestID: RequestID?
-    /// The number of additional requests from the same address that were rejected in the same second and have
-    /// no records of their own.
+    /// The number of additional requests from the same address that this record stands for, because they were
+    /// denied in the same second, or changed nothing in the same minute.
     public var suppressedCount = 0
     private let addressOnly = AddressOnlyMarker()
 
     /// Creates a record for `request`.
     public init(_ request: AuditedRequest) { self.request = request }
+
+    /// Whether the request had no effect: its target was missing, taken or already as requested.
+    package var changedNothing: Bool {
+        request.details.isUnchanged || status == 404 || status == 409 || status == 412
+    }
 
     package mutating func abridge() {
         request = request.withoutNames
@@ -281,6 +287,24 @@ extension HTTPAPI {
             json.endArray()
         }
         if details.conditionFailed { json.field("succeeded", false) }
+        if details.isUnchanged { json.field("changed", false) }
+        if !details.access.isEmpty { write(details.access, to: &json) }
+    }
+
+    private func write(_ access: [AuditedAccess], to json: inout JSONWriter) {
+        json.name("access")
+        json.beginObject()
+        for field in access {
+            switch field {
+            case .text(let name, let text): json.field(name, text)
+            case .list(let name, let texts): json.field(name, texts)
+            case .grants(let grants): RouteEntry.write(grants, to: &json)
+            case .expiry(let time): json.field("expires_at", time?.rfc3339)
+            case .maxTokenLifetime(let limit):
+                json.field("max_token_ttl", limit > 0 ? exactDuration(limit) : nil)
+            }
+        }
+        json.endObject()
     }
 
     /// Returns the resource name in the path, or the whole path if no route matched. The name is

@@ -106,13 +106,33 @@ extension RouteEntry {
                 }
             },
             audit,
-        ] + users + roles + tokens + rateLimits + quotas
+            owners,
+        ] + users + roles + tokens + rateLimits + quotas + identities
+
+    private static let maxTokenHours: Int64 = 87_600
 
     // MARK: Users
 
+    private struct ShownUser {
+        let user: AccessUser
+        let maxTokenLifetime: Int64?
+        /// The issuer whose login has created the user.
+        let issuer: String?
+
+        init(_ user: AccessUser, in keyspace: Keyspace) {
+            self.user = user
+            maxTokenLifetime = keyspace.access.maxTokenLifetime(of: user.name)
+            issuer = keyspace.boundUser(user.name)?.issuer
+        }
+    }
+
     private static let users: [RouteEntry] = [
-        list("listUsers", "/auth/users", .read(.auth), named: \.name, write: { write($0, to: &$1) }) {
-            $0.users(after: $1, limit: $2)
+        list(
+            "listUsers", "/auth/users", .read(.auth), named: \ShownUser.user.name,
+            write: { write($0, to: &$1) }
+        ) { keyspace, cursor, limit in
+            let state: Keyspace = copy keyspace
+            return keyspace.users(after: cursor, limit: limit).map { ShownUser($0, in: state) }
         },
         read("getUser", "/auth/users/{user}", .read(.auth)) { api, request throws(Problem) in
             let name = try api.resourceName("user", request)
@@ -120,7 +140,7 @@ extension RouteEntry {
                 guard let user = keyspace.access.users[name] else {
                     return .rejected(.access(.userNotFound(name)))
                 }
-                return .json { write(user, to: &$0) }
+                return .json { write(ShownUser(user, in: keyspace), to: &$0) }
             }
         }
         .errors(.userNotFound),
@@ -134,7 +154,10 @@ extension RouteEntry {
             guard Access.isValidName(name) else {
                 throw Problem(.badRequest, "a user name \(AuthRequestBody.nameRule)")
             }
-            let body = try AuthRequestBody(request, api, ["password", "password_hash", "roles"])
+            let body = try AuthRequestBody(
+                request, api, ["password", "password_hash", "roles", "max_token_ttl"])
+            let lifetime: Int64? = try body.ttl("max_token_ttl", maxHours: maxTokenHours)
+            let removesLifetime: Bool = body.json["max_token_ttl"] == .null
             let roles = try body.names("roles")
             let hash = try body.hash(maxMemory: api.settings.limits.passwordHashBytes)
             let removesPassword = body.json["password"] == .null
@@ -149,6 +172,9 @@ extension RouteEntry {
                         $0.user = name
                         $0.password = secrets.password ?? hash.map { Redacted(Array($0.text.utf8)) }
                         ($0.roles, $0.removesPassword) = (roles, removesPassword)
+                        // Below that level, no user has a limit to remove.
+                        $0.maxTokenLifetime =
+                            removesLifetime && secrets.level >= .tokenLifetimes ? 0 : lifetime
                     }
                 }
             )
@@ -160,20 +186,25 @@ extension RouteEntry {
         .errors(.userNotFound, .noAdministrator, .lastAdministrator),
     ]
 
-    private static func write(_ user: AccessUser, to json: inout JSONWriter) {
+    private static func write(_ shown: ShownUser, to json: inout JSONWriter) {
+        let user: AccessUser = shown.user
         json.field("name", user.name)
         json.names("roles", user.roles)
+        if let issuer = shown.issuer { json.field("issuer", issuer) }
         json.field("has_password", user.password != nil)
+        json.field("max_token_ttl", shown.maxTokenLifetime.map(exactDuration))
         json.field("created_at", user.createdAt.rfc3339)
     }
 
     private static func write(reader keyspace: Keyspace, to json: inout JSONWriter) {
         json.field("enabled", keyspace.access.isEnabled)
-        let user = keyspace.reader.flatMap { keyspace.access.users[$0.user] }
+        let user: AccessUser? = keyspace.caller?.user
         json.field("user", user?.name)
         guard let user else { return }
         json.names("roles", user.roles)
-        guard let token = keyspace.reader?.token.flatMap({ keyspace.access.tokens[$0] }) else { return }
+        let owned: [String] = keyspace.ownedNamespaces
+        if !owned.isEmpty { json.names("namespaces", owned) }
+        guard let token = keyspace.caller?.token else { return }
         json.name("token")
         json.beginObject()
         write(token, to: &json)
@@ -224,7 +255,7 @@ extension RouteEntry {
         write(role.grants, to: &json)
     }
 
-    private static func write(_ grants: [Grant], to json: inout JSONWriter) {
+    static func write(_ grants: [Grant], to json: inout JSONWriter) {
         json.name("grants")
         json.beginArray()
         for grant in grants {
@@ -249,7 +280,9 @@ extension RouteEntry {
         ) { api, request throws(Problem) in
             let body = try AuthRequestBody(request, api, ["name", "user", "roles", "ttl", "prefix"])
             let (user, roles) = (try body.text("user"), try body.names("roles"))
-            let (name, ttl, scope) = (try body.text("name"), try body.ttl(maxHours: 87_600), try body.scope())
+            let (name, ttl, scope) = (
+                try body.text("name"), try body.ttl(maxHours: maxTokenHours), try body.scope()
+            )
             if let name, name.utf8.count > Store.Limits.nameBytes {
                 throw Problem.invalid("name", "must be at most \(Store.Limits.nameBytes) bytes")
             }
@@ -293,9 +326,13 @@ extension RouteEntry {
         if let scope = token.scope { json.field("prefix", scope.resource) }
         json.field("created_at", token.createdAt.rfc3339)
         json.field("expires_at", token.expiresAt?.rfc3339)
+        json.field("last_used_at", token.lastUsedAt?.rfc3339)
+        guard let identity = token.identity else { return }
+        json.field("binding", identity.binding)
+        json.field("subject", identity.subject)
     }
 
-    private static func newToken(_ secrets: SecretPlan.Secrets, name: String) -> NewToken {
+    static func newToken(_ secrets: SecretPlan.Secrets, name: String) -> NewToken {
         NewToken {
             ($0.id, $0.name) = (secrets.token?.id ?? "", name)
             $0.digest = secrets.token?.digest ?? Redacted([])
@@ -303,12 +340,15 @@ extension RouteEntry {
     }
 
     /// Renders a new token. No other response contains a token's secret.
-    private static func token(_ change: AccessChange, _ secrets: SecretPlan.Secrets) -> ResponseBody {
+    static func token(_ change: AccessChange, _ secrets: SecretPlan.Secrets, timeToLive: Int64? = nil)
+        -> ResponseBody
+    {
         .json(201) { json in
             json.field("token", secrets.token.map { TokenFormat.text(id: $0.id, secret: $0.secret) })
             json.field("id", change.name)
             json.field("user", change.user)
             json.field("expires_at", change.expiresAt?.rfc3339)
+            if let timeToLive { json.field("ttl_ms", timeToLive) }
         }
     }
 }
@@ -334,7 +374,13 @@ extension HTTPAPI {
                 .with("action", .text(permission.word)).with("resource", .text(shown))
         case .unknownPrincipal:
             return Problem(.unauthenticated, "the token has expired or was revoked, or its user was deleted")
+        case .passwordNotAllowed:
+            return Problem(
+                .permissionDenied,
+                "a password never expires: a user with max_token_ttl cannot set its own, and a login "
+                    + "through an issuer cannot set any")
         case .alreadyBootstrapped: return Problem(.alreadyExists, "an administrator already exists")
+        case .identity(let reason, let name): return Problem(reason, name: name)
         case .notBootstrapped: return Problem(.noAdministrator)
         case .userNotFound(let name): return Problem(.userNotFound, "there is no user '\(name)'")
         case .roleNotFound(let name): return Problem(.roleNotFound, "there is no role '\(name)'")

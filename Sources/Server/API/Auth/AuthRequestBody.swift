@@ -53,7 +53,7 @@ struct AuthRequestBody {
 
     func password() throws(Problem) -> Redacted? {
         guard let text = try text("password") else { return nil }
-        guard 8...1_024 ~= text.utf8.count else {
+        guard PasswordHash.passwordBytes ~= text.utf8.count else {
             throw Problem.invalid("password", "must be 8 to 1024 bytes long")
         }
         return Redacted(Array(text.utf8))
@@ -75,9 +75,9 @@ struct AuthRequestBody {
     }
 
     /// Returns the TTL in milliseconds. A number without a unit means seconds.
-    func ttl(maxHours hours: Int64) throws(Problem) -> Int64? {
+    func ttl(_ name: String = "ttl", maxHours hours: Int64) throws(Problem) -> Int64? {
         let text: String
-        switch json["ttl"] {
+        switch json[name] {
         case nil, .null: return nil
         case .string(let string): text = string
         case .integer(let seconds): text = "\(seconds)"
@@ -86,7 +86,7 @@ struct AuthRequestBody {
         guard let duration = parseDuration(Array(text.utf8)),
             1_000...(hours * 3_600_000) ~= duration.milliseconds
         else {
-            throw Problem.invalid("ttl", "must be from 1s to \(hours)h, for example 30s, 5m or 12h")
+            throw Problem.invalid(name, "must be from 1s to \(hours)h, for example 30s, 5m or 12h")
         }
         return duration.milliseconds
     }

@@ -25,6 +25,8 @@ public enum RouteAuthorization: Sendable, Equatable {
         case task
         /// The permission is checked against the recipients of the messages in the request body.
         case recipients
+        /// A namespace's owner needs no permission to see it, so ``NamespaceQuery`` makes the check.
+        case namespaces
     }
 
     /// The route is public.
@@ -83,6 +85,7 @@ extension HTTPAPI {
         case .authenticated:
             guard case .secret(let secret) = plan, secret.importsCostlyHash else { return [] }
             return [RequiredPermission(.admin, .auth)]
+        case .permission(_, _, .namespaces): return []
         case .permission(let action, let kind, .recipients):
             return plan.recipients.map { RequiredPermission(action, kind, $0) }
         case .permission(let action, let kind, .some): return [RequiredPermission(action, kind, .some)]

@@ -2,6 +2,7 @@
 // a separate thread), so the Raft log never contains a usable credential.
 
 import HTTP
+package import Primitives
 package import Store
 
 /// A write that first needs a password hashed or a token generated.
@@ -14,6 +15,10 @@ public struct SecretPlan: Sendable {
         package var password: Redacted?
         /// The new token's ID and secret, and the digest that is stored to verify it.
         package var token: (id: String, secret: String, digest: Redacted)?
+        /// The format level that the cluster has agreed on.
+        package var level: FormatLevel = .newest
+        /// The result of verifying the plan's proof.
+        package var login: LogInIdentity?
         package init() {}
     }
 
@@ -30,6 +35,8 @@ public struct SecretPlan: Sendable {
     /// Whether the write stores a password hash that is more expensive to verify than the default. Only an
     /// administrator may store such a hash, because any client can make a node verify it by trying to log in.
     private(set) var importsCostlyHash = false
+    /// What the node must verify first, for a login through an issuer.
+    package var proof: IdentityProof?
     /// Whether a token must be generated.
     package let createsToken: Bool
     /// The client's response preferences.
@@ -51,6 +58,14 @@ public struct SecretPlan: Sendable {
 }
 
 extension RouteEntry {
+    /// A replayed response could not include the secret, which is not stored. And the stored request
+    /// fingerprint would be a hash of a body that may contain a password.
+    static func rejectIdempotencyKey(of request: RequestContext, _ pattern: String) throws(Problem) {
+        guard request.http.field("idempotency-key") != nil else { return }
+        throw Problem(.badRequest, "\(request.http.method.name) \(pattern) does not support Idempotency-Key")
+            .with("header", .text("Idempotency-Key"))
+    }
+
     /// Defines a route that sets a password or creates a token.
     static func secret<A: Action>(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
@@ -63,13 +78,7 @@ extension RouteEntry {
             )
     ) -> RouteEntry {
         RouteEntry(name, method, pattern, authorization, Parameter.routing) { api, request throws(Problem) in
-            // Reject idempotency keys for two reasons. A replayed response could not include the secret,
-            // which is not stored. And the stored request fingerprint would be a hash of a body that may
-            // contain a password.
-            guard request.http.field("idempotency-key") == nil else {
-                throw Problem(.badRequest, "\(method.name) \(pattern) does not support Idempotency-Key")
-                    .with("header", .text("Idempotency-Key"))
-            }
+            try rejectIdempotencyKey(of: request, pattern)
             let parsed = try read(api, request)
             return .secret(
                 SecretPlan(password: parsed.password, createsToken: createsToken, traits: request.traits) {

@@ -218,11 +218,14 @@ extension HTTPAPI {
                 .with("candidates", .number(UInt64(snapshot.state?.waiterCount ?? 0)))
             return self.problem(problem, traits: traits, context: context)
         }
-        return json(revision: keyspace.revision, traits: traits, context: context) { json in
+        let response: HTTP.Response = json(revision: keyspace.revision, traits: traits, context: context) {
+            json in
             json.beginObject()
             write(snapshot, context, to: &json)
             json.endObject()
         }
+        guard lock.kind == .semaphore else { return response }
+        return response.tagged(as: Setting(.semaphore, lock.name), in: keyspace)
     }
 
     /// Writes a snapshot's fields into the current JSON object.

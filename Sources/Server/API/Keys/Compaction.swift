@@ -61,6 +61,7 @@ extension HTTPAPI {
             json.field("old_bytes", keyspace.historyBytes)
             json.endObject()
         }
+        .tagged(as: Setting(.compaction), in: keyspace)
     }
 
     private func write(_ bounds: HistoryBounds, to json: inout JSONWriter) {

@@ -115,7 +115,8 @@ extension HTTPAPI {
     ) throws(Problem) -> WritePlan {
         let key = try fingerprintedIdempotencyKey(request)
         return WritePlan(
-            change: change, timeout: try timeout(request.parameters),
+            change: request.settingKind == nil ? change : try request.addingCondition(to: change),
+            timeout: try timeout(request.parameters),
             routing: try routing(request.parameters),
             traits: request.traits, target: request.target, responseKind: form, condition: condition,
             hold: nil,

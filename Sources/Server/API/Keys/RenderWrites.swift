@@ -161,6 +161,9 @@ extension HTTPAPI {
         let shown = readable(key ?? [])
         switch rejection {
         case .preconditionFailed(let current):
+            if case .operation(let operation) = plan.change, let condition = operation.settingCondition {
+                return Problem(failed: condition)
+            }
             let state = current.map { "is at revision \($0)" } ?? "does not exist"
             var problem = Problem(.preconditionFailed, "key '\(shown)' \(state)\(plan.conditionText)")
             if let key { problem = problem.with("key", .bytes(key)) }

@@ -8,13 +8,16 @@ package import Store
 extension RouteEntry {
     static let namespaces: [RouteEntry] = [
         RouteEntry(
-            "listNamespaces", .get, "/ns", .read(.cluster), Parameter.freshness + [.limit, .cursor, .health]
+            "listNamespaces", .get, "/ns", .read(.cluster, .namespaces),
+            Parameter.freshness + [.limit, .cursor, .health]
         ) {
             api, request throws(Problem) in
             try NamespaceQuery(pageOf: request, api).plan(request, api)
         },
-        RouteEntry("getNamespace", .get, "/ns/{namespace}", .read(.cluster), Parameter.freshness + [.health])
-        {
+        RouteEntry(
+            "getNamespace", .get, "/ns/{namespace}", .read(.cluster, .namespaces),
+            Parameter.freshness + [.health]
+        ) {
             api, request throws(Problem) in
             try NamespaceQuery(name: namespaceName(request, orShard: true)).plan(request, api)
         }
@@ -73,12 +76,12 @@ extension RouteEntry {
         action.name = try namespaceName(request, orShard: isUpdate)
         action.isUpdate = isUpdate
         let body: AuthRequestBody = try AuthRequestBody(
-            request, api, ["replicas", "nodes", "shards", "depth", "max_bytes", "leader_zone"])
+            request, api, ["replicas", "nodes", "shards", "depth", "max_bytes", "leader_zone", "pinned"])
         action.maxBytes = try maxBytes(body.json["max_bytes"], of: action.name)
         action.leaderZone = try leaderZone(body, of: action.name)
         action.sharding = try sharding(body, isUpdate: isUpdate)
         action.replicaCount = try replicaCount(body.json["replicas"])
-        action.nodes = try body.names("nodes")
+        action.nodes = try pinnedNodes(body)
         guard let count = action.nodes?.count else {
             guard isUpdate, action.replicaCount == nil, action.maxBytes == nil, action.leaderZone == nil
             else {
@@ -90,6 +93,16 @@ extension RouteEntry {
             throw Problem.invalid("nodes", "must name 1, 3 or 5 different nodes, one for each replica")
         }
         return action
+    }
+
+    /// With `"pinned":false`, as in the result of a GET, `nodes` only reports where the replicas are.
+    private static func pinnedNodes(_ body: AuthRequestBody) throws(Problem) -> [String]? {
+        guard let pinned = body.json["pinned"] else { return try body.names("nodes") }
+        if pinned.bool == false { return nil }
+        guard pinned.bool == true, let nodes = try body.names("nodes") else {
+            throw Problem.invalid("pinned", "must be false, or true together with nodes")
+        }
+        return nodes
     }
 
     static func leaderZone(_ body: AuthRequestBody, of name: String) throws(Problem) -> String? {

@@ -24,14 +24,22 @@ public struct NamespaceQuery: Sendable, Equatable {
 
     /// Returns the shards of each selected namespace, and of the next one after a page.
     package func namespaces(in keyspace: borrowing Keyspace) -> [[Namespace]] {
-        switch selection {
-        case .one(let name): [keyspace.shards(of: name)]
+        let owned: [String]? = keyspace.visibleNamespaces
+        return switch selection {
+        case .one(let name): isAllowed(with: owned) ? [keyspace.shards(of: name)] : []
         case .page(let cursor, let limit, _):
             // The catalogue's order separates "a.0" from "a.1" by "a.10", and puts "a-b" before both.
             Dictionary(grouping: keyspace.namespaces(), by: \.baseName).filter { $0.key > cursor ?? "" }
+                .filter { owned?.contains($0.key) ?? true }
                 .sorted { $0.key < $1.key }.prefix(limit + 1)
                 .map { $0.value.sorted { ($0.name.utf8.count, $0.name) < ($1.name.utf8.count, $1.name) } }
         }
+    }
+
+    fileprivate func isAllowed(with visible: [String]?) -> Bool {
+        guard let visible else { return true }
+        guard case .one(let name) = selection else { return !visible.isEmpty }
+        return visible.contains(Namespace.split(name).namespace)
     }
 
     func plan(_ request: RequestContext, _ api: HTTPAPI) throws(Problem) -> Plan {
@@ -53,15 +61,29 @@ public struct NamespaceQuery: Sendable, Equatable {
     }
 }
 
+extension Keyspace {
+    /// Nil if the reader may see all namespaces.
+    fileprivate var visibleNamespaces: [String]? {
+        !access.isEnabled || allowsReader(RequiredPermission(.read, .cluster)) ? nil : ownedNamespaces
+    }
+}
+
 extension HTTPAPI {
     package func render(
         _ query: NamespaceQuery, _ namespaces: [[Namespace]], statuses: [GroupID: ShardStatus],
         in keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
+        guard query.isAllowed(with: keyspace.visibleNamespaces) else {
+            let denial: AccessRejection = .denied(
+                user: keyspace.reader?.user ?? "", .read, .cluster, name: [])
+            return problem(Self.problem(denial), traits: traits, context: context)
+        }
         let writer: NamespaceWriter = NamespaceWriter(statuses: statuses)
         switch query.selection {
         case .one(let name):
-            guard let shards = namespaces.first, !shards.isEmpty else {
+            // The settings must match the ETag, and may have changed while the health was collected.
+            let shards: [Namespace] = keyspace.shards(of: name)
+            guard !shards.isEmpty else {
                 return problem(
                     Self.problem(NamespaceRejection.notFound(name)), traits: traits, context: context)
             }
@@ -74,6 +96,7 @@ extension HTTPAPI {
                 }
                 json.endObject()
             }
+            .tagged(as: Setting(.namespace, name), in: keyspace)
         case .page(_, let limit, let link):
             let last: String? = namespaces.count > limit ? namespaces[limit - 1][0].baseName : nil
             return page(last, NamespaceQuery.fingerprint, link, keyspace.revision, traits, context) { json in

@@ -13,7 +13,12 @@ extension RouteEntry {
         RouteEntry("changePlacement", .patch, "/placement", .of(ChangePlacement.self), Parameter.routing) {
             api, request throws(Problem) in
             let action: ChangeFleetSettings = try placementChange(
-                AuthRequestBody(request, api, ["repair_after", "remove_after", "leader_zone", "paused"]))
+                AuthRequestBody(
+                    request, api,
+                    [
+                        "repair_after", "remove_after", "leader_zone", "paused", "repair_after_ms",
+                        "remove_after_ms",
+                    ]))
             return try action.removeAfter == nil && action.leaderZone == nil
                 ? planSettings(action.base, request, api) : planSettings(action, request, api)
         }
@@ -46,10 +51,19 @@ extension RouteEntry {
             })
     }
 
+    /// Accepts a duration also in the form that a GET returns.
+    private static func duration(_ name: String, in body: AuthRequestBody) throws(Problem) -> String? {
+        guard let value = body.json[name + "_ms"] else { return try body.text(name) }
+        guard let milliseconds = value.integer, body.json[name] == nil else {
+            throw Problem.invalid(name + "_ms", "must be a number, and excludes \(name)")
+        }
+        return "\(milliseconds)ms"
+    }
+
     private static func placementChange(_ body: AuthRequestBody) throws(Problem) -> ChangeFleetSettings {
         var change: ChangeFleetSettings = ChangeFleetSettings()
         change.leaderZone = try leaderZone(body, of: Namespace.defaultName)
-        if let text = try body.text("remove_after") {
+        if let text = try duration("remove_after", in: body) {
             guard let delay = parseDuration(Array(text.utf8))?.milliseconds,
                 delay == 0 || PlacementSettings.repairDelays.contains(delay)
             else {
@@ -58,7 +72,7 @@ extension RouteEntry {
             change.removeAfter = delay
         }
         var action = ChangePlacement()
-        if let text = try body.text("repair_after") {
+        if let text = try duration("repair_after", in: body) {
             action.repairAfter = parseDuration(Array(text.utf8))?.milliseconds
             guard action.repairAfter.map(PlacementSettings.repairDelays.contains) == true else {
                 throw Problem.invalid("repair_after", "must be from 1s to 8760h, for example 30s, 5m or 1h")

@@ -219,8 +219,8 @@ extension ProblemCode {
         entry(
             .preconditionFailed, "precondition_failed", 412, "Precondition failed",
             cause: "The key is not at the revision in If-Match or if_rev, or it unexpectedly exists or "
-                + "does not exist.",
-            remedy: "Read the key again before retrying; current_revision has its revision.",
+                + "does not exist. The same holds for a setting and its ETag.",
+            remedy: "Read it again before retrying; current_revision has a key's revision.",
             example: "curl -X PUT -H 'If-Match: \"1\"' $P/kv/a -d 2"),
         entry(
             .txnFailed, "txn_failed", 412, "Transaction failed",

@@ -299,9 +299,19 @@ extension ProblemCode {
             remedy: "List the roles with /auth/roles, or create the role with PUT /auth/roles/{role}.",
             example: "curl $P/auth/roles/none"),
         entry(
+            .issuerNotFound, "issuer_not_found", 404, "Issuer not found", cause: "No issuer has that name.",
+            remedy: "List the issuers with /auth/issuers.", example: "curl $P/auth/issuers/none"),
+        entry(
+            .bindingNotFound, "binding_not_found", 404, "Binding not found", cause: "No binding has that name.",
+            remedy: "List the bindings with /auth/bindings.", example: "curl $P/auth/bindings/none"),
+        entry(
             .tokenNotFound, "token_not_found", 404, "Token not found",
             cause: "No token has that id, or it has expired, was revoked or belongs to another user.",
             remedy: "List the tokens with /auth/tokens.", example: "curl $P/auth/tokens/none"),
+        entry(
+            .limitNotFound, "limit_not_found", 404, "Limit not found",
+            cause: "The user has no rate limits of its own, or the prefix has no quota.",
+            remedy: "List them with /auth/limits or /auth/quotas.", example: "curl $P/auth/limits/none"),
         entry(
             .noSuchRoute, "no_such_route", 404, "No such route",
             cause:

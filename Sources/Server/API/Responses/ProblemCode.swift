@@ -91,8 +91,14 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case userNotFound
     /// There is no such role.
     case roleNotFound
+    /// There is no such issuer.
+    case issuerNotFound
+    /// There is no such binding.
+    case bindingNotFound
     /// There is no such token.
     case tokenNotFound
+    /// The user has no limits, or the prefix has no quota.
+    case limitNotFound
     /// No such path.
     case noSuchRoute
     /// The path does not support the method.
@@ -208,6 +214,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case noLeader
     /// A majority did not respond.
     case noQuorum
+    /// An issuer of tokens can't be used now.
+    case issuerUnavailable
     /// No replica of the namespace can serve the request yet.
     case namespaceUnavailable
     /// The backup location can't be read.

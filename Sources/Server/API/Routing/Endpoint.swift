@@ -143,7 +143,7 @@ extension RouteEntry {
     ) -> RouteEntry {
         RouteEntry(name, .get, pattern, authorization, Parameter.freshness + parameters) {
             api, request throws(Problem) in
-            let query = try makeQuery(api, request)
+            let query = try makeQuery(api, request).tagged(as: request.setting)
             let freshness = try api.freshness(request.parameters)
             return .read(
                 ReadPlan(

@@ -5,6 +5,7 @@
 import Admission
 public import HTTP
 public import Primitives
+import Store
 
 /// The HTTP API. It parses requests into ``Plan`` values and renders their outcomes as responses, without
 /// doing any I/O.
@@ -182,6 +183,13 @@ public struct HTTPAPI: Sendable {
                 if defersBody { return .deferred(match.handler) }
             }
             let hasCapture = match.handler.entry.hasCapture
+            if let kind = match.handler.entry.settingKind, request.method == .put || request.method == .patch
+            {
+                let name: [UInt8] = hasCapture ? captures.first : []
+                var reduced: HTTP.Request = request
+                reduced.body = kind.settings(in: request.body, of: name) ?? request.body
+                return try plan(match.handler, capture: name, request: reduced, traits: &traits)
+            }
             return try plan(
                 match.handler, capture: hasCapture ? captures.first : [],
                 second: hasCapture ? captures.second : nil, request: request, traits: &traits)
@@ -255,7 +263,8 @@ public struct HTTPAPI: Sendable {
         }
         let parameters = try accept(request, on: entry, traits: &traits)
         let requestContext = RequestContext(
-            http: request, capture: capture, second: second, parameters: parameters, traits: traits)
+            http: request, capture: capture, second: second, parameters: parameters, traits: traits,
+            settingKind: entry.settingKind)
         if let planning = entry.planner { return try planning(self, requestContext) }
         guard let route = entry.id else { preconditionFailure("\(entry.pattern) has no handler") }
         switch route {
@@ -346,6 +355,7 @@ struct RequestContext {
     let second: [UInt8]?
     let parameters: Parameters
     let traits: RequestTraits
+    var settingKind: Setting.Kind?
 
     /// Returns the first path placeholder's value as a name, which must be UTF-8 without control characters.
     /// `what` describes it in the error message.

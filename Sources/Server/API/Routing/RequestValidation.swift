@@ -131,7 +131,8 @@ extension HTTPAPI {
     func accept(
         _ request: HTTP.Request, on route: RouteEntry, traits: inout RequestTraits
     ) throws(Problem) -> Parameters {
-        var parameters = try Parameters(request.query, of: route)
+        let isIgnored: Bool = !request.query.isEmpty && WebUI.isSignOnRedirect(request, on: route)
+        var parameters = try Parameters(isIgnored ? [] : request.query, of: route)
         if try parameters.flag(.pretty) { traits.flags.insert(.pretty) }
         if try parameters.flag(.explain) { traits.flags.insert(.explain) }
         try rejectUnsupportedHeaders(of: request, on: route)
@@ -166,7 +167,7 @@ extension HTTPAPI {
             throw Problem(.badRequest, "\(route.method.name) \(route.pattern) does not support Parley-Fence")
                 .with("header", .text("Parley-Fence"))
         }
-        guard route.id != .putKey, route.id != .deleteKey else { return }
+        guard route.id != .putKey, route.id != .deleteKey, route.settingKind == nil else { return }
         for name in ["if-match", "if-none-match"] as [StaticString] where request.field(name) != nil {
             throw Problem(
                 .badRequest,

@@ -1,6 +1,7 @@
 // The error codes with which a route can respond.
 
 import HTTP
+import Store
 
 extension ProblemCode {
     /// The codes with which any request can be rejected, whatever its route.
@@ -34,6 +35,7 @@ extension RouteEntry {
         if parameters.contains(where: { schema(of: $0)?.isDuration == true }) { codes.append(.badDuration) }
         if parameters.contains(.consistency) { codes += [.futureRevision, .noLeader, .noQuorum, .tooStale] }
         if parameters.contains(.fence) { codes.append(.fenceStale) }
+        if settingKind != nil, method != .get { codes.append(.preconditionFailed) }
         if takesIdempotencyKey { codes.append(.idempotencyKeyReused) }
         if isLeaderRequest {
             codes += [

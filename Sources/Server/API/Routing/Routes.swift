@@ -3,7 +3,7 @@
 
 package import Admission
 public import HTTP
-import Store
+package import Store
 
 /// An index into the route table.
 public struct RouteIndex: Hashable, Sendable {
@@ -78,6 +78,8 @@ public final class RouteEntry: Sendable {
     let hasCapture: Bool
     /// If not, the body may carry the parameters.
     let readsBody: Bool
+    /// Set if the route reads, changes or deletes one setting.
+    package let settingKind: Setting.Kind?
     /// The class of all the route's requests, unless their operation or their `wait` changes it.
     package let callClass: CallClass
     /// Whether the route only renews a lease, lock or claim that the client already holds.
@@ -104,6 +106,7 @@ public final class RouteEntry: Sendable {
         parameterNames = self.parameters.map { Array($0.rawValue.utf8) }
         hasCapture = pattern.contains("{")
         readsBody = BodyParameters.exemptRoutes.contains(name)
+        settingKind = Setting.Kind(method, pattern)
         callClass = RouteClassifier.callClass(method, pattern, authorization)
         isRenewal = RouteClassifier.onlyRenews(pattern)
         isAuthRoute = pattern == "/auth" || pattern.hasPrefix("/auth/")

@@ -42,3 +42,10 @@ func readable(_ bytes: some Collection<UInt8>) -> String {
     }
     return text
 }
+
+/// Formats a duration in the largest unit that loses nothing, such as `90m`.
+func exactDuration(_ milliseconds: Int64) -> String {
+    let units: [(size: Int64, suffix: String)] = [(3_600_000, "h"), (60_000, "m"), (1_000, "s")]
+    guard let unit = units.first(where: { milliseconds % $0.size == 0 }) else { return "\(milliseconds)ms" }
+    return "\(milliseconds / unit.size)\(unit.suffix)"
+}

@@ -125,6 +125,7 @@ extension HTTPAPI {
             write(schedule, to: &json)
             json.endObject()
         }
+        .tagged(as: Setting(.schedule, name), in: keyspace)
     }
 
     func write(_ schedule: Schedule, to json: inout JSONWriter) {

@@ -3,6 +3,7 @@
 import { baseURL, isInNamespace, isValidSelection, selected } from "./scope.js";
 
 const tokenName = "parley-token";
+const maxUpdateAttempts = 3;
 const allowances = new Map();
 const sources = new WeakMap();
 
@@ -37,6 +38,8 @@ export const session = {
     user: null,
     /// The kinds of things that whoever is signed in may see all of; null: everything.
     visible: null,
+    /// The namespaces that the user administers.
+    owned: [],
     sees(kind) {
         return !kind || !this.visible || this.visible.has(kind);
     },
@@ -67,6 +70,7 @@ export async function meet() {
     const who = await ask("/auth/whoami");
     session.isForUsers = who.enabled;
     session.user = who.user;
+    session.owned = who.namespaces ?? [];
     const isSeen = who.enabled
         ? await Promise.all(kinds.map((kind) => may(kind === "events" ? "watch" : "read", kind)))
         : [];
@@ -130,10 +134,10 @@ export async function ask(path, options) {
 export const sourceOf = (answer) => sources.get(answer);
 
 /// Sends a JSON document.
-export const tell = (method, path, document) =>
+export const tell = (method, path, document, headers) =>
     ask(path, {
         method,
-        headers: { "Content-Type": "application/json" },
+        headers: { "Content-Type": "application/json", ...headers },
         body: JSON.stringify(document ?? {}),
     });
 
@@ -142,8 +146,39 @@ export const route = (collection, name) => `/${collection}/${encodeURIComponent(
 
 export const remove = (collection, name) => ask(route(collection, name), { method: "DELETE" });
 
-/// Throws if a resource exists, for routes whose PUT would replace it.
-export async function requireAbsent(path) {
+/// Creates a resource whose PUT would otherwise replace an existing one.
+export async function create(path, document) {
+    await requireAbsent(path);
+    try {
+        return await tell("PUT", path, document, { "If-None-Match": "*" });
+    } catch (refusal) {
+        if (refusal.code !== "upgrade_unfinished") throw refusal;
+    }
+    return tell("PUT", path, document);
+}
+
+/// Changes a resource, unless another client has changed one of the same fields since `shown` was loaded.
+export async function update(path, shown, changes) {
+    for (let attempt = 1; ; attempt++) {
+        const response = await send(path);
+        const current = await response.json();
+        const conflict = Object.keys(changes).find(
+            (name) => changes[name] && JSON.stringify(current[name]) !== JSON.stringify(shown[name]),
+        );
+        if (conflict) {
+            throw new Refusal({ detail: `The ${conflict} have changed meanwhile. Reopen the form.` }, 412);
+        }
+        // A cluster that cannot check conditions sends no ETag. A proxy that compresses marks it as weak.
+        const tag = response.headers.get("ETag")?.replace("W/", "");
+        try {
+            return await tell("PUT", path, changes, tag && { "If-Match": tag });
+        } catch (refusal) {
+            if (refusal.status !== 412 || attempt === maxUpdateAttempts) throw refusal;
+        }
+    }
+}
+
+async function requireAbsent(path) {
     try {
         await ask(path);
     } catch (refusal) {

@@ -18,11 +18,12 @@ const outcomes = [
  * @param {Record<string, any>} record
  */
 function resource(record) {
-    const { items = [], parameters = {}, ranges = [] } = record;
+    const { items = [], parameters = {}, ranges = [], access = {} } = record;
     const lines = [
         textOf(record, "name") ?? items.join(", "),
         ...Object.entries(parameters).map(([name, value]) => `${name}=${value}`),
         ...ranges.map(describeRange),
+        ...Object.entries(access).map(([name, value]) => `${name}=${JSON.stringify(value)}`),
     ];
     return lines.map((line) => line && h("div.long", line));
 }

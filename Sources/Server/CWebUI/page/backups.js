@@ -4,6 +4,7 @@ import { ask, route, send } from "./api.js";
 import { actionButton } from "./dialog.js";
 import { h } from "./html.js";
 import { List, viewOf } from "./lists.js";
+import { ownsSelection } from "./namespaces.js";
 import { selected } from "./scope.js";
 import { tile } from "./widgets.js";
 import { count, moment, size, span } from "./words.js";
@@ -51,7 +52,8 @@ const download = (label, id) =>
     });
 
 const snapshots = new List({
-    kind: "cluster",
+    // A view is loaded once the user is known. An owner needs no permission on the cluster.
+    ...(!ownsSelection() && { kind: "cluster", permission: "admin" }),
     path: "/snapshots",
     title: "Snapshots",
     limit: null,
@@ -63,7 +65,6 @@ const snapshots = new List({
         ["Size", (snapshot) => size(snapshot.size)],
         ["Time", ({ time }) => moment(time)],
     ],
-    permission: "admin",
     create: () => download("Back up now"),
     actions: ({ id }) => download("Download", id),
 });

@@ -37,6 +37,10 @@ export class List {
         return look(this.path, { ...this.parameters, limit: this.limit, cursor });
     }
 
+    isVisible() {
+        return session.sees(this.kind);
+    }
+
     async checkPermissions(items) {
         this.mayChange = !this.permission || (await may(this.permission, this.kind));
         for (const item of items) {
@@ -47,7 +51,7 @@ export class List {
     }
 
     async load() {
-        if (!session.sees(this.kind)) return;
+        if (!this.isVisible()) return;
         if (this.crossShard && Date.now() < this.crossShard.retryAt) return;
         this.problem = null;
         this.crossShard = null;
@@ -108,7 +112,7 @@ export class List {
     }
 
     body(name, redraw) {
-        if (!session.sees(this.kind)) {
+        if (!this.isVisible()) {
             return h("p.empty", `Permission denied: you need read permission on "${this.kind}".`);
         }
         if (this.crossShard) return h("p.empty.cross-shard", `Not available: ${this.problem}.`);

@@ -4,7 +4,7 @@ import { ask, meet, Refusal, session, tell } from "./api.js";
 import { h, show } from "./html.js";
 import { live, rest, wake } from "./live.js";
 import { namespaceSelector, refreshCatalogue } from "./namespaces.js";
-import { selected } from "./scope.js";
+import { pageURL, selected } from "./scope.js";
 import { detailModules, isPermitted, loadView, navigation, views } from "./views.js";
 import { count, span } from "./words.js";
 
@@ -181,12 +181,29 @@ function askName(problem) {
             ),
             problem && h("p.problem", { role: "alert" }, problem),
             h("button.main", "Sign in"),
+            h("p", { id: "providers" }),
             // Users, roles and tokens need credentials even while authentication is disabled.
             live.cluster && !session.isForUsers && h("a", { href: "./" }, "Back to the overview"),
         ),
     );
     frame();
     place("main").querySelector("input").focus();
+    offerProviders();
+}
+
+async function offerProviders() {
+    const { items = [] } = await ask("/auth/sso").catch(() => ({}));
+    const start = async (item) =>
+        (await import("./sign-on.js")).start(item).catch((error) => askName(error.message));
+    const button = (item) =>
+        h("button", { type: "button", onclick: () => start(item) }, `Sign in with ${item.issuer}`);
+    if (place("providers")) show(place("providers"), items.map(button));
+}
+
+function enter(token, isPasted) {
+    session.token = token;
+    sessionStorage.setItem("parley-pasted-token", isPasted);
+    location.reload();
 }
 
 /// Whoever signs in or out begins anew, so that nobody sees what another one has loaded.
@@ -201,9 +218,7 @@ async function signIn(event) {
         else if (/^[!-~]+$/.test(token))
             await ask("/auth/whoami", { headers: { Authorization: `Bearer ${token}` } });
         else return askName("Enter a user name, or a valid token.");
-        session.token = token;
-        sessionStorage.setItem("parley-pasted-token", !user.value);
-        location.reload();
+        enter(token, !user.value);
     } catch (refusal) {
         askName(refusal.message);
     }
@@ -221,10 +236,21 @@ async function signOut() {
 // MARK: Begin
 
 async function begin() {
+    const query = new URLSearchParams(location.search);
+    if (query.has("state")) {
+        return (await import("./sign-on.js")).finish(query).then(
+            (token) => enter(token, false),
+            (error) => askName(error.message),
+        );
+    }
     try {
         await meet();
     } catch (refusal) {
         if (refusal.status === 401) return;
+    }
+    // An owner may have no permissions in the default namespace, so it starts in its own.
+    if (!location.search && !location.hash && !session.sees("cluster") && session.owned.length > 0) {
+        return location.replace(pageURL(session.owned[0], "keys"));
     }
     if (!document.hidden) wake();
     await openView();

@@ -4,6 +4,7 @@ import { ask, look, path, route, tell } from "./api.js";
 import { actionButton, field } from "./dialog.js";
 import { h } from "./html.js";
 import { List, viewOf } from "./lists.js";
+import { seesNamespaces } from "./namespaces.js";
 import { pageURL } from "./scope.js";
 import { smallTable } from "./table.js";
 import { badge } from "./widgets.js";
@@ -36,6 +37,7 @@ function leaders({ name, groups, leader }) {
 const namespaces = new List({
     kind: "cluster",
     path: "/ns",
+    isVisible: seesNamespaces,
     fetch(cursor) {
         return look("/ns", { health: true, limit: this.limit, cursor });
     },

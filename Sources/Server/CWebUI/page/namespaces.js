@@ -14,6 +14,11 @@ export const catalogue = { items: [], isTruncated: false };
 let loadedAt = -Infinity;
 let isOutdated = true;
 
+/// An owner sees only its own namespaces.
+export const seesNamespaces = () => session.sees("cluster") || session.owned.length > 0;
+
+export const ownsSelection = () => session.owned.includes(selectedNamespace);
+
 export async function loadCatalogue() {
     const { items, next } = await look("/ns", { limit: maxNamespaces });
     Object.assign(catalogue, { items, isTruncated: Boolean(next) });
@@ -23,7 +28,7 @@ export async function loadCatalogue() {
 /// namespace counts as a possible change.
 export async function refreshCatalogue(hasChanged) {
     isOutdated ||= hasChanged;
-    if (!isOutdated || !session.sees("cluster") || performance.now() - loadedAt < reloadInterval) return;
+    if (!isOutdated || !seesNamespaces() || performance.now() - loadedAt < reloadInterval) return;
     loadedAt = performance.now();
     try {
         await loadCatalogue();

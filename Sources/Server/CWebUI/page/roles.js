@@ -1,6 +1,6 @@
 // Roles and their grants.
 
-import { remove, requireAbsent, route, tell } from "./api.js";
+import { create, remove, route, update } from "./api.js";
 import { actionButton, field } from "./dialog.js";
 import { h } from "./html.js";
 import { List, viewOf } from "./lists.js";
@@ -46,8 +46,8 @@ function editor(role) {
                 .split("\n")
                 .filter((line) => line.trim())
                 .map(parseGrant);
-            if (!role) await requireAbsent(route("auth/roles", name));
-            await tell("PUT", route("auth/roles", name), { grants });
+            const target = route("auth/roles", name);
+            await (role ? update(target, role, { grants }) : create(target, { grants }));
         },
     };
 }

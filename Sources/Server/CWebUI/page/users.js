@@ -1,6 +1,6 @@
 // Users, their roles and their passwords.
 
-import { remove, requireAbsent, route, session, tell } from "./api.js";
+import { create, remove, route, session, update } from "./api.js";
 import { actionButton, field, splitList } from "./dialog.js";
 import { List, viewOf } from "./lists.js";
 import { badge } from "./widgets.js";
@@ -16,10 +16,10 @@ const editor = (user) => ({
     ],
     async run({ name = user.name, roles, password }) {
         const target = route("auth/users", name);
-        if (!user) await requireAbsent(target);
         // Sending unchanged roles could undo another administrator's revocation.
         const edited = roles === user?.roles.join(", ") ? undefined : splitList(roles);
-        await tell("PUT", target, { roles: edited, password: password || undefined });
+        const changes = { roles: edited, password: password || undefined };
+        await (user ? update(target, user, changes) : create(target, changes));
     },
 });
 
@@ -32,6 +32,7 @@ const users = new List({
         ["User", ({ name }) => name],
         ["Roles", ({ roles }) => roles.map((role) => badge(role, "plain"))],
         ["Password", (user) => (user.has_password ? "set" : "none")],
+        ["Token lifetime", (user) => user.max_token_ttl ?? "unlimited"],
         ["Created", (user) => moment(user.created_at)],
     ],
     permission: "admin",

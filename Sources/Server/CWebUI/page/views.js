@@ -2,7 +2,7 @@
 
 import { Refusal, session } from "./api.js";
 import { h } from "./html.js";
-import { catalogue } from "./namespaces.js";
+import { catalogue, ownsSelection, seesNamespaces } from "./namespaces.js";
 
 /** Each view's title, and the resource kind that a user must be able to read. */
 const sections = {
@@ -45,8 +45,11 @@ export const detailModules = { tasks: "task", services: "service", schedules: "s
 /** @type {Record<string, [title: string, kind?: string]>} */
 export const views = Object.assign({}, ...Object.values(sections));
 
+/** The views of the cluster that also serve a namespace's owner. */
+const forOwners = { namespaces: seesNamespaces, backups: ownsSelection };
+
 /** @param {string} name */
-export const isPermitted = (name) => !views[name][1] || session.sees(views[name][1]);
+export const isPermitted = (name) => session.sees(views[name][1]) || Boolean(forOwners[name]?.());
 
 /** A name that was typed into the address bar can have a bare "%". @param {string} text */
 function decodeName(text) {

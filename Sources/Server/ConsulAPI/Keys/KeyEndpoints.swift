@@ -39,6 +39,7 @@ struct KeyEndpoints {
     private func write(_ operation: KeyOperation, _ call: ConsulCall) {
         executor.write(call, ApplyKeyOperations([operation])) { results in
             call.auditDetails.conditionFailed = !results.failures.isEmpty
+            call.auditDetails.isUnchanged = !results.failures.isEmpty
             switch results.failures.first?.reason {
             case nil: call.finish(.yes)
             case .invalidSession: call.fail(.unavailable(operation.describe(.invalidSession)))

@@ -33,6 +33,7 @@ struct TransactionEndpoint {
     private func write(_ operations: [KeyOperation], _ call: ConsulCall) {
         executor.write(call, ApplyKeyOperations(operations)) { results in
             call.auditDetails.conditionFailed = !results.failures.isEmpty
+            call.auditDetails.isUnchanged = !results.failures.isEmpty
             let bytes: Int = Self.bytes(of: results)
             if results.failures.isEmpty, bytes <= CallExecutor.smallResponseBytes {
                 return call.finish(bytes: bytes) { Self.response(results, operations) }

@@ -152,6 +152,7 @@ final class KVService {
         executor.authorize(call, [RequiredPermission(.write, .kv, .all(range))]) { [executor] in
             executor.write(call, operation) { outcome in
                 guard case .deleted(let count, let revision, _) = outcome else { return }
+                call.auditDetails.isUnchanged = count == 0
                 executor.respond(call, at: revision, bytes: 0) { $0.int64(2, "deleted", Int64(count)) }
             }
         }
@@ -201,6 +202,8 @@ final class KVService {
         executor.authorize(call, transaction.keyPermissions) { [executor] in
             executor.write(call, action: ApplyRangeTransaction(transaction)) { result in
                 call.auditDetails.conditionFailed = !result.succeeded
+                call.auditDetails.isUnchanged =
+                    !result.succeeded && RangeTransaction(then: transaction.failure).isReadOnly
                 executor.respond(call, at: result.revision, bytes: result.responseBytes, isCommitted: true) {
                     fields(&$0, result)
                 }

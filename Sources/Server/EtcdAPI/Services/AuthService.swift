@@ -192,7 +192,9 @@ final class AuthService {
             let needsPassword = EtcdError(.failedPrecondition, "the user root needs a password")
             return call.finish(root.isAdministrator ? needsPassword : .noRootRole)
         }
+        call.auditDetails.access = AuditedAccess.fields(of: edit)
         executor.write(call, action: edit) { [executor] status in
+            call.auditDetails.isUnchanged = status != .done
             switch status {
             case .done: executor.respond(call)
             case .userExists: call.finish(.userExists)

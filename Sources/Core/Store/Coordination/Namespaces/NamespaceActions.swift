@@ -92,6 +92,25 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             && nodes.map { Set($0) == Set(existing.desiredReplicas.map(\.nodeName)) } ?? true
     }
 
+    /// Turns a creation into an update, for a client that has seen the namespace's current settings.
+    func updating(_ shards: [Namespace]) -> PutNamespace {
+        guard !isUpdate, let first = shards.first, sharding ?? first.sharding == first.sharding else {
+            return self
+        }
+        var update: PutNamespace = self
+        update.isUpdate = true
+        update.maxBytes = maxBytes ?? first.maxBytes
+        let placement: PutNamespace = PutNamespace {
+            $0.replicaCount = replicaCount
+            $0.nodes = nodes
+        }
+        if shards.allSatisfy({ placement.matches($0) && $0.isPinned == (nodes != nil) }) {
+            update.replicaCount = nil
+            update.nodes = nil
+        }
+        return update
+    }
+
     private func create(in state: inout Keyspace) throws(Rejection) -> NamespaceChange {
         var template = Namespace()
         (template.sharding, template.isPinned) = (sharding ?? Sharding(), nodes != nil)

@@ -11,7 +11,11 @@ final class BroadcastMerger: ShardMerger {
         case delete
         /// A setting that every shard stores. The response is that of the first shard.
         case setting
+        /// The first shard's quota, with the usage of the fullest shard.
+        case quota
     }
+
+    private static let conditions: [StaticString] = ["if-match", "if-none-match"]
 
     private let context: MergeContext
     private let kind: Kind
@@ -30,9 +34,21 @@ final class BroadcastMerger: ShardMerger {
     func fail(_ problem: Problem, from shard: Int) { responses[shard].fail(problem) }
 
     func next() -> MergeStep? {
+        // The first shard alone checks a condition, so that two clients cannot each win some of the shards.
+        if sent == 1, kind == .setting, Self.conditions.contains(where: { context.request.field($0) != nil })
+        {
+            guard responses[0].isComplete else { return nil }
+            if let problem = responses[0].problem {
+                return context.respond(context.attribute(problem, to: 0))
+            }
+        }
         if sent < responses.count {
             sent += 1
-            return .request(context.request, shard: sent - 1)
+            guard sent > 1 else { return .request(context.request, shard: 0) }
+            let request: HTTP.Request = context.request.replacingFields([
+                ("if-match", nil), ("if-none-match", nil),
+            ])
+            return .request(request, shard: sent - 1)
         }
         guard responses.allSatisfy(\.isComplete) else { return nil }
         if let problem { return context.respond(problem) }
@@ -40,10 +56,14 @@ final class BroadcastMerger: ShardMerger {
         func sum(_ name: String) -> UInt64 { results.reduce(0) { $0 + ($1[name]?.unsigned ?? 0) } }
         let position = ShardPosition(next: results.map { ($0["revision"]?.unsigned ?? 0) + 1 })
         var response = context.json { json in
-            guard kind != .setting else {
+            guard kind == .count || kind == .delete else {
                 for member in results[0].members ?? [] where member.name != "revision" {
                     json.name(member.name)
-                    json.value(member.value)
+                    if kind == .quota, member.name == "bytes" {
+                        json.number(results.compactMap { $0["bytes"]?.unsigned }.max() ?? 0)
+                    } else {
+                        json.value(member.value)
+                    }
                 }
                 return
             }
@@ -52,16 +72,23 @@ final class BroadcastMerger: ShardMerger {
             json.field("position", position.description)
         }
         response.status = responses[0].head?.status ?? 200
+        if let tag = responses[0].head?.fieldText("ETag") { response.setField("ETag", tag) }
         if response.status == 204 { response.body = [] }
         return .respond(response)
     }
 
     private var problem: Problem? {
-        guard let shard = responses.firstIndex(where: { $0.problem != nil }),
+        // After an interrupted change, only some shards have a quota.
+        func hasFailed(_ shard: Int) -> Bool {
+            responses[shard].problem.map { shard == 0 || $0.code != .limitNotFound } ?? false
+        }
+        guard let shard = responses.indices.first(where: hasFailed),
             let first = responses[shard].problem
         else { return nil }
         let mayHaveApplied = responses.contains { $0.problem == nil || $0.problem?.code == .outcomeUnknown }
-        guard kind != .count, mayHaveApplied else { return context.attribute(first, to: shard) }
+        guard !context.request.method.isSafe, mayHaveApplied else {
+            return context.attribute(first, to: shard)
+        }
         let detail = "\(first.detail); other shards may have applied the request, so repeat it"
         return context.attribute(Problem(.outcomeUnknown, detail), to: shard)
     }

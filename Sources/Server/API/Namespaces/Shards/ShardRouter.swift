@@ -84,6 +84,9 @@ package struct ShardRouter {
             if Self.namedResources.contains(resource), let name = api.capture(of: request, on: entry) {
                 return route(request, to: [sharding.shard(of: name)])
             }
+            if addressed == nil, entry.settingKind == .quota {
+                return .merged(BroadcastMerger(.quota, context(request, read.traits)))
+            }
             if ["/auth/whoami", "/auth/check"].contains(entry.pattern) {
                 return .shard(addressed ?? 0, request)
             }

@@ -1,0 +1,134 @@
+import Primitives
+
+/// A resource that is configured as a whole, such as a role or a queue.
+package struct Setting: FieldCodable, Equatable {
+    /// The raw values are part of the binary encoding.
+    package enum Kind: UInt8, StringEnumValue {
+        case user = 1
+        case role, limits, quota, namespace, queue, schedule, semaphore, barrier, group
+        case authentication, compaction, placement, issuer, binding
+    }
+
+    package var kind: Kind = .user
+    /// Empty if the kind has only one resource.
+    package var name: String = ""
+
+    package init() {}
+
+    package init(_ kind: Kind, _ name: String = "") {
+        self.kind = kind
+        self.name = name
+    }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&kind)
+        try f.hidden(&name)
+    }
+}
+
+/// The `If-Match` or `If-None-Match` of a change to a setting.
+public struct SettingCondition: Sendable, Equatable {
+    package var setting: Setting = Setting()
+    /// Nil matches any resource that exists.
+    package var tags: [UInt64]?
+    package var mustMatch: Bool = true
+    /// The ``OwnerLabel`` that an existing resource must have, and that a new one gets.
+    package var owner: String?
+
+    package init() {}
+}
+
+extension SettingCondition: FieldCodable {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&setting)
+        try f.hidden(&tags)
+        try f.hidden(&mustMatch)
+        try f.hidden(&owner)
+    }
+}
+
+extension Keyspace {
+    /// Returns a hash of a resource's settings, or nil if it does not exist. Conditions in the log are
+    /// compared with it, so hashing the same settings differently needs a format level.
+    package func tag(of setting: Setting) -> UInt64? {
+        guard let values = values(of: setting) else { return nil }
+        var writer: ByteWriter = ByteWriter()
+        setting.encode(into: &writer)
+        for value in values { value.encode(into: &writer) }
+        return fnv1a(writer.take()) >> 1  // Like a revision, it fits a signed integer.
+    }
+
+    private func values(of setting: Setting) -> [any BinaryCodable]? {
+        let name: String = setting.name
+        switch setting.kind {
+        case .user:
+            guard let user = access.users[name] else { return nil }
+            return [user.roles, user.passwordVersion, access.maxTokenLifetime(of: name) ?? 0]
+        case .role: return access.role(name).map { [$0] }
+        case .limits: return access.limits[name].map { [$0] }
+        case .issuer: return access.identities.issuers[name].map { [$0] }
+        case .binding: return access.identities.bindings[name].map { [$0] }
+        case .quota: return quota(name).map { [$0.maxBytes] }
+        case .namespace:
+            let shards: [Namespace] = shards(of: name)
+            return shards.isEmpty ? nil : shards.flatMap(Self.values(ofShard:))
+        case .queue: return queue(name).map { [$0.settings] }
+        case .schedule:
+            guard let plan = schedule(name)?.plan else { return nil }
+            return [plan.times, plan.task, plan.skipsOverlap, plan.zone?.name ?? ""]
+        case .semaphore: return coordination.lock(LockID(.semaphore, name)).map { [$0.permits] }
+        case .barrier: return barrier(name).map { [$0.settings] }
+        case .group: return group(name).map { [$0.partitions, $0.strategy, $0.revocationTimeout] }
+        case .authentication: return [access.isEnabled]
+        // The defaults can differ between releases.
+        case .compaction: return hasCustomHistoryBounds ? [historyBounds] : []
+        case .placement: return [placementSettings]
+        }
+    }
+
+    private static func values(ofShard shard: Namespace) -> [any BinaryCodable] {
+        let pinned: [String] = shard.isPinned ? shard.desiredReplicas.map(\.nodeName).sorted() : []
+        return [shard.replicaCount, pinned, shard.sharding, shard.maxBytes, shard.leaderZone]
+    }
+
+    mutating func apply(
+        _ command: CoordinationCommand, if condition: SettingCondition, id: RequestID, term: Term
+    ) -> Outcome {
+        let matches: Bool = tag(of: condition.setting).map { condition.tags?.contains($0) ?? true } ?? false
+        guard matches == condition.mustMatch else { return .rejected(.preconditionFailed(current: nil)) }
+        if matches, let expected = condition.owner, expected != owner(of: condition.setting) {
+            return .rejected(.preconditionFailed(current: nil))
+        }
+        if matches, case .act(let action) = command, let put = action.value as? PutNamespace {
+            return apply(put.updating(shards(of: put.name)), for: id)
+        }
+        let outcome: Outcome = apply(command, id: id, term: term)
+        if !matches, let owner = condition.owner, tag(of: condition.setting) != nil {
+            setOwner(owner, of: condition.setting)
+        }
+        return outcome
+    }
+}
+
+extension CoordinationCommand {
+    /// The action that the command performs, possibly under a condition.
+    var action: (any Action)? {
+        switch self {
+        case .act(let action), .conditional(_, .act(let action)): action.value
+        default: nil
+        }
+    }
+}
+
+extension Operation {
+    package var settingCondition: SettingCondition? {
+        if case .coordinate(.conditional(let condition, _)) = self { condition } else { nil }
+    }
+
+    /// Returns a coordination command under a condition, if there is one.
+    package func requiring(_ condition: SettingCondition?) -> Operation {
+        guard let condition else { return self }
+        guard case .coordinate(let command) = self else { preconditionFailure("keys are not settings") }
+        return .coordinate(.conditional(condition, command))
+    }
+}
