@@ -30,10 +30,11 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
     static let open = [
         "specifications", "specification", "livez", "livezCheck", "readyz", "readyzCheck", "startupz",
         "startupzCheck", "health", "metrics", "root", "help", "helpTopic", "problems", "problem", "openAPI",
-        "version", "bootstrap", "pageRedirect", "page", "pageFile", "alerts", "dashboard",
+        "version", "bootstrap", "loginWithJWT", "listSignOns", "signOn", "pageRedirect", "page", "pageFile",
+        "alerts", "dashboard",
     ]
 
-    @Test func `only probes, static content and administrator bootstrap allow anonymous access`() {
+    @Test func `only probes, static content, bootstrap and issuers' logins allow anonymous access`() {
         #expect(RouteEntry.all.filter { $0.authorization == .anonymous }.map(\.name) == Self.open)
     }
 

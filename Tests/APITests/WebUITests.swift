@@ -13,7 +13,7 @@ import Testing
         try FileManager.default.contentsOfDirectory(atPath: directory.path()).sorted()
     }
 
-    @Test func `UI files are served without indentation and total under 200 kB`() throws {
+    @Test func `UI files are served without indentation or comments and total under 200 kB`() throws {
         var size = 0
         for name in try Self.names() {
             let response = try #require(immediate(.get, "/ui/\(name)"))
@@ -21,6 +21,7 @@ import Testing
             var text = try String(contentsOf: Self.directory.appending(path: name), encoding: .utf8)
             if name.hasSuffix(".js") || name.hasSuffix(".css") {
                 text = text.replacingOccurrences(of: "\n +", with: "\n", options: .regularExpression)
+                text = text.replacingOccurrences(of: "(?m)^//.*", with: "", options: .regularExpression)
             }
             let isSame = response.body == Array(text.utf8)
             #expect(isSame, "\(name)")

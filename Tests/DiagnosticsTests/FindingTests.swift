@@ -213,6 +213,7 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
             [.namespaceUnavailable]
         ),
         (namespace { $0.localFailure = ("it is damaged", "/data/groups/2-1") }, [.namespaceDegraded]),
+        (IssuerStats(issuer: "k8s", failure: "status 503"), [.issuerUnavailable]),
         (UnpublishedDNSStats(address: ":8600"), [.dnsUnpublished]),
         (ServiceStats(name: "web", instances: 2, critical: 1), []),
         (ServiceStats(name: "web", instances: 2, critical: 2), [.serviceDown]),

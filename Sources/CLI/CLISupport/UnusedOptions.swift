@@ -4,7 +4,7 @@ struct UnusedOptions {
     private static let clusterCommands: Set<String> = [
         "user", "role", "token", "login", "logout", "limit", "doctor", "placement", "gossip", "clock",
         "fault", "top", "spec", "audit", "recover", "auth enable", "auth disable", "auth bootstrap",
-        "members check-stop", "ns list", "ns show", "ns create", "ns set", "ns delete",
+        "members check-stop", "ns list", "ns show", "ns create", "ns set", "ns delete", "issuer", "binding",
     ]
     private static let lockRunners: Set<String> = ["lock run", "elect run", "semaphore run"]
     /// The commands that print a table only without a name.
@@ -46,6 +46,9 @@ struct UnusedOptions {
         }
         if Self.lockRunners.contains(path) || command == "logout" {
             reasons["json"] = "has no effect: this command prints no response"
+        }
+        if command == "recover" || path == "auth bootstrap" {
+            reasons["identity-file"] = "has no effect: this command does not log in"
         }
         if given.contains("json") { reasons["table"] = "has no effect with --json" }
         if Self.optionalLists.contains(path), hasName { reasons["table"] = "has no effect with a name" }

@@ -16,6 +16,10 @@ struct JSONInput {
             bytes = text
             return
         }
+        bytes = try Self.contents(ofFile: argument, limit: limit)
+    }
+
+    static func contents(ofFile argument: String, limit: Int) throws(CommandFailure) -> [UInt8] {
         let name: String = Terminal.printable(argument.rawBytes)
         let content: [UInt8]? = try withSystemErrors("cannot read the file \(name)") {
             () throws(SystemError) in
@@ -23,7 +27,7 @@ struct JSONInput {
             return try Terminal.readAll(file.number, limit: limit)
         }
         guard let content else { throw CommandFailure(.failure, "\(name) holds more than \(limit) bytes") }
-        bytes = try removingByteOrderMark(content, name)
+        return try removingByteOrderMark(content, name)
     }
 
     /// Runs a request, and adds the line to an error that names a byte or a field of its body.

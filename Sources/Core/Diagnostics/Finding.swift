@@ -36,6 +36,7 @@ package struct Finding: Sendable, Equatable {
         case namespaceUnavailable = "namespace_unavailable"
         case namespaceDegraded = "namespace_degraded"
         case namespaceFull = "namespace_full"
+        case issuerUnavailable = "issuer_unavailable"
         case dnsUnpublished = "dns_unpublished"
         case portUnavailable = "port_unavailable"
         case placementBlocked = "placement_blocked"

@@ -134,6 +134,9 @@ static const unsigned char service_js[] = {
 static const unsigned char services_js[] = {
 #embed "page/services.js"
 };
+static const unsigned char sign_on_js[] = {
+#embed "page/sign-on.js"
+};
 static const unsigned char steps_js[] = {
 #embed "page/steps.js"
 };
@@ -230,6 +233,7 @@ static const struct parley_page_file files[] = {
     FILE("search.js", search_js),
     FILE("service.js", service_js),
     FILE("services.js", services_js),
+    FILE("sign-on.js", sign_on_js),
     FILE("steps.js", steps_js),
     FILE("strip.js", strip_js),
     FILE("table.js", table_js),

@@ -77,6 +77,17 @@ public struct HTTPClient: ~Copyable {
         state.deallocate()
     }
 
+    /// Replaces the system's certificate authorities with these PEM certificates.
+    package func trust(only authorities: String) {
+        var bytes: [UInt8] = Array(authorities.utf8)
+        bytes.withUnsafeMutableBytes { bytes in
+            let blob = curl_blob(data: bytes.baseAddress, len: bytes.count, flags: UInt32(CURL_BLOB_COPY))
+            withUnsafePointer(to: blob) { easy.set(CURLOPT_CAINFO_BLOB, UnsafeRawPointer($0)) }
+        }
+        easy.set(CURLOPT_CAINFO, UnsafeRawPointer?.none)
+        easy.set(CURLOPT_CAPATH, UnsafeRawPointer?.none)
+    }
+
     /// Sends a request and waits for the whole response.
     public mutating func perform(_ request: CurlRequest) throws(CurlError) -> CurlResponse {
         try run(request, consume: nil)

@@ -46,6 +46,9 @@ package final class InFlightRequest: Ticket {
     }
     package override var firstKey: [UInt8]? { readKey ?? audited.firstKey }
 
+    /// Says in the audit record why a login was refused.
+    package func auditRefusal(_ reason: String) { audited.details.access = [.text("reason", reason)] }
+
     package func keepHead(of request: Request) {
         head = request
         head?.body = []

@@ -26,6 +26,7 @@ package final class DiagnosticsCollector: LoopComponent {
     private let calls: NodeScheduler
     private let auditFile: AuditFile?
     package var namespaceChecks: () -> [any DiagnosticCheck] = { [] }
+    var issuerChecks: () -> [any DiagnosticCheck] = { [] }
     package var namespaceRejections: () -> [String: Int] = { [:] }
     /// Measurements that other components own.
     struct Sources {
@@ -80,7 +81,7 @@ package final class DiagnosticsCollector: LoopComponent {
 
         let stats =
             sources.process() + clusterStats() + linkStats() + sources.replica() + namespaceChecks()
-            + dnsChecks
+            + dnsChecks + issuerChecks()
         let shared = ReplicatedStateChecks(keyspace: core.keyspace, time: wall)
         let found = NodeFindings(
             local: stats.flatMap { $0.findings(by: reportingNode) },

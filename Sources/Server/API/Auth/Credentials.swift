@@ -3,6 +3,7 @@
 package import Admission
 package import HTTP
 import JSON
+import JWT
 package import Primitives
 import Store
 
@@ -46,8 +47,10 @@ extension HTTPAPI {
         guard request.body.count > Self.maxAnonymousBody,
             entry.authorization == .anonymous || entry.name == Self.login
         else { return }
+        let limit: Int = Self.maxAnonymousBody + (entry.name == RouteEntry.jwtLogin ? WebToken.maxBytes : 0)
+        guard request.body.count > limit else { return }
         throw Problem(
-            .contentTooLarge, "the body of \(entry.pattern) must be at most \(Self.maxAnonymousBody) bytes")
+            .contentTooLarge, "the body of \(entry.pattern) must be at most \(limit) bytes")
     }
 
     /// Whether the route serves this method without credentials. `HEAD /leader` is public because load

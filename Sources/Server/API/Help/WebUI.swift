@@ -21,18 +21,20 @@ enum WebUI {
             let file = unsafe parley_page_files()[index]
             let name = unsafe String(cString: file.name)
             var body = unsafe Array(UnsafeBufferPointer(start: file.bytes, count: Int(file.count)))
-            if name.hasSuffix(".js") || name.hasSuffix(".css") { body = removingIndentation(body) }
+            if name.hasSuffix(".js") || name.hasSuffix(".css") { body = minified(body) }
             let tag = "\"" + String(fnv1a(body), radix: 16) + "\""
             files[name] = File(type: type(of: name), body: body, tag: tag)
         }
         return files
     }()
 
-    /// Saves a seventh of the size. Line numbers stay, and no string in these files spans lines.
-    private static func removingIndentation(_ text: [UInt8]) -> [UInt8] {
+    /// Removes indentation and comments. Line numbers stay, and no string in these files spans lines.
+    private static func minified(_ text: [UInt8]) -> [UInt8] {
         let newline: UInt8 = UInt8(ascii: "\n")
         let lines: [ArraySlice<UInt8>] = text.split(separator: newline, omittingEmptySubsequences: false)
-        return Array(lines.map { $0.drop { $0 == UInt8(ascii: " ") } }.joined(separator: [newline]))
+        let trimmed: [ArraySlice<UInt8>] = lines.map { $0.drop { $0 == UInt8(ascii: " ") } }
+        let code: [ArraySlice<UInt8>] = trimmed.map { $0.starts(with: "//".utf8) ? [] : $0 }
+        return Array(code.joined(separator: [newline]))
     }
 
     private static func type(of name: String) -> StaticString {
@@ -53,6 +55,11 @@ enum WebUI {
         response.addField("Location", "ui/" as StaticString)
         response.addField("Cache-Control", "no-store" as StaticString)
         return response
+    }
+
+    /// A provider adds parameters of its own choice, which only the page's script reads.
+    static func isSignOnRedirect(_ request: HTTP.Request, on route: RouteEntry) -> Bool {
+        route.pattern == "/ui/" && (try? Query(parsing: request.query))?["state"] != nil
     }
 
     /// Returns a file, or 304 if the client's cached copy is current.

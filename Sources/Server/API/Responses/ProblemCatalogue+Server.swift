@@ -29,6 +29,11 @@ extension ProblemCode {
             cause: "The leader could not confirm in time that a majority of the voters still follows it.",
             remedy: "Try again, or read with consistency=stale.", example: "curl $P/kv/a"),
         entry(
+            .issuerUnavailable, "issuer_unavailable", 503, "Issuer unavailable", retry: .safe,
+            cause: "The node got no usable response from an issuer, or its settings changed during a login.",
+            remedy: "Try again. If it persists, parley doctor shows the cause.",
+            example: "(a login with a new signing key while its issuer is down)"),
+        entry(
             .namespaceUnavailable, "namespace_unavailable", 503, "Namespace unavailable", retry: .safe,
             cause:
                 """

@@ -19,7 +19,7 @@ enum BodyParameters {
         "publishEvent", "observeClock", "compareClocks", "setLinkFault", "partition", "addMember",
         "setMembers", "changeMember", "putNamespace", "changeNamespace", "restoreNamespace", "uploadBackup",
         "recoverNamespace", "changePlacement", "putUser", "putRole", "makeToken", "login", "putLimits",
-        "bootstrap",
+        "bootstrap", "putIssuer", "putBinding", "loginWithJWT", "signOn",
     ]
 
     /// Moves the parameters to the query. Whatever remains in the body is not used.

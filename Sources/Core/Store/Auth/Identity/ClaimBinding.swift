@@ -1,0 +1,100 @@
+/// Decides as which user the tokens of an issuer log in.
+package struct ClaimBinding: FieldCodable, Equatable {
+    package struct Claim: FieldCodable, Equatable {
+        /// A claim's name, or a JSON pointer.
+        package var name: String = ""
+        /// A value, or a prefix and `*`.
+        package var pattern: String = ""
+
+        package init() {}
+
+        package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+            try f.hidden(&name)
+            try f.hidden(&pattern)
+        }
+
+        private var isPrefix: Bool { pattern.utf8.last == UInt8(ascii: "*") }
+
+        package func matches(_ value: some Sequence<UInt8>) -> Bool {
+            isPrefix ? value.starts(with: pattern.utf8.dropLast()) : value.elementsEqual(pattern.utf8)
+        }
+
+        fileprivate func covers(_ old: Claim) -> Bool {
+            name.hasSameBytes(as: old.name) && (isPrefix || !old.isPrefix)
+                && matches(old.pattern.utf8.dropLast(old.isPrefix ? 1 : 0))
+        }
+    }
+
+    package struct Group: FieldCodable, Equatable {
+        package var name: String = ""
+        package var roles: [String] = []
+
+        package init() {}
+
+        package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+            try f.hidden(&name)
+            try f.hidden(&roles)
+        }
+    }
+
+    package var name: String = ""
+    package var issuer: String = ""
+    /// All of them must match.
+    package var claims: [Claim] = []
+    /// In milliseconds.
+    package var timeToLive: Int64 = 0
+    /// An existing user; nil if the binding creates users from the following fields.
+    package var user: String?
+    package var userClaim: String = ""
+    package var groupsClaim: String = ""
+    package var groups: [Group] = []
+
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&name)
+        try f.hidden(&issuer)
+        try f.hidden(&claims)
+        try f.hidden(&timeToLive)
+        try f.hidden(&user)
+        try f.hidden(&userClaim)
+        try f.hidden(&groupsClaim)
+        try f.hidden(&groups)
+    }
+
+    /// Whether these settings grant everything that `old` did.
+    package func covers(_ old: ClaimBinding) -> Bool {
+        guard issuer == old.issuer, user == old.user, timeToLive >= old.timeToLive,
+            userClaim.hasSameBytes(as: old.userClaim), groupsClaim.hasSameBytes(as: old.groupsClaim)
+        else { return false }
+        var roles: [[UInt8]: Set<String>] = [:]
+        for group in groups { roles[Array(group.name.utf8)] = Set(group.roles) }
+        return claims.allSatisfy { old.claims.contains(where: $0.covers) }
+            && old.groups.allSatisfy { roles[Array($0.name.utf8), default: []].isSuperset(of: $0.roles) }
+    }
+}
+
+/// The user as which a verified token logs in. It is stored for each user that a binding has created.
+package struct BoundUser: FieldCodable {
+    package var name: String = ""
+    package var issuer: String = ""
+    package var subject: String = ""
+    /// The bindings that gave the user its roles.
+    package var bindings: [String] = []
+
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&name)
+        try f.hidden(&issuer)
+        try f.hidden(&subject)
+        try f.hidden(&bindings)
+    }
+}
+
+extension Keyspace {
+    /// Returns nil for a local user.
+    package func boundUser(_ name: String) -> BoundUser? { coordination.value(RowKey(.boundUser, name)) }
+
+    var boundUsers: [BoundUser] { coordination.resources(.boundUser, after: nil, limit: Limits.users) }
+}

@@ -1,0 +1,179 @@
+import API
+import Admission
+import JWT
+import NodeServices
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// Verifies the JWTs and authorization codes of logins, away from the event loop.
+final class IdentityLogins: EnvironmentAccess {
+    private struct Attempt {
+        let handle: RequestHandle
+        let ticket: InFlightRequest
+        let traits: RequestTraits
+        let commit: (LogInIdentity) -> Void
+        /// The issuers whose keys the login has waited for, and why that failed.
+        var refreshed: Set<String> = []
+        var refreshFailure: Problem?
+    }
+
+    private typealias Verdict = (result: Result<LogInIdentity, IdentityError>, keys: [String: IssuerMetadata])
+
+    private static let timeout: Instant.TimeAmount = .seconds(5)
+    private static let maxCatchingUp: Int = 4_096
+    private static let overloaded: Problem = Problem(
+        .overloaded, "too many logins are waiting to be verified")
+
+    let environment: NodeEnvironment
+    let requests: IssuerRequests
+    let discovery: IssuerDiscovery
+    private let core: ReplicaCore
+    private let host: AdmissionAdapter
+    private let transport: any ClientTransport
+    private let inFlight: InFlightRequests
+    private let responder: Responder
+    private let submitter: CommandSubmitter
+    private let scheduler: CallScheduler
+    private var catchingUp: Int = 0
+    /// Any client can make the node redeem a code, and one address must not use up an issuer's rate.
+    private var codesByIssuer: RequestPacer = RequestPacer(burst: 100, interval: .milliseconds(50))
+    private var codesByAddress: RequestPacer = RequestPacer(burst: 30, interval: .milliseconds(200))
+
+    init(services: RequestServices) {
+        environment = services.environment
+        requests = IssuerRequests(environment: services.environment)
+        discovery = IssuerDiscovery(services: services, requests: requests)
+        core = services.core
+        host = services.admissionHost
+        transport = services.transport
+        inFlight = services.inFlight
+        responder = services.responder
+        submitter = services.submitter
+        scheduler = services.admission.scheduler
+    }
+
+    /// Calls `commit`, or responds with a refusal.
+    func begin(
+        _ proof: IdentityProof, _ traits: RequestTraits, on handle: RequestHandle,
+        commit: @escaping (LogInIdentity) -> Void
+    ) {
+        guard let ticket = inFlight.last(on: handle) else { return }
+        let attempt: Attempt = Attempt(handle: handle, ticket: ticket, traits: traits, commit: commit)
+        guard catchingUp < Self.maxCatchingUp else { return refuse(attempt, Self.overloaded) }
+        catchingUp += 1
+        // Clients take a refusal as final, so it must not come from outdated bindings.
+        host.readIndex(within: Self.timeout) { [weak self] failure in
+            guard let self else { return }
+            catchingUp -= 1
+            if let failure { return refuse(attempt, failure as? Problem ?? Problem(.noLeader)) }
+            guard core.keyspace.agreedLevel >= .issuers else {
+                return refuse(attempt, Problem(.upgradeUnfinished))
+            }
+            switch proof {
+            case .token(let text, let binding):
+                verify(IdentityVerifier(text, for: .exchange(binding: binding)), attempt)
+            case .code(let signOn): redeem(signOn, attempt)
+            }
+        }
+    }
+
+    private func redeem(_ signOn: SignOn, _ attempt: Attempt) {
+        guard signOn.hasOwnState else {
+            return refuse(
+                attempt, Problem(.unauthenticated, "the returned state is not that of this sign-on"))
+        }
+        let settings: IdentitySettings = core.keyspace.access.identities
+        guard let issuer = settings.issuers[signOn.issuer], issuer.clientID != nil,
+            let endpoint = settings.metadata[issuer.name]?.tokenEndpoint
+        else {
+            return refuse(attempt, Problem(.unauthenticated, "no issuer of that name offers single sign-on"))
+        }
+        let address: String = attempt.ticket.client.address
+        guard codesByIssuer.allows(issuer.name, at: now), codesByAddress.allows(address, at: now) else {
+            return refuse(attempt, Problem(.rateLimited, "too many sign-ons at once"))
+        }
+        codesByIssuer.record(issuer.name, at: now)
+        codesByAddress.record(address, at: now)
+        requests.run(.redemption, at: issuer) { client throws(Problem) in
+            try client.redeem(signOn, at: endpoint)
+        } then: { [weak self] result in
+            switch result {
+            case .success(let token):
+                self?.verify(
+                    IdentityVerifier(token, for: .signOn(issuer: issuer.name, nonce: signOn.nonce)), attempt)
+            case .failure(let problem): self?.refuse(attempt, problem)
+            }
+        }
+    }
+
+    private func verify(_ verifier: IdentityVerifier, _ attempt: Attempt) {
+        let call: AnyQueueableCall = AnyQueueableCall(
+            attempt.ticket, isOpen: { [transport] in transport.isWaiting(attempt.handle) },
+            refuse: { [self] _ in refuse(attempt, Self.overloaded) })
+        let work: PoolWork<Verdict> = PoolWork { [self] in
+            let settings: IdentitySettings = core.keyspace.access.identities
+            let time: WallTime = host.authTime
+            return {
+                do throws(IdentityError) {
+                    return (.success(try verifier.login(in: settings, at: time)), settings.metadata)
+                } catch { return (.failure(error), settings.metadata) }
+            }
+        }
+        // With this priority, a signature does not queue behind the far slower passwords.
+        scheduler.node.passwords.submit(work, for: call, owner: scheduler, priority: .control) {
+            [self] verdict in
+            switch verdict.result {
+            case .success(let login): finish(login, attempt)
+            case .failure where verdict.keys != core.keyspace.access.identities.metadata:
+                verify(verifier, attempt)
+            case .failure(let error): refreshKeys(after: error, verifier, attempt)
+            }
+        }
+    }
+
+    private func refreshKeys(after error: IdentityError, _ verifier: IdentityVerifier, _ attempt: Attempt) {
+        guard let name = error.staleIssuers.first(where: { !attempt.refreshed.contains($0) }),
+            let issuer = core.keyspace.access.identities.issuers[name]
+        else {
+            let failure: Problem? = error.staleIssuers.isEmpty ? nil : attempt.refreshFailure
+            return refuse(attempt, failure ?? Problem(.unauthenticated, error.reason))
+        }
+        discovery.refresh(issuer) { [weak self] failure in
+            var next: Attempt = attempt
+            next.refreshed.insert(name)
+            next.refreshFailure = failure ?? attempt.refreshFailure
+            self?.verify(verifier, next)
+        }
+    }
+
+    private func finish(_ verified: LogInIdentity, _ attempt: Attempt) {
+        let user: BoundUser = verified.user
+        if let rejection = verified.rejection(in: core.keyspace) {
+            return refuse(attempt, HTTPAPI.problem(rejection))
+        }
+        guard let timeToLive = verified.token.timeToLive else { return withdrawRoles(verified, attempt) }
+        attempt.ticket.principal = Principal(user: user.name)
+        var login: LogInIdentity = verified
+        login.token.timeToLive = min(timeToLive, core.keyspace.access.maxTokenLifetime(of: user.name) ?? .max)
+        attempt.commit(login)
+    }
+
+    /// The earlier tokens of a user that has left its last group must lose their roles too.
+    private func withdrawRoles(_ login: LogInIdentity, _ attempt: Attempt) {
+        let problem: Problem = Problem(
+            .unauthenticated, "no group of '\(login.user.name)' is mapped to a role")
+        guard core.keyspace.access.users[login.user.name]?.roles.isEmpty == false else {
+            return refuse(attempt, problem)
+        }
+        submitter.submit(.act(login), by: nil, deadline: now + Self.timeout) { [weak self] _ in
+            self?.refuse(attempt, problem)
+        }
+    }
+
+    private func refuse(_ attempt: Attempt, _ problem: Problem) {
+        guard transport.isWaiting(attempt.handle) else { return }
+        attempt.ticket.auditRefusal(problem.detail)
+        responder.reject(attempt.handle, problem.code, attempt.traits, detail: problem.detail)
+    }
+}

@@ -1,0 +1,117 @@
+import API
+import Diagnostics
+import NodeSettings
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// Keeps the issuers' replicated keys current. The leader fetches them periodically, and any node on demand.
+final class IssuerDiscovery: LoopComponent {
+    private struct Status {
+        let issuer: Issuer
+        var nextFetch: Instant = .zero
+        var failure: String?
+    }
+
+    private static let refreshInterval: Instant.TimeAmount = .seconds(300)
+    private static let retryInterval: Instant.TimeAmount = .seconds(10)
+    private static let reviewInterval: Instant.TimeAmount = .seconds(1)
+    private static let commitTimeout: Instant.TimeAmount = .seconds(5)
+    private static let maxWaiting: Int = 2_048
+
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let submitter: CommandSubmitter
+    private let requests: IssuerRequests
+    private var pacer: RequestPacer = RequestPacer(burst: 3, interval: .seconds(5))
+    private var statuses: [String: Status] = [:]
+    /// Has an entry for each fetch in flight.
+    private var waiting: [String: [(Problem?) -> Void]] = [:]
+    private var nextReview: Instant = .zero
+    private var reviewedVersion: UInt64 = 0
+
+    init(services: RequestServices, requests: IssuerRequests) {
+        environment = services.environment
+        core = services.core
+        submitter = services.submitter
+        self.requests = requests
+    }
+
+    /// The loop wakes often enough without a deadline of this component.
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.idle) { [self] in
+            if nextReview <= now || reviewedVersion != core.keyspace.access.version { review() }
+        }
+    }
+
+    var checks: [any DiagnosticCheck] {
+        statuses.sorted { $0.key < $1.key }.compactMap { name, status in
+            status.failure.map { IssuerStats(issuer: name, failure: $0) }
+        }
+    }
+
+    /// Fetches an issuer's keys, or joins the fetch in flight. Completes once this node has stored them.
+    func refresh(_ issuer: Issuer, then completion: @escaping (Problem?) -> Void) {
+        let name: String = issuer.name
+        if let count = waiting[name]?.count, count < Self.maxWaiting {
+            waiting[name]?.append(completion)
+        } else if waiting[name] == nil, pacer.allows(name, at: now) {
+            pacer.record(name, at: now)
+            fetch(issuer, for: [completion])
+        } else {
+            let reason: String = statuses[name]?.failure ?? "the keys of '\(name)' have just been fetched"
+            completion(Problem(.rateLimited, "the JWT's signature matches no known key, and \(reason)"))
+        }
+    }
+
+    private func review() {
+        nextReview = now + Self.reviewInterval
+        reviewedVersion = core.keyspace.access.version
+        let issuers: [String: Issuer] = core.keyspace.access.identities.issuers
+        statuses = statuses.filter { issuers[$0.key] == $0.value.issuer }
+        for issuer in issuers.values.sorted(by: { $0.name < $1.name }) where issuer.needsDiscovery {
+            let status: Status = statuses[issuer.name] ?? Status(issuer: issuer)
+            // A follower repeats a failed fetch, so that its finding ends with the outage.
+            if status.nextFetch <= now, waiting[issuer.name] == nil, core.isReady || status.failure != nil {
+                fetch(issuer, for: [])
+            }
+        }
+    }
+
+    private func fetch(_ issuer: Issuer, for completions: [(Problem?) -> Void]) {
+        waiting[issuer.name] = completions
+        requests.run(.discovery, at: issuer) { client throws(Problem) in
+            try client.discover()
+        } then: { [weak self] result in
+            switch result {
+            case .success(let metadata): self?.store(metadata, of: issuer)
+            case .failure(let problem): self?.finish(issuer, problem)
+            }
+        }
+    }
+
+    private func store(_ metadata: IssuerMetadata, of issuer: Issuer) {
+        let settings: IdentitySettings = core.keyspace.access.identities
+        guard settings.issuers[issuer.name] == issuer, settings.metadata[issuer.name] != metadata else {
+            return finish(issuer, nil)
+        }
+        var action: RecordIssuerMetadata = RecordIssuerMetadata()
+        action.issuer = issuer.name
+        action.url = issuer.url
+        action.metadata = metadata
+        submitter.submit(.act(action), by: nil, deadline: now + Self.commitTimeout) { [weak self] result in
+            let isStored: Bool = (try? result.get())?.output(AccessChange.self) != nil
+            let detail: String = "the cluster could not store the keys of the issuer '\(issuer.name)'"
+            self?.finish(issuer, isStored ? nil : Problem(.issuerUnavailable, detail))
+        }
+    }
+
+    private func finish(_ issuer: Issuer, _ problem: Problem?) {
+        let hadFailed: Bool = statuses[issuer.name]?.failure != nil
+        if let problem, !hadFailed { report(.warning(problem.detail)) }
+        if problem == nil, hadFailed { report(.notice("the issuer '\(issuer.name)' is available again")) }
+        let interval: Instant.TimeAmount = problem == nil ? Self.refreshInterval : Self.retryInterval
+        statuses[issuer.name] = Status(issuer: issuer, nextFetch: now + interval, failure: problem?.detail)
+        for completion in waiting.removeValue(forKey: issuer.name) ?? [] { completion(problem) }
+    }
+}

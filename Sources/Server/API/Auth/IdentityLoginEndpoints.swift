@@ -1,0 +1,114 @@
+// Routes that exchange an issuer's proof of identity for a token.
+
+import HTTP
+import JSON
+import JWT
+import Primitives
+package import Store
+
+/// The credential of a login, which the node has yet to verify.
+package enum IdentityProof: Sendable {
+    case token(Redacted, binding: String?)
+    case code(SignOn)
+}
+
+/// The client's part of an authorization code flow with PKCE (RFC 7636).
+package struct SignOn: Sendable {
+    package let issuer: String
+    package let code: Redacted
+    package let verifier: Redacted
+    package let redirectURI: String
+    package let nonce: String
+    /// Whether the redirect carried the state that the client had chosen.
+    package let hasOwnState: Bool
+}
+
+extension RouteEntry {
+    static let jwtLogin: String = "loginWithJWT"
+
+    static let identityLogins: [RouteEntry] = [
+        login(jwtLogin, "/auth/jwt", ["jwt", "binding"]) { body throws(Problem) in
+            // A token that was read from a file may end with a newline.
+            var text: [UInt8] = Array(try body.required("jwt", maxBytes: .max).utf8)
+            while let last = text.last, last <= UInt8(ascii: " ") { text.removeLast() }
+            return .token(Redacted(text), binding: try body.text("binding"))
+        },
+        read("listSignOns", "/auth/sso", .anonymous) { _, _ throws(Problem) in
+            .lookup { keyspace, _ in .json { write(signOns: keyspace.access.identities, to: &$0) } }
+        },
+        login(
+            "signOn", "/auth/sso",
+            ["issuer", "code", "code_verifier", "redirect_uri", "nonce", "state", "returned_state"]
+        ) { body throws(Problem) in
+            .code(
+                SignOn(
+                    issuer: try body.required("issuer"),
+                    code: Redacted(Array(try body.required("code", maxBytes: WebToken.maxBytes).utf8)),
+                    verifier: Redacted(Array(try body.required("code_verifier").utf8)),
+                    redirectURI: try body.required("redirect_uri"), nonce: try body.required("nonce"),
+                    hasOwnState: try body.required("state") == body.text("returned_state")))
+        },
+    ]
+
+    private static func login(
+        _ name: String, _ pattern: String, _ members: [String],
+        _ read: @escaping @Sendable (AuthRequestBody) throws(Problem) -> IdentityProof
+    ) -> RouteEntry {
+        RouteEntry(name, .post, pattern, .anonymous, Parameter.routing) { api, request throws(Problem) in
+            try rejectIdempotencyKey(of: request, pattern)
+            var secret: SecretPlan = SecretPlan(password: nil, createsToken: true, traits: request.traits) {
+                secrets throws(Problem) in
+                guard var action = secrets.login else { throw Problem(.unauthenticated) }
+                let timeToLive: Int64? = action.token.timeToLive
+                action.token = newToken(secrets, name: "login")
+                action.token.timeToLive = timeToLive
+                action.token.isLogin = true
+                return try plan(action, .post, request, api, allowsHold: false) {
+                    token($0.output, secrets, timeToLive: timeToLive)
+                }
+            }
+            secret.proof = try read(AuthRequestBody(request, api, members))
+            return .secret(secret)
+        }
+        .errors(.badJSON, .invalid, .issuerUnavailable, .lastAdministrator)
+    }
+
+    private static func write(signOns settings: IdentitySettings, to json: inout JSONWriter) {
+        json.name("items")
+        json.beginArray()
+        for issuer in settings.issuers.values.sorted(by: { $0.name < $1.name }) {
+            guard let client = issuer.clientID,
+                let endpoint = settings.metadata[issuer.name]?.authorizationEndpoint
+            else { continue }
+            json.beginObject()
+            json.field("issuer", issuer.name)
+            json.field("authorization_endpoint", endpoint)
+            json.field("client_id", client)
+            json.field("scopes", ["openid"] + issuer.scopes.filter { $0 != "openid" })
+            json.endObject()
+        }
+        json.endArray()
+    }
+}
+
+extension Problem {
+    init(_ rejection: IdentityRejection, name: String) {
+        switch rejection {
+        case .issuerNotFound: self.init(.issuerNotFound, "there is no issuer '\(name)'")
+        case .bindingNotFound: self.init(.bindingNotFound, "there is no binding '\(name)'")
+        case .tooManyIssuers:
+            self.init(.quotaExceeded, "a cluster has at most \(Store.Limits.issuers) issuers")
+        case .tooManyBindings:
+            self.init(.quotaExceeded, "a cluster has at most \(Store.Limits.bindings) bindings")
+        case .userNotLocal: self = .invalid("user", "must be a local user, but a binding created '\(name)'")
+        case .boundUserPassword:
+            self.init(.permissionDenied, "'\(name)' logs in through an issuer, and cannot have a password")
+        case .settingsChanged:
+            self.init(.issuerUnavailable, "an issuer or a binding changed during the login")
+        case .userDeleted: self.init(.unauthenticated, "the binding's user '\(name)' was deleted")
+        case .userTaken:
+            self.init(
+                .unauthenticated, "the user '\(name)' is local, or belongs to another issuer or subject")
+        }
+    }
+}

@@ -1,0 +1,69 @@
+import Primitives
+import Testing
+
+@testable import Store
+
+@Suite struct IssuerTests {
+    private var store: GuardedStore = GuardedStore()
+    private var login: LogInIdentity = LogInIdentity()
+
+    init() {
+        _ = store.apply(.coordinate(.agree(.issuers)))
+        _ = store.apply(.act(PutIssuer { $0.issuer.name = "idp" }), by: "root")
+        bind("team:*")
+        login.user = BoundUser {
+            $0.name = "ann"
+            $0.issuer = "idp"
+            $0.bindings = ["staff"]
+        }
+        login.roles = ["admin"]
+        login.token = GuardedStore.token("t1") {
+            $0.isLogin = true
+            $0.timeToLive = 60_000
+        }
+        _ = store.apply(.act(login))
+    }
+
+    private mutating func bind(_ pattern: String) {
+        var put: PutBinding = PutBinding()
+        put.binding.name = "staff"
+        put.binding.issuer = "idp"
+        put.binding.claims = [ClaimBinding.Claim { $0.pattern = pattern }]
+        _ = store.apply(.act(put), by: "root")
+    }
+
+    @Test(arguments: [("team:*", true), ("team*", true), ("team:a*", false), ("team:", false)])
+    mutating func `only narrowing revokes tokens and stops logins in flight`(_ pattern: String, _ stays: Bool)
+    {
+        bind(pattern)
+        #expect((store.keyspace.access.tokens["t1"] != nil) == stays)
+        let denial: AccessRejection? = store.apply(.act(login)).denial
+        #expect(denial == (stays ? nil : .identity(.settingsChanged, name: "idp")))
+    }
+
+    @Test(arguments: [("root", "idp", ""), ("ann", "other", ""), ("ann", "idp", "other")])
+    mutating func `a login takes over no user`(_ name: String, _ issuer: String, _ subject: String) {
+        login.user.name = name
+        login.user.issuer = issuer
+        login.user.subject = subject
+        let denial: AccessRejection? = store.apply(.act(login)).denial
+        #expect(denial == .identity(.userTaken, name: name))
+    }
+
+    @Test mutating func `a repeated login is no change of access`() {
+        let version: UInt64 = store.keyspace.access.version
+        login.token.id = "t2"
+        _ = store.apply(.act(login))
+        #expect(store.keyspace.access.tokens["t2"]?.identity?.binding == "staff")
+        #expect(store.keyspace.access.version == version)
+    }
+
+    @Test mutating func `the rows hold the settings until the issuer is deleted`() {
+        #expect(Access(store.keyspace.coordination)?.identities.bindings["staff"]?.issuer == "idp")
+        _ = store.apply(.act(DeleteIssuer { $0.issuer = "idp" }), by: "root")
+        for kind: RowKind in [.issuer, .binding, .boundUser] {
+            #expect(store.keyspace.coordination.count(RowKey(kind)) == 0)
+        }
+        #expect(store.keyspace.access.users["ann"] == nil)
+    }
+}
