@@ -10,7 +10,10 @@ struct BenchTarget {
     /// The socket address, as `host:port`.
     var address: String
     /// The value of the `Host` header, followed by the `Authorization` header if there is a token.
-    var host: [UInt8]
+    var host: [UInt8] { identity.map { fixedHost + $0.token.utf8 } ?? fixedHost }
+    /// Lacks the token if that changes during the run.
+    private let fixedHost: [UInt8]
+    private let identity: IdentityLogin?
     let token: String?
     /// The path of the namespace; empty for the default one.
     var basePath: [UInt8]
@@ -31,8 +34,10 @@ struct BenchTarget {
         }
         tls = isEncrypted ? try BenchTLSContext(environment) : nil
         token = endpoint.token
-        let credentials = endpoint.token.map { "\r\nAuthorization: Bearer \($0)" } ?? ""
-        host = Array((authority + credentials).utf8)
+        identity = endpoint.identity
+        let fixedToken: String? = endpoint.identity == nil ? endpoint.token : ""
+        let credentials = fixedToken.map { "\r\nAuthorization: Bearer \($0)" } ?? ""
+        fixedHost = Array((authority + credentials).utf8)
         address =
             SocketAddress.split(authority) == nil ? authority + (isEncrypted ? ":443" : ":80") : authority
     }

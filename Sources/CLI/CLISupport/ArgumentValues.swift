@@ -122,21 +122,30 @@ package struct Environment: Sendable {
                 + "is invalid" + (expected.map { "; expected \($0)" } ?? ""))
     }
 
+    package func requestTimeout(_ flag: DurationArgument?) throws(CommandFailure) -> Instant.TimeAmount {
+        let limit: Instant.TimeAmount = try value(flag, "PARLEY_TIMEOUT")?.span ?? .seconds(5)
+        guard limit > .zero else { throw .usage("--timeout must be greater than zero") }
+        return limit
+    }
+
     /// Returns the endpoints from the flag, the environment or the local default, with the token from a file
     /// or the environment.
-    package func endpoints(_ flag: String?, tokenFile: String? = nil) throws(CommandFailure) -> [Endpoint] {
+    package func endpoints(_ flag: String?, tokenFile: String? = nil, timeout: DurationArgument? = nil)
+        throws(CommandFailure) -> [Endpoint]
+    {
         let text = try value(flag, "PARLEY_ENDPOINTS") ?? "http://127.0.0.1:7071"
         switch Endpoint.list(text) {
-        case .success(let endpoints): return try authenticated(endpoints, tokenFile: tokenFile)
+        case .success(let endpoints):
+            return try authenticated(endpoints, tokenFile: tokenFile, timeout: timeout)
         case .failure(let error): throw .usage("--endpoints: \(error)")
         }
     }
 
-    /// Like ``endpoints(_:tokenFile:)``, but in the namespace that the flag or `PARLEY_NS` names.
+    /// Like ``endpoints(_:tokenFile:timeout:)``, but in the namespace that the flag or `PARLEY_NS` names.
     package func endpoints(
-        _ flag: String?, namespace: String?, tokenFile: String? = nil
+        _ flag: String?, namespace: String?, tokenFile: String? = nil, timeout: DurationArgument? = nil
     ) throws(CommandFailure) -> [Endpoint] {
-        let nodes = try endpoints(flag, tokenFile: tokenFile)
+        let nodes = try endpoints(flag, tokenFile: tokenFile, timeout: timeout)
         guard namespace?.isEmpty != true else { throw .usage("--ns is empty: name a namespace, or default") }
         // A namespace in the URLs of a flag takes precedence over the variable.
         let isNamedByURL = flag != nil && nodes[0].namespace != nil

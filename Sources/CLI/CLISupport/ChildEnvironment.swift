@@ -28,9 +28,10 @@ package struct ChildEnvironment {
         // `PARLEY_TOKEN` can hold either a credential or a fencing token. Scripts may read the credential
         // from it directly, so replace that credential only when there is a fencing token to pass.
         if fencingToken != nil || parent.credentialVariable != CredentialVariable.legacy {
+            let tokens: Environment = parent.identityFile == nil ? parent : parent.withoutCredentials
             // Look up the credential in the parent's environment. If there is none, the endpoint keeps its
             // current credential.
-            let authenticated = try? parent.authenticated([endpoints[0]], tokenFile: nil)
+            let authenticated = try? tokens.authenticated([endpoints[0]], tokenFile: nil)
             if let endpoint = authenticated?.first { pass(credentialOf: endpoint, parent) }
         }
         if let fencingToken {
@@ -40,9 +41,12 @@ package struct ChildEnvironment {
     }
 
     private mutating func pass(credentialOf endpoint: Endpoint, _ parent: Environment) {
-        // Pass a token file by its path, so that the command also sees a rotated token.
-        let file = endpoint.tokenSource?.file
-        let token = file == nil ? endpoint.token : nil
+        // Pass a file by its path, so that the command also sees a rotated token or JWT.
+        let identity: String? =
+            parent.identityFile.flatMap { isRereadable($0) ? $0 : nil } ?? endpoint.identity?.file.path
+        let file = identity == nil ? endpoint.tokenSource?.file : nil
+        let token = (identity ?? file) == nil ? endpoint.token : nil
+        set(CredentialVariable.identity, identity.map(absolutePath))
         set(CredentialVariable.file, file)
         set(CredentialVariable.token, token)
         set(CredentialVariable.inherited, token.map { _ in "1" })

@@ -6,7 +6,7 @@ import Primitives
 enum CommandAliases {
     private static let connectionOptions: Set<Substring> = [
         "--endpoints", "--timeout", "--ns", "--ca", "--client-cert", "--client-key", "--token-file",
-        "--context",
+        "--context", "--identity-file",
     ]
     private static let commands: [String: String] = [
         "ls": "list", "del": "delete", "rm": "delete", "set": "put", "incr": "increment", "member": "members",

@@ -34,13 +34,22 @@ package struct ContextSelection {
         else { return protectingBorrowedToken }
         var context: ClientContext = try store.load(name)
         var changes: [String: String?] = [Self.variable: nil]
+        // These commands manage the context's token, even if an identity file is configured.
+        let managesToken: Bool = [["login"], ["logout"], ["auth", "bootstrap"]].contains {
+            arguments.starts(with: $0)
+        }
+        let credentials: Environment =
+            managesToken ? environment.without(CredentialVariable.identity) : environment
         if named != nil {
+            if !managesToken { changes.updateValue(nil, forKey: CredentialVariable.identity) }
             for name in [CredentialVariable.token, CredentialVariable.legacy] {
                 changes.updateValue(nil, forKey: name)
             }
         }
+        let hasIdentityOption: Bool = options["identity-file"] != nil && !managesToken
         let hasOwnToken: Bool =
-            options["token-file"] != nil || named == nil && environment.credentialVariable != nil
+            options["token-file"] != nil || hasIdentityOption
+            || named == nil && credentials.credentialVariable != nil
         context.settings[.tokenFile] = hasOwnToken ? nil : try tokenFile(of: context)
         changes.updateValue(context.settings[.tokenFile], forKey: Self.borrowedVariable)
         if arguments.first == "logout", !hasOwnToken { changes[Self.loginVariable] = context.loginFile }

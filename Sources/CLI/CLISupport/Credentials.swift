@@ -11,6 +11,7 @@ import Synchronization
 package enum CredentialVariable {
     package static let token = "PARLEY_AUTH_TOKEN"
     package static let file = "PARLEY_TOKEN_FILE"
+    package static let identity: String = "PARLEY_IDENTITY_FILE"
     /// The legacy variable, which may hold either a credential or a fencing token. A numeric value is a
     /// fencing token.
     package static let legacy = "PARLEY_TOKEN"
@@ -22,7 +23,23 @@ package enum CredentialVariable {
 extension Environment {
     /// This environment without any credential.
     package var withoutCredentials: Environment {
-        without(CredentialVariable.token, CredentialVariable.legacy, CredentialVariable.file)
+        without(
+            CredentialVariable.token, CredentialVariable.legacy, CredentialVariable.file,
+            CredentialVariable.identity)
+    }
+
+    /// This environment with an identity file as its only credential.
+    package func with(identityFile: String) -> Environment {
+        let others: Environment = withoutCredentials
+        return Environment { $0 == CredentialVariable.identity ? identityFile : others.verbatim($0) }
+    }
+
+    /// The binding with which an identity file logs in.
+    package var binding: String? { self["PARLEY_BINDING"]?.trimmingWhitespace() }
+
+    /// The identity file, unless a token takes precedence.
+    var identityFile: String? {
+        credentialVariable == CredentialVariable.identity ? self[CredentialVariable.identity] : nil
     }
 
     /// The credential in `PARLEY_TOKEN`; nil if that variable is unset or holds a numeric fencing token.
@@ -35,7 +52,7 @@ extension Environment {
         let primary = self[CredentialVariable.token].map { _ in CredentialVariable.token }
         let others =
             legacyToken.map { _ in CredentialVariable.legacy }
-            ?? self[CredentialVariable.file].map { _ in CredentialVariable.file }
+            ?? [CredentialVariable.file, CredentialVariable.identity].first { self[$0] != nil }
         return self[CredentialVariable.inherited] == nil ? primary ?? others : others ?? primary
     }
 
@@ -49,7 +66,14 @@ extension Environment {
     }
 
     /// The endpoints with the credential from `tokenFile`, or else from the environment.
-    func authenticated(_ endpoints: [Endpoint], tokenFile: String?) throws(CommandFailure) -> [Endpoint] {
+    func authenticated(_ endpoints: [Endpoint], tokenFile: String?, timeout: DurationArgument? = nil)
+        throws(CommandFailure) -> [Endpoint]
+    {
+        if tokenFile == nil, let identityFile {
+            let source: TokenSource = try IdentitySources.source(
+                identityFile, binding: binding, at: endpoints, timeout: requestTimeout(timeout))
+            return endpoints.map { $0.with(tokenSource: source) }
+        }
         let variable = credentialVariable
         if let path = tokenFile ?? (variable == CredentialVariable.file ? self[CredentialVariable.file] : nil)
         {
@@ -62,6 +86,34 @@ extension Environment {
     }
 }
 
+private enum IdentitySources {
+    /// A command may create several clients, which share one login. The key is the path and the URLs.
+    private static let sources: Mutex<[[String]: TokenSource]> = Mutex([:])
+
+    /// Returns a source that has logged in, so that every command reports a refusal in the same way.
+    static func source(
+        _ path: String, binding: String?, at endpoints: [Endpoint], timeout: Instant.TimeAmount
+    ) throws(CommandFailure) -> TokenSource {
+        let key: [String] = [path] + endpoints.map(\.url)
+        if let source = sources.withLock({ $0[key] }) { return source }
+        do {
+            let source: TokenSource = try TokenSource(
+                identityFile: path, binding: binding, endpoints: endpoints,
+                timeout: .nanoseconds(timeout.nanoseconds))
+            try source.identity?.blockUntilReady()
+            sources.withLock { $0[key] = source }
+            return source
+        } catch { throw CommandFailure(ofLogin: error) }
+    }
+}
+
+extension CommandFailure {
+    /// A login with an identity file failed. Its exit code must not suggest that a key is missing.
+    package init(ofLogin error: any Error) {
+        self.init((error as? ClientError)?.isTemporary == true ? .unavailable : .failure, "\(error)")
+    }
+}
+
 enum TokenFile {
     /// Caches the tokens read from pipes, by path: a pipe can be read only once, but a command may create
     /// several clients.
@@ -70,9 +122,7 @@ enum TokenFile {
     /// Returns a token source for the path. A regular file is read again when it changes; a pipe or a
     /// descriptor is read only once.
     static func source(_ path: String) throws(CommandFailure) -> TokenSource {
-        var status = stat()
-        let isDescriptor = path == "/dev/stdin" || path.hasPrefix("/dev/fd/") || path.hasPrefix("/proc/self/")
-        if !isDescriptor, stat(cString(path), &status) == 0, status.st_mode & S_IFMT == S_IFREG {
+        if isRereadable(path) {
             return TokenSource(token: try read(path), file: absolutePath(path)) { try? read(path) }
         }
         if let source = pipes.withLock({ $0[path] }) { return source }

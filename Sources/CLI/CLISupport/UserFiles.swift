@@ -4,9 +4,6 @@ import Glibc
 import ParleyClient
 package import Platform
 
-/// Returns the string's raw bytes with a terminating NUL.
-func cString(_ text: String) -> [CChar] { text.rawBytes.map(CChar.init(bitPattern:)) + [0] }
-
 /// Opens a file for reading.
 package func openInput(_ path: String) throws(SystemError) -> Descriptor {
     Descriptor(owning: try systemCall("open") { open(cString(path), O_RDONLY | O_CLOEXEC) })

@@ -1,8 +1,8 @@
 import ArgumentParser
-import CLISupport
+package import CLISupport
 import Glibc
-import ParleyClient
-import Primitives
+package import ParleyClient
+package import Primitives
 import Synchronization
 
 /// The options of every command that connects to a cluster.
@@ -44,8 +44,14 @@ package final class ClientOptions: ParsableArguments {
                 + "PARLEY_TOKEN_FILE, or PARLEY_AUTH_TOKEN with the token itself.", valueName: "file"))
     var tokenFile: String?
 
+    @Option(
+        help: ArgumentHelp(
+            "The file with a JWT to log in with. Environment: PARLEY_IDENTITY_FILE, and PARLEY_BINDING to "
+                + "choose a binding.", valueName: "file"))
+    var identityFile: String?
+
     @Flag(help: "Print the node's response as JSON.")
-    var json = false
+    package var json = false
 
     package init() {}
 
@@ -63,20 +69,23 @@ package final class ClientOptions: ParsableArguments {
 
     /// Creates a client from the options and the environment. `waiting` is added to the timeout, for requests
     /// that block on the server.
-    func client(
+    package func client(
         _ environment: Environment = .process, waiting: Instant.TimeAmount = .zero
     ) throws(CommandFailure) -> ClusterClient<CurlTransport> {
-        try client(environment, tokenFile: tokenFile, waiting: waiting)
+        guard let identityFile else { return try client(environment, tokenFile: tokenFile, waiting: waiting) }
+        guard tokenFile == nil else { throw .usage("use either --token-file or --identity-file") }
+        guard !identityFile.isEmpty else { throw .usage("--identity-file is empty") }
+        return try client(environment.with(identityFile: identityFile), tokenFile: nil, waiting: waiting)
     }
 
     /// Puts the resource of a grant into this command's namespace, unless it names one.
     func qualify(_ resource: String) throws(CommandFailure) -> String {
         guard let name = try client().endpoints[0].namespace, name != "default",
-            !resource.prefix(while: { $0 != ":" }).contains("/")
+            !GrantPattern.hasNamespace(resource)
         else { return resource }
-        if ["auth", "participants", "events"].contains(resource.prefix { $0 != ":" }) {
+        if GrantPattern.isClusterWide(resource) {
             if namespace == nil { return resource }
-            throw .usage("namespaces have no auth, participants or events: put default/ before the resource")
+            throw .usage(GrantPattern.clusterWideAdvice)
         }
         if namespace == nil {
             let shown: String = Terminal.printable(resource.rawBytes)
@@ -91,9 +100,9 @@ package final class ClientOptions: ParsableArguments {
     func client(
         _ environment: Environment, tokenFile: String?, waiting: Instant.TimeAmount = .zero
     ) throws(CommandFailure) -> ClusterClient<CurlTransport> {
-        let nodes = try environment.endpoints(endpoints, namespace: namespace, tokenFile: tokenFile)
-        let limit = try environment.value(timeout, "PARLEY_TIMEOUT")?.span ?? .seconds(5)
-        guard limit > .zero else { throw .usage("--timeout must be greater than zero") }
+        let nodes = try environment.endpoints(
+            endpoints, namespace: namespace, tokenFile: tokenFile, timeout: timeout)
+        let limit = try environment.requestTimeout(timeout)
         return ClusterClient(endpoints: nodes, timeout: limit + waiting, transport: CurlTransport())
     }
 }

@@ -81,7 +81,7 @@ final class GatewayClient {
                 return try attempt()
             } catch let error as GatewayError {
                 failures += 1
-                if error.needsLogin, connection.login != nil, !needsLogin {
+                if error.needsLogin, connection.login != nil || endpoint.identity != nil, !needsLogin {
                     needsLogin = true
                     continue
                 }
@@ -138,6 +138,12 @@ final class GatewayClient {
     }
 
     private func logIn() throws {
+        if let identity = endpoint.identity {
+            identity.reject(identity.token)
+            do throws(ClientError) { try identity.blockUntilReady() } catch {
+                throw failure(error.isTemporary ? .unavailable : .unauthenticated, "\(error)")
+            }
+        }
         guard let (user, password) = connection.login else { return }
         token = nil
         token = try send("/auth/authenticate", ["name": .string(user), "password": .string(password)]).text(

@@ -103,6 +103,11 @@ public final class ChangeStream {
         if isEstablished { reconnection.assumeConnected() }
         while true {
             let endpoint = reconnection.endpoint
+            do throws(ClientError) { try endpoint.identity?.blockUntilReady() } catch {
+                guard error.isTemporary else { throw error }
+                _ = try reconnection.failed("\(error)")
+                continue
+            }
             let token = endpoint.token
             let outcome = try run(at: endpoint.with(token: token)) { line in
                 reconnection.succeeded()

@@ -84,6 +84,7 @@ public struct ClusterClient<ClientTransport: Transport> {
         }
         while true {
             defer { next = (policy.shortened(request), policy.remaining) }
+            if try policy.prepareAttempt() { next = (policy.shortened(request), policy.remaining) }
             let response: ParleyResponse
             do throws(ClientError) { response = try operation(&self, next.call, next.timeout) } catch {
                 guard policy.shouldRetry(after: error) else { throw error }
@@ -188,7 +189,12 @@ public struct ClusterClient<ClientTransport: Transport> {
 
     /// Sends the request once to one endpoint, without failover.
     public mutating func send(_ request: ParleyRequest, to endpoint: Endpoint) -> TransportResult {
-        send(request, to: endpoint, within: timeout)
+        do throws(ClientError) {
+            try endpoint.identity?.blockUntilReady(deadline: .now + timeout.duration)
+        } catch {
+            return .failed(reason: "\(error)", mayHaveArrived: false)
+        }
+        return send(request, to: endpoint, within: timeout)
     }
 
     mutating func send(_ request: ParleyRequest, to endpoint: Endpoint, within limit: Instant.TimeAmount)

@@ -58,6 +58,8 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     /// Hashes the URL.
     public func hash(into hasher: inout Hasher) { hasher.combine(url) }
 
+    package var identity: IdentityLogin? { tokenSource?.identity }
+
     /// The `Authorization` header, if there is a token.
     package var credentials: [(name: String, value: String)] {
         token.map { [("Authorization", "Bearer \($0)")] } ?? []

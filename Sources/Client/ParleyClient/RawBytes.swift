@@ -54,3 +54,6 @@ extension String {
     /// Whether the string contains no escaped bytes.
     public var isValidUTF8: Bool { !unicodeScalars.contains { $0.value >= String.firstEscape } }
 }
+
+/// Returns the string's raw bytes with a terminating NUL.
+package func cString(_ text: String) -> [CChar] { text.rawBytes.map(CChar.init(bitPattern:)) + [0] }

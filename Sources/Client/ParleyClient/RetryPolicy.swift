@@ -18,12 +18,15 @@ struct RetryPolicy {
     private static let minimumAttempt = Duration.milliseconds(400)
     /// Limits the retries after a 401, in case a token source returns a different token each time.
     private static let maxTokenRetries = 8
+    /// A request that was open for this long outlived its token, as a long wait may do any number of times.
+    private static let longAttempt: Duration = .seconds(1)
 
     private let started = ContinuousClock.now
     private let deadline: ContinuousClock.Instant
     private let tokenSource: TokenSource?
     private var sentToken: String?
     private var tokenRetries = 0
+    private var sentAt: ContinuousClock.Instant = .now
 
     init(timeout: Instant.TimeAmount, tokenSource: TokenSource?) {
         deadline = started + .nanoseconds(timeout.nanoseconds)
@@ -33,6 +36,15 @@ struct RetryPolicy {
 
     /// The time until the deadline.
     var remaining: Instant.TimeAmount { max(.milliseconds(1), (deadline - .now).span) }
+
+    /// Waits for a login, if the token comes from an identity file. Returns whether the token changed.
+    mutating func prepareAttempt() throws(ClientError) -> Bool {
+        defer { sentAt = .now }
+        guard let identity = tokenSource?.identity else { return false }
+        try identity.blockUntilReady(deadline: deadline)
+        let token: String = identity.token
+        return exchange(&sentToken, with: token) != token
+    }
 
     mutating func decide(after response: ParleyResponse) -> Decision {
         if response.status == 401 { return replaceToken() }
@@ -74,6 +86,7 @@ struct RetryPolicy {
     }
 
     private mutating func replaceToken() -> Decision {
+        if sentAt + Self.longAttempt <= .now { tokenRetries = 0 }
         guard let tokenSource, let rejected = sentToken, tokenRetries < Self.maxTokenRetries else {
             return .done
         }

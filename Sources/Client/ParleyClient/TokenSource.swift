@@ -14,6 +14,11 @@ public final class TokenSource: Sendable {
     /// The result of waiting for a rejected token to be replaced.
     enum Replacement { case found, pending, none }
 
+    /// How long requests wait for a credential that has stopped working to be replaced.
+    package static let rotationGrace: Duration = .seconds(5)
+
+    /// Supplies the tokens, if they come from an identity file.
+    package let identity: IdentityLogin?
     /// The absolute path of the file that holds the token, if there is one.
     package let file: String?
     private let load: @Sendable () -> String?
@@ -26,15 +31,21 @@ public final class TokenSource: Sendable {
         self.init(token: token, file: nil, load: load)
     }
 
+    convenience init(_ identity: IdentityLogin) {
+        self.init(token: "", file: nil, identity: identity) { identity.token }
+    }
+
     package init(
-        token: String, file: String?, gracePeriod: Duration = .seconds(5),
+        token: String, file: String?, gracePeriod: Duration = TokenSource.rotationGrace,
+        identity: IdentityLogin? = nil,
         load: @escaping @Sendable () -> String?
     ) {
         (self.file, self.gracePeriod, self.load) = (file, gracePeriod, load)
+        self.identity = identity
         state = Mutex(State(token: token))
     }
 
-    /// The current token.
+    /// The current token. With an identity file, it is empty until the first login has finished.
     public var token: String {
         state.withLock { state in
             if let token = load(), token != state.token { (state.token, state.rejectedAt) = (token, nil) }
@@ -47,6 +58,11 @@ public final class TokenSource: Sendable {
     /// Waits for a token other than `rejected`, because token rotation may revoke the old token before the
     /// new one is written. Does not wait if the cluster has never accepted a token from this source.
     func replacement(for rejected: String, until deadline: ContinuousClock.Instant?) -> Replacement {
+        if let identity {
+            // The next attempt waits for the login.
+            identity.reject(rejected)
+            return .found
+        }
         while token == rejected {
             let now = ContinuousClock.now
             let isExpected = state.withLock { state in

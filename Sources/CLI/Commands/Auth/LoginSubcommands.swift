@@ -8,28 +8,62 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Exchanges a password for a token that expires.
+/// Exchanges a password, a JWT or a single sign-on for a token that expires.
 struct LoginSubcommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "login",
-        abstract: "Log in with a password and get a token.",
+        abstract: "Log in with a password, a browser or a JWT, and get a token.",
         discussion: """
               parley login alice --token-file ~/.parley-token
               export PARLEY_AUTH_TOKEN=$(parley login alice)
 
             Prompts for the password, or reads it from standard input. Writes the token to the file, which \
             only its owner can read, or to the context in use. With neither, prints it.
+
+            Instead of a user, give --sso to log in with a browser ($BROWSER or xdg-open), or \
+            --identity-file to log in with a JWT.
             """)
-    @Argument(help: "The user.") var user: String
+    @Argument(help: "The user.") var user: String?
     @Option(help: ArgumentHelp("The token's lifetime. (default: 12h)", valueName: "time"))
     var ttl: DurationArgument?
+    @OptionGroup(title: "Single sign-on") var sso: SingleSignOn
     @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func validate() throws {
+        guard [user != nil, sso.isRequested, connection.identityFile != nil].count(where: { $0 }) <= 1 else {
+            throw ValidationError("give only one of a user, --sso and --identity-file")
+        }
+        guard user != nil || ttl == nil else {
+            throw ValidationError("--ttl needs a user: the binding sets the lifetime of other logins")
+        }
+    }
 
     func run() throws {
         let environment = Environment.process
         let file = connection.tokenFile ?? environment["PARLEY_TOKEN_FILE"]
         // Logging in needs no credential, and the token file may not exist yet.
         var client = try connection.client(environment.withoutCredentials, tokenFile: nil)
+        if let user { return try saveToken(passwordLogin(as: user, &client), file, connection) }
+        client = ClusterClient(
+            endpoints: client.endpoints.map { $0.with(namespace: nil) }, timeout: client.timeout,
+            transport: CurlTransport())
+        let response: ParleyResponse = try sso.isRequested ? sso.logIn(&client) : identityLogin(&client)
+        try saveToken(response, file, connection)
+    }
+
+    private func identityLogin(_ client: inout ClusterClient<CurlTransport>) throws -> ParleyResponse {
+        guard let path = connection.identityFile ?? Environment.process[CredentialVariable.identity] else {
+            throw ValidationError("give a user, --sso or --identity-file")
+        }
+        do {
+            return try client.sendChecked(
+                IdentityFile(path, binding: Environment.process.binding).loginRequest())
+        } catch { throw CommandFailure(ofLogin: error) }
+    }
+
+    private func passwordLogin(as user: String, _ client: inout ClusterClient<CurlTransport>) throws
+        -> ParleyResponse
+    {
         let password = try Terminal.readSecret("Password for \(user)")
         func logIn(_ password: String) throws(ClientError) -> ParleyResponse {
             let json = jsonObject { json in
@@ -39,7 +73,7 @@ struct LoginSubcommand: ParsableCommand {
             }
             return try client.sendChecked(.json("POST", "/auth/login", json))
         }
-        let response = try withClientErrors { () throws(ClientError) in
+        return try withClientErrors { () throws(ClientError) in
             do throws(ClientError) {
                 return try logIn(password.text)
             } catch {
@@ -48,7 +82,6 @@ struct LoginSubcommand: ParsableCommand {
                 return try logIn(old)
             }
         }
-        try saveToken(response, file, connection)
     }
 }
 

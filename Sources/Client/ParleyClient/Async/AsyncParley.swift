@@ -15,7 +15,7 @@ public struct AsyncParley: Sendable {
     /// Creates a client without connecting.
     public init(_ configuration: Configuration) throws {
         try configuration.validate()
-        sender = RequestSender(configuration)
+        sender = RequestSender(try configuration.usingIdentity())
     }
 
     /// Returns a client whose tasks and queue messages carry this W3C `traceparent` to their handlers.

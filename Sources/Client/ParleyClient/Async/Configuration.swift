@@ -13,6 +13,10 @@ extension AsyncParley {
         public var caFile: String?
         /// The PEM files with the client's certificate and its private key.
         public var certificateFile, keyFile: String?
+        /// A file with a JWT, which the client exchanges for tokens. It overrides the endpoints' tokens.
+        public var identityFile: String?
+        /// The binding to log in with, if the JWT matches several.
+        public var binding: String?
         /// Called when a watch, a mirror, a worker or a registration loses or regains its connection.
         public var onConnectionEvent: @Sendable (ConnectionEvent) -> Void = { _ in }
 
@@ -39,7 +43,8 @@ extension AsyncParley {
             // yields to any other.
             let legacy = variable("PARLEY_TOKEN").flatMap { UInt64($0) == nil ? $0 : nil }
             let file = variable("PARLEY_TOKEN_FILE")
-            let isOverridden = variable("PARLEY_AUTH_INHERITED") != nil && (legacy ?? file) != nil
+            let identity: String? = variable("PARLEY_IDENTITY_FILE")
+            let isOverridden = variable("PARLEY_AUTH_INHERITED") != nil && (legacy ?? file ?? identity) != nil
             let token = isOverridden ? legacy : variable("PARLEY_AUTH_TOKEN") ?? legacy
             var configuration = try Configuration(
                 endpoints: [variable("PARLEY_ENDPOINTS") ?? "http://127.0.0.1:7071"], token: token,
@@ -54,9 +59,20 @@ extension AsyncParley {
                 }
                 configuration.timeout = timeout.duration
             }
+            configuration.identityFile = (token ?? file) == nil ? identity : nil
+            configuration.binding = variable("PARLEY_BINDING")
             configuration.caFile = variable("PARLEY_CA")
             configuration.certificateFile = variable("PARLEY_CLIENT_CERT")
             configuration.keyFile = variable("PARLEY_CLIENT_KEY")
+            return configuration
+        }
+
+        func usingIdentity() throws -> Configuration {
+            guard let identityFile else { return self }
+            let file: IdentityFile = try IdentityFile(identityFile, binding: binding)
+            let source: TokenSource = TokenSource(IdentityLogin(file, self))
+            var configuration: Configuration = self
+            configuration.endpoints = endpoints.map { $0.with(tokenSource: source) }
             return configuration
         }
 
@@ -82,7 +98,7 @@ private func variable(_ name: String) -> String? {
     getenv(name).map { String(cString: $0).trimmingWhitespace() }.flatMap { $0.isEmpty ? nil : $0 }
 }
 
-private func unreadable(_ path: String, code: Int32 = errno) -> AsyncParley.UsageError {
+func unreadable(_ path: String, code: Int32 = errno) -> AsyncParley.UsageError {
     AsyncParley.UsageError("cannot read \(path): \(String(cString: strerror(code)))")
 }
 

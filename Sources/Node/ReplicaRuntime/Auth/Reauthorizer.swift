@@ -136,7 +136,10 @@ final class Reauthorizer: LoopComponent {
         }
         auditor.recordRevocation(of: handle, problem.code)
         if let hold = holds.hold(of: handle) {
-            holds.release(hold, of: handle)
+            // After an expiry, the client has the rest of the lease's TTL to continue with its next token.
+            let hasExpired: Bool =
+                inFlight.caller(on: handle)?.expiresAt.map { $0 <= permissions.authTime } ?? false
+            if !hasExpired { holds.release(hold, of: handle) }
             holds.end(handle, problem.code, problem.detail)
         } else if let format = watches.format(of: handle) ?? streams.format(of: handle) {
             watches.remove(handle)

@@ -11,7 +11,7 @@ struct AttemptHistory {
     private var reasonsByURL: [String: String] = [:]
     private var lastProblem: Problem?
     /// The error of the first attempt that may have been applied.
-    private var unknownOutcome: ClientError?
+    private(set) var unknownOutcome: ClientError?
 
     init(isWrite: Bool) { self.isWrite = isWrite }
 

@@ -39,6 +39,7 @@ final class LineStream {
     /// Returns the next event. `request` is evaluated for each new connection, so that it can resume.
     func next(_ request: @autoclosure () -> ParleyRequest) async throws -> Event {
         while true {
+            if exchange == nil { try await waitForLogin() }
             do {
                 guard let exchange else { return try await connect(request()) }
                 if let line = try await readLine(from: exchange) { return .line(line) }
@@ -54,6 +55,16 @@ final class LineStream {
                 if let delay = problem.retryAfter {
                     try await Task.sleep(for: min(delay.duration, .seconds(60)))
                 }
+            }
+        }
+    }
+
+    private func waitForLogin() async throws {
+        while let identity = endpoint.identity {
+            do {
+                return try await identity.waitUntilReady()
+            } catch ClientError.unavailable(let reason, _) {
+                try await failOver(reason)
             }
         }
     }

@@ -72,6 +72,11 @@ final class RequestSender: Sendable {
                 if request.isWrite, !request.isIdempotent {
                     request.headers.append(("Idempotency-Key", attempts.idempotencyKey))
                 }
+                do {
+                    try await endpoint.identity?.waitUntilReady(deadline: deadline)
+                } catch let error as ClientError {
+                    throw attempts.unknownOutcome ?? error
+                }
                 let token = endpoint.token
                 let remaining: Duration = deadline - .now
                 let share: Duration =

@@ -43,6 +43,8 @@ class AsyncClient:
         timeout: float | None = None,
         token: str | None = None,
         token_file: FilePath | None = None,
+        identity_file: FilePath | None = None,
+        binding: str | None = None,
         ca: FilePath | None = None,
         cert: FilePath | None = None,
         key: FilePath | None = None,
@@ -50,7 +52,7 @@ class AsyncClient:
         self._transport = Transport(
             _settings.base_urls(endpoints, namespace),
             _settings.call_timeout(timeout),
-            TokenSource(token, token_file),
+            TokenSource(token, token_file, identity_file, binding),
             TLSSource(ca, cert, key),
         )
         self._cancels_on_loss = True

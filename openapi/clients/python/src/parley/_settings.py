@@ -1,5 +1,6 @@
 """Validates the client's settings, and reads missing ones from the command line's environment variables."""
 
+import codecs
 import math
 import os
 import re
@@ -10,12 +11,29 @@ import httpx
 from ._encoding import segment
 
 FilePath = str | os.PathLike[str]
+_MAX_SECRET_BYTES = 16 << 10
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400, "": 1}
 _DURATION_PART = r"(\d+(?:\.\d+)?)(ms|s|m|h|d|$)"
 
 
 def variable(name: str) -> str | None:
     return os.environ.get(name, "").strip() or None
+
+
+def read_secret(path: str, kind: str) -> str:
+    try:
+        with open(path, "rb") as file:
+            data = file.read(_MAX_SECRET_BYTES + 1)
+    except OSError as error:
+        raise ValueError(f"cannot read the {kind} file {path}: {error.strerror}") from error
+    if len(data) > _MAX_SECRET_BYTES:
+        raise ValueError(f"the {kind} file {path} is larger than {_MAX_SECRET_BYTES >> 10} KiB")
+    encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
+    return data.decode(encoding, errors="replace")
+
+
+def without_namespace(url: str) -> str:
+    return re.sub(r"(?<!/)/ns/[^/]+(/shards/\d+)?$", "", url)
 
 
 def base_urls(endpoints: str | Sequence[str] | None, namespace: str | None) -> list[str]:
@@ -31,7 +49,7 @@ def base_urls(endpoints: str | Sequence[str] | None, namespace: str | None) -> l
     if namespace is None:
         return urls
     path = "" if namespace == "default" else f"/ns/{segment(namespace)}"
-    return [re.sub(r"(?<!/)/ns/[^/]+$", "", url) + path for url in urls]
+    return [without_namespace(url) + path for url in urls]
 
 
 def _checked_url(endpoint: str) -> str:

@@ -1,24 +1,28 @@
 """Bearer tokens, including those in files that are rotated."""
 
-import codecs
 import os
 import re
 import time
 from contextlib import suppress
 
-from ._settings import FilePath, variable
-
-_MAX_FILE_BYTES = 16 << 10
-_ROTATION_GRACE = 5.0
+from ._identity import ROTATION_GRACE, IdentityFile
+from ._settings import FilePath, read_secret, variable
 
 
 class TokenSource:
-    def __init__(self, token: str | None, file: FilePath | None) -> None:
+    def __init__(
+        self, token: str | None, file: FilePath | None, identity_file: FilePath | None, binding: str | None
+    ) -> None:
         if token is not None and file is not None:
             raise ValueError("pass either token or token_file, not both")
-        if token is None and file is None:
+        has_token = token is not None or file is not None
+        if has_token and identity_file is not None:
+            raise ValueError("pass either a token or identity_file, not both")
+        if not has_token and identity_file is None:
             token = variable("PARLEY_AUTH_TOKEN")
             file = None if token else variable("PARLEY_TOKEN_FILE")
+            identity_file = None if token or file else variable("PARLEY_IDENTITY_FILE")
+        self.identity = None if identity_file is None else IdentityFile(identity_file, binding)
         self._file = None if file is None else os.path.abspath(file)
         self._token: str | None = None
         if self._file is not None:
@@ -43,17 +47,11 @@ class TokenSource:
         if self._file is None or not self._was_accepted:
             return False
         self._rejected_at = self._rejected_at or time.monotonic()
-        return time.monotonic() < self._rejected_at + _ROTATION_GRACE
+        return time.monotonic() < self._rejected_at + ROTATION_GRACE
 
 
 def _read(path: str) -> str:
-    try:
-        with open(path, "rb") as file:
-            data = file.read(_MAX_FILE_BYTES)
-    except OSError as error:
-        raise ValueError(f"cannot read the token file {path}: {error.strerror}") from error
-    encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
-    return _checked(data.decode(encoding, errors="replace"), f"the token in {path}")
+    return _checked(read_secret(path, "token"), f"the token in {path}")
 
 
 def _checked(text: str, subject: str) -> str:

@@ -15,7 +15,9 @@ import httpx
 
 from ._encoding import JSONObject, duration, to_bytes
 from ._errors import APIError, ClosedError
+from ._identity import IdentityLogin, LoginPendingError, LoginRefusedError
 from ._retry import Attempts, Failure, is_transient, rejection
+from ._settings import without_namespace
 from ._tls import TLSSource
 from ._tokens import TokenSource
 
@@ -28,6 +30,7 @@ _RENEWAL_SHARE = 2 / 3
 _MAX_RENEWAL_ATTEMPT_SECONDS = 10.0
 # httpx's work for each request grows with its connections, so an unlimited burst would starve renewals.
 _MAX_SHORT_REQUESTS = 16
+_LOGIN_PATH = "/auth/jwt"
 
 Query = Mapping[str, str | int | None]
 
@@ -109,6 +112,7 @@ class Transport:
         self.endpoint = endpoints[0]
         self.timeout = timeout
         self._tokens = tokens
+        self._login = IdentityLogin(tokens.identity, self._log_in) if tokens.identity else None
         self._tls = tls
         self._pools = _Pools(tls.context)
         self._retired: set[_Pools] = set()
@@ -121,6 +125,8 @@ class Transport:
             if self._shielded:
                 await asyncio.wait(self._shielded)
         finally:
+            if self._login:
+                await self._login.close()
             for pools in (self._pools, *self._retired):
                 await pools.close()
 
@@ -143,6 +149,10 @@ class Transport:
             self._retired.remove(pools)
             self._start_cleanup(pools.close())
         return self._pools
+
+    async def _log_in(self, body: bytes) -> JSONObject:
+        # Like a renewal, a login is safe to repeat, and must not queue behind the requests that wait for it.
+        return (await self.send(Request("POST", _LOGIN_PATH, body=body, is_renewal=True))).json
 
     async def send(self, request: Request, timeout: float | None = None) -> Response:
         # A request with its own timeout must arrive before a TTL ends, so it does not queue.
@@ -211,7 +221,11 @@ class Transport:
                 "an AsyncClient belongs to one event loop; create one in each loop and process"
             )
         headers = {"Accept": "application/json"}
-        if token := self._tokens.current():
+        token = None
+        if request.path == _LOGIN_PATH:
+            endpoint = without_namespace(endpoint)
+            headers["Content-Type"] = "application/json"
+        elif token := await self._login.token(limit) if self._login else self._tokens.current():
             headers["Authorization"] = f"Bearer {token}"
         if request.idempotency_key:
             headers["Idempotency-Key"] = request.idempotency_key
@@ -233,6 +247,10 @@ class Transport:
                     self._tokens.mark_accepted()
                 if not response.is_success:
                     await response.aread()
+                    if response.status_code == 401 and self._login:
+                        if token is None:
+                            raise LoginRefusedError(rejection(response).problem)
+                        self._login.reject(token)
                     raise rejection(response)
                 yield response
         except ssl.SSLError as error:  # httpx does not wrap TLS alerts that follow the handshake.
@@ -245,8 +263,12 @@ class Transport:
     async def prepare_retry(self, failure: Failure, endpoint: str, attempts: Attempts) -> None:
         """Selects the next endpoint and waits until the retry is due, or raises the final error."""
         status = failure.status if isinstance(failure, APIError) else None
-        retry = self._tokens.expects_replacement() if status == 401 else is_transient(failure)
+        if status == 401 and not isinstance(failure, LoginRefusedError):
+            retry = self._login is not None or self._tokens.expects_replacement()
+        else:
+            retry = is_transient(failure)
+        concerns_node = status not in (401, 429) and not isinstance(failure, LoginPendingError)
         # Concurrent requests that fail at the same node must advance only once.
-        if retry and status not in (401, 429) and self.endpoint == endpoint:
+        if retry and concerns_node and self.endpoint == endpoint:
             self.endpoint = self.endpoints[(self.endpoints.index(endpoint) + 1) % len(self.endpoints)]
         await asyncio.sleep(attempts.delay_after(failure, endpoint, retry=retry))
