@@ -26,7 +26,7 @@ imagePullSecrets: [{name: registry}]
 clusterDomain: example.test
 storage: {size: 1Gi, className: fast}
 tls: {secretName: "123"}
-auth: {secretName: "true"}
+auth: {secretName: "true", kubernetes: {enabled: true, bindings: {app: {serviceAccount: "a:*", user: "1"}}}}
 backup: {claimName: backups, keep: 100000}
 restore: {claimName: old, args: ["a $(PARLEY_NAME): b.parley"]}
 hosts: 2
@@ -80,7 +80,7 @@ same "each port has a Service" "$(pod '.containers[0].ports[].name' | sort -u)" 
 same "and admits clients" "[2379,2380,7070,8500,8501,8600,8600]" "$(field NetworkPolicy '[.spec.ingress[1].ports[].port] | sort')"
 same "DNS stays reachable without a quorum" true "$(field Service 'select(.metadata.name == "parley-dns").spec.publishNotReadyAddresses')"
 same "hosts are pods, but no founders" "11 9" \
-    "$(field StatefulSet .spec.replicas) $(field ConfigMap '.data.PARLEY_CLUSTER | split(",") | length')"
+    "$(field StatefulSet .spec.replicas) $(field ConfigMap '.data.PARLEY_CLUSTER // empty | split(",") | length')"
 same "the spread selects the nodes" "$(field StatefulSet .spec.selector)" "$(pod '.topologySpreadConstraints[0].labelSelector')"
 same "the nodes use the new account" "parley parley" "$(field ServiceAccount .metadata.name) $(pod .serviceAccountName)"
 same "the pre-upgrade hook does not need it" "parley null" "$(field Job .spec.template.spec.serviceAccountName | xargs)"
@@ -111,7 +111,7 @@ same "as two clusters" "locks shop" "$(field StatefulSet '.spec.selector.matchLa
 check "an empty list of clients is valid" is_valid --set-json 'networkPolicy.clients=[]'
 same "and leaves only the rule for peers" 1 "$(field NetworkPolicy '.spec.ingress | length')"
 check "one claim can serve backups and a restore" is_valid --set 'backup.claimName=a,restore.claimName=a,restore.args={b}'
-same "and is one volume" 1 "$(field StatefulSet '.spec.template.spec.volumes | length')"
+same "and is one volume" 1 "$(field StatefulSet '.spec.template.spec.volumes | map(select(.persistentVolumeClaim)) | length')"
 recipient=age1$(printf 'q%.0s' {1..58})
 check "recipients need a destination" fails_with "needs backup.url" render --set "backup.recipients={$recipient}"
 bucket=(--set "generation=2,backup.url=s3://a,backup.secretName=writer,backup.recipients={$recipient,$recipient}")
@@ -120,8 +120,8 @@ check "a restore from a bucket is valid" \
     is_valid "${bucket[@]}" --set restore.url=s3://a,restore.secretName=reader,restore.identitySecretName=key
 same "the restore and the node have the same new cluster name" "parley.test.2 parley.test.2" \
     "$(variable '(.initContainers + .containers)[]' PARLEY_CLUSTER_NAME | xargs)"
-same "only the restore has the private key and the right to read" "reader data identity writer data" \
-    "$(pod '(.initContainers + .containers)[] | .envFrom[1].secretRef.name, .volumeMounts[].name' | xargs)"
+same "only the restore has the private key and the right to read" "reader data restore-token identity writer data" \
+    "$(pod '(.initContainers + .containers)[] | (.envFrom[].secretRef.name // empty), .volumeMounts[].name' | xargs)"
 same "the node has the recipients" "$recipient,$recipient" "$(variable '.containers[0]' PARLEY_BACKUP_RECIPIENT)"
 check "the release is valid without restore.url" is_valid "${bucket[@]}" --set restore.identitySecretName=key
 same "and keeps its cluster name, but not the key" "parley.test.2 null null" \
@@ -148,6 +148,9 @@ replicaCount=5 replicaCount
 minReadySeconds=-1 minReadySeconds
 hookPodAnnotations.inject=false hookPodAnnotations
 tls.enabled=true enabled
+auth.kubernetes.enabled=true needs auth.secretName
+auth.kubernetes.bindings.a.serviceAccount=a:b,auth.kubernetes.bindings.a.user=a needs auth.kubernetes.enabled
+auth.kubernetes.bindings.a.serviceAccount=a,auth.kubernetes.bindings.a.user=a serviceAccount
 backup.every=daily every
 backup.url=/backups url
 backup.url=s3://a,backup.claimName=b not both

@@ -10,12 +10,14 @@ apply() { render --no-hooks "$@" | quietly kubectl apply --server-side -f -; }
 
 quietly kubectl create secret generic root --from-literal password=short
 apply
-for ordinal in 0 1 2; do within 120 quietly in_pod $ordinal curl -f http://127.0.0.1:7070/readyz; done
-check "a pod reports a password that it cannot set" within 30 grep -q "password in the Secret" "$WORK/logs/parley-0"
+check "a pod reports a password that it cannot set" within 120 grep -qs "password must be 8" "$WORK/logs/parley-0"
 sleep 5 # two periods of the readiness probe
 same "no pod is ready without authentication" 0/3 "$(ready_pods)"
 quietly kubectl patch secret root -p '{"stringData": {"password": "correct-horse"}}'
 quietly kubectl delete pod parley-{0,1,2}
+first_status() { in_pod 0 curl -s -o /dev/null -w '%{http_code}' -X PUT http://127.0.0.1:7070/kv/early -d 1 >"$WORK/status"; }
+within 120 quietly first_status
+check "a pod's first response at its own address is a refusal" grep -qxE '401|503' "$WORK/status"
 within 120 via_service -o "$WORK/first" http://parley:7070/kv/greeting
 same "the Service's first response requires it" unauthenticated "$(jq -r .code "$WORK/first")"
 quietly in_pod 0 parley put greeting hello

@@ -26,14 +26,15 @@ start_control_plane() {
     local token key=$WORK/apiserver.key certificate=$WORK/apiserver.crt
     token=$(openssl rand -hex 16)
     echo "$token,admin,1,system:masters" >"$WORK/tokens.csv"
-    quietly openssl req -x509 -newkey rsa:2048 -nodes -days 1 -subj /CN=apiserver -addext subjectAltName=IP:127.0.0.1 \
+    quietly openssl req -x509 -newkey rsa:2048 -nodes -days 1 -subj /CN=apiserver -addext subjectAltName=IP:127.0.0.1,IP:192.0.2.1 \
         -keyout "$key" -out "$certificate"
     NODES=1 start 1 --listen-etcd 127.0.0.1:2379
     wait_ready
-    background apiserver kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 \
+    background apiserver kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 0.0.0.0 \
         --advertise-address 127.0.0.1 --endpoint-reconciler-type none --service-cluster-ip-range 198.51.100.0/24 \
         --tls-cert-file "$certificate" --tls-private-key-file "$key" --token-auth-file "$WORK/tokens.csv" \
         --authorization-mode RBAC --service-account-issuer https://127.0.0.1:6443 \
+        --service-account-jwks-uri https://192.0.2.1:6443/openid/v1/jwks \
         --service-account-key-file "$key" --service-account-signing-key-file "$key"
     quietly kubectl config set-cluster test --server https://127.0.0.1:6443 --certificate-authority "$certificate"
     quietly kubectl config set-credentials test --token "$token"
@@ -41,7 +42,8 @@ start_control_plane() {
     quietly kubectl config use-context test
     within 180 quietly kubectl get --raw /readyz
     background controllers kube-controller-manager --kubeconfig "$KUBECONFIG" --secure-port 0 --leader-elect=false \
-        --controllers statefulset,job,endpointslice,disruption,garbagecollector,serviceaccount,pvc-protection
+        --root-ca-file "$certificate" \
+        --controllers statefulset,job,endpointslice,disruption,garbagecollector,serviceaccount,pvc-protection,root-ca-cert-publisher
     quietly kubectl create namespace test
     quietly kubectl label namespace test pod-security.kubernetes.io/enforce=restricted
     within 120 quietly kubectl get serviceaccount default

@@ -42,7 +42,7 @@ check "the backups are encrypted" grep -qa '^age-encryption.org/v1' <(get "http:
 touch "$WORK/held/parley-2"
 apply "generation=2,$restore"
 check "two restored pods serve under the old name" within 180 prints hello in_pod 0 parley get greeting
-check "with a warning that stopped pods may have newer data" grep -q "have newer data" "$WORK"/logs/parley-{0,1}
+same "and have recorded that" "2 2 2" "$(kubectl get configmap parley-restore -o 'jsonpath={.data.GENERATION} {.data.POD_0} {.data.POD_1}')"
 history=$(cluster_field .history)
 check "and back up to the same bucket" within 90 has_backups '' "$history"
 rm "$WORK/held/parley-2"
@@ -67,16 +67,25 @@ lose_volume 2
 check "a pod that loses its volume during an outage waits" within 120 grep -q "has already started" "$WORK/logs/parley-2"
 rm "$WORK/held/parley-1"
 expect_cluster "and rejoins afterwards" 3
+
+touch "$WORK"/held/parley-{0,1}
+quietly kubectl delete --timeout 2m pod/parley-0 pod/parley-1
+lose_volume 2
+check "it also waits while all others are down" within 120 grep -q "has already been restored" "$WORK/logs/parley-2"
+rm "$WORK"/held/parley-{0,1}
+expect_cluster "and rejoins when they return" 3
 same "no pod has restored twice" "1 1 1" "$(restores_of 0) $(restores_of 1) $(restores_of 2)"
 
-apply generation=2
+apply generation=1
 quietly kubectl rollout status statefulset/parley --timeout 5m
-expect_cluster "the cluster runs on without the restore values" 3
+expect_cluster "the cluster runs on without the restore values, and with a forgotten generation" 3
+lose_volume 2
+expect_cluster "also after the loss of a volume" 3
 same "with the same name, history and later writes" "parley.test.2 $history kept" \
     "$(cluster_field '.name + " " + .history') $(in_pod 2 parley get later)"
 
 lose_site
-quietly kubectl delete configmap,service,poddisruptionbudget,networkpolicy -l app.kubernetes.io/instance=parley
+quietly kubectl delete configmap,service,poddisruptionbudget,networkpolicy,role,rolebinding -l app.kubernetes.io/instance=parley
 install_chart --set "$values,generation=3,$restore"
 expect_cluster "helm install restores the site a second time" 3
 same "from the second cluster's backups" "kept 30" "$(in_pod 1 parley get later) $(item_count)"

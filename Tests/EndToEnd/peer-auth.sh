@@ -76,11 +76,13 @@ rm -rf "$WORK/n4"
 join 4 5 "$token"
 check "at another address it returns with the token" within 30 serves 5
 
-check "a removal warns that the secret stays valid" says 'warning: .*--cluster-key-file' parley members remove n4 --wait 30s
+parley members remove n4 --wait 30s >/dev/null
 end KILL 4
-proof=$(printf 'parley peer request' | openssl dgst -sha256 -hmac "$secret" -r | cut -c1-32)
-as_removed() { status -H "Parley-Peer-Secret: n4 $proof" "$(url "$1")/peer/cluster"; }
-same "as it does" 200 "$(as_removed 1)"
+has_new_secret() { grep -q '"revoked":"[^"]*,4-5"' "$WORK/n1/peer-secret"; }
+check "a removal replaces the secret" within 30 has_new_secret
+proof=$(printf 'parley peer request' | openssl dgst -sha256 -hmac "$(secret_of 1)" -r | cut -c1-32)
+with_secret() { status -H "Parley-Peer-Secret: n2 $proof" "$(url "$1")/peer/cluster"; }
+same "the new one admits a peer" 200 "$(with_secret 1)"
 openssl rand -hex 16 >"$WORK/key"
 for insecure in true false; do
     for i in $NODES; do
@@ -90,7 +92,7 @@ for insecure in true false; do
         wait_ready
     done
 done
-for i in $NODES; do same "node $i then rejects the secret" 403 "$(as_removed "$i")"; done
+for i in $NODES; do same "node $i then rejects the secret" 403 "$(with_secret "$i")"; done
 
 end_all
 start 1

@@ -25,6 +25,7 @@ import threading
 import time
 import urllib.error
 import urllib.request
+from http import HTTPStatus
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
@@ -151,13 +152,28 @@ class Pod(threading.Thread):
         data = api(f"{self.namespace}/secrets/{name}")["data"]
         return {key: base64.b64decode(value).decode() for key, value in data.items()}
 
+    def config_map(self, reference: Object) -> dict[str, str]:
+        try:
+            return dict(api(f"{self.namespace}/configmaps/{reference['name']}").get("data", {}))
+        except urllib.error.HTTPError as error:
+            if error.code == HTTPStatus.NOT_FOUND and reference.get("optional"):
+                return {}
+            raise
+
+    def projected_files(self, source: Object) -> dict[str, str]:
+        if "configMap" in source:
+            return self.config_map(source["configMap"])
+        path = f"{self.namespace}/serviceaccounts/{self.spec['serviceAccountName']}/token"
+        return {source["serviceAccountToken"]["path"]: api(path, "POST", {"spec": {}})["status"]["token"]}
+
     def environment(self) -> dict[str, str]:
-        variables: dict[str, str] = {}
+        variables = {"KUBERNETES_SERVICE_HOST": "192.0.2.1", "KUBERNETES_SERVICE_PORT": "6443"}
         for source in self.container.get("envFrom", []):
             if "secretRef" in source:
                 variables |= self.secret(source["secretRef"]["name"])
             else:
-                variables |= api(f"{self.namespace}/configmaps/{source['configMapRef']['name']}")["data"]
+                data = self.config_map(source["configMapRef"])
+                variables |= {source.get("prefix", "") + key: value for key, value in data.items()}
         for entry in self.container["env"]:
             if "valueFrom" in entry:
                 field = entry["valueFrom"]["fieldRef"]["fieldPath"]
@@ -166,14 +182,25 @@ class Pod(threading.Thread):
                 variables[entry["name"]] = expand(entry["value"], variables)
         return variables
 
+    def projection(self, sources: list[Object]) -> dict[str, str]:
+        files: dict[str, str] = {}
+        for source in sources:
+            if "configMap" in source:
+                files |= api(f"{self.namespace}/configmaps/{source['configMap']['name']}")["data"]
+            else:
+                path = f"{self.namespace}/serviceaccounts/{self.spec['serviceAccountName']}/token"
+                files[source["serviceAccountToken"]["path"]] = api(path, "POST", {"spec": {}})["status"]["token"]
+        return files
+
     def volume(self, name: str) -> Path:
         volume = next(volume for volume in self.spec["volumes"] if volume["name"] == name)
         group = self.spec["securityContext"]["fsGroup"]
-        if "secret" in volume:
+        if source := volume.get("secret") or volume.get("projected"):
             directory = ROOT / "volumes" / f"{self.network}-{name}"
             directory.mkdir(exist_ok=True)
-            for key, value in self.secret(volume["secret"]["secretName"]).items():
-                replace_file(directory / key, value, volume["secret"]["defaultMode"], group)
+            files = self.secret(source["secretName"]) if "secret" in volume else self.projection(source["sources"])
+            for key, value in files.items():
+                replace_file(directory / key, value, source["defaultMode"], group)
         else:
             claim = api(f"{self.namespace}/persistentvolumeclaims/{volume['persistentVolumeClaim']['claimName']}")
             directory = ROOT / "volumes" / claim["metadata"]["uid"]

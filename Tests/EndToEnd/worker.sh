@@ -89,3 +89,8 @@ trace=00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01
 id=$(get "$(url 1)/tasks" -H "traceparent: $trace" --json '{"kind":"traced"}' | jq -r .id)
 "$PARLEY_BIN" worker --kinds traced --once -- printenv TRACEPARENT
 same "a command gets its task's trace" "$trace" "$("$PARLEY_BIN" task wait "$id")"
+id=$(TRACEPARENT=$trace "$PARLEY_BIN" task add traced | jq -r .id)
+"$PARLEY_BIN" worker --kinds traced --once -- printenv TRACEPARENT
+same "task add passes TRACEPARENT on" "$trace" "$("$PARLEY_BIN" task wait "$id")"
+TRACEPARENT=$trace "$PARLEY_BIN" queue send traced hello >/dev/null
+check "and so does queue send" says "$trace" get -i -X POST "$(url 1)/queues/traced/receive"

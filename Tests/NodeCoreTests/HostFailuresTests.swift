@@ -37,6 +37,13 @@ import Testing
         #expect(observe(20...20) == [])
     }
 
+    @Test(arguments: ["machine", "other"])
+    mutating func `an unanswered removal fails a machine without other nodes`(address: String) {
+        failures.recordSilentRemoval(of: "gone", address: address, at: .zero)
+        #expect(observe(0...9, true) == (address == "other" ? ["gone"] : []))
+        #expect(observe(10...10, true) == [])
+    }
+
     @Test mutating func `a machine fails with its last node`() {
         #expect(observe(0...99, false, true) == [])
         #expect(observe(100...160, false, false) == ["n0", "n1"])

@@ -1,3 +1,4 @@
+import Primitives
 import Testing
 
 @testable import PeerAuthentication
@@ -30,9 +31,45 @@ import Testing
         #expect(second != first && keyring.secret == second)
     }
 
+    private let revocation = Revocation(history: HistoryStamp(), nodes: [3...4, 7...7])
+
+    @Test func aSuccessorWinsAndSurvivesARestart() {
+        let first = PeerSecret.generate(isConfidential: true)
+        let second = first.successor(revoking: revocation, isConfidential: false)
+        let third = second.successor(revoking: revocation, isConfidential: false)
+        #expect(second.summary.supersedes(first.summary) && !first.summary.supersedes(second.summary))
+        #expect(third.succeeds(first) && !first.succeeds(third))
+        var forged = first.successor(revoking: revocation, isConfidential: true)
+        forged.summary.epoch = .max
+        #expect(!forged.succeeds(second))
+        let file = PeerSecretFile(secret: third, isRequired: true)
+        #expect(PeerSecretFile(decoding: file.encode()) == file)
+    }
+
+    @Test func aStaleMemberListGivesNoSecretToARevokedNode() throws {
+        let keyring = try PeerKeyring(name: "n1", keys: [])
+        keyring.update(["n3": PeerKeyring.Peer(id: NodeID(3), url: "http://n3:1", isMember: true)])
+        keyring.generate(isConfidential: false)
+        keyring.rotate(revoking: revocation, isConfidential: false)
+        keyring.generate(isConfidential: true)
+        #expect(keyring.secretAndPeers.peers.isEmpty)
+        keyring.set(localID: NodeID(1), history: HistoryStamp(origin: 1))
+        #expect(keyring.secretAndPeers.peers.count == 1)
+    }
+
+    @Test func datagramsKeepTheOldSecretWhileTheNewOneSpreads() throws {
+        let keyring = try PeerKeyring(name: "n1", keys: [])
+        keyring.generate(isConfidential: false)
+        let old = keyring.datagramSecrets[0]
+        keyring.rotate(revoking: revocation, isConfidential: false)
+        let new = keyring.datagramSecrets[1]
+        #expect(keyring.advanceOverlap(to: .zero) && keyring.datagramSecrets == [old, new])
+        #expect(!keyring.advanceOverlap(to: .never) && keyring.datagramSecrets == [new])
+    }
+
     @Test func onlyKnownPeersCauseWork() throws {
         let keyring = try PeerKeyring(name: "n1", keys: [])
-        keyring.update(["n2": PeerKeyring.Peer(url: "http://n2:1", isMember: true)])
+        keyring.update(["n2": PeerKeyring.Peer(id: NodeID(2), url: "http://n2:1", isMember: true)])
         for name in ["n2", "stranger", "n2"] { keyring.compare(with: name) }
         #expect(keyring.takeWork() == PeerKeyring.Work(comparisons: ["n2"]))
     }

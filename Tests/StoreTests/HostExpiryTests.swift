@@ -33,6 +33,19 @@ struct HostExpiryTests {
         #expect(names == ["n1", "n2", "n3", "n4"] && expired == [5])
     }
 
+    @Test mutating func `a removal revokes a member and its key, but an expiry does not`() {
+        for node: UInt64 in [5, 6] { _ = catalogue.run(PublishMemberKey { $0.member = NodeID(node) }) }
+        _ = catalogue.run(ExpireHosts { $0.nodes = [NodeID(5)] })
+        #expect(catalogue.store.keyspace.revokedMembers.isEmpty)
+        #expect(catalogue.remove("n6") == nil)
+        _ = catalogue.run(PublishMemberKey { $0.member = NodeID(6) })
+        #expect(Array(catalogue.store.keyspace.memberKeys.keys) == ["n5"])
+        addHost("n5", at: "n5")
+        #expect(catalogue.remove("n5") == nil)
+        #expect(catalogue.store.keyspace.memberKeys.isEmpty)
+        #expect(catalogue.store.keyspace.revokedMembers == [6...7])
+    }
+
     @Test mutating func `only an expired host is added again, and only once`() {
         #expect(catalogue.remove("n6") == nil)
         _ = catalogue.run(ExpireHosts { $0.nodes = [NodeID(5)] })

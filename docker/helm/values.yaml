@@ -41,6 +41,16 @@ tls:
 auth:
   # A Secret whose key `password` is the password of the user root. Enables authentication.
   secretName: ""
+  # Lets service accounts log in, through the issuer `kubernetes`.
+  kubernetes:
+    enabled: false
+    # The API server. Nodes send it their own service account's token to read its keys.
+    url: https://kubernetes.default.svc
+    # The tokens' issuer, as in `kubectl get --raw /.well-known/openid-configuration`.
+    aliases: [https://kubernetes.default.svc.cluster.local]
+    audience: parley
+    # Such as payments: {serviceAccount: "NAMESPACE:NAME", user: payments-app, ttl: 1h}. The name may end with *.
+    bindings: {}
 
 # Set either `url` or `claimName` to enable scheduled backups.
 backup:
@@ -55,7 +65,7 @@ backup:
   # Public keys (age1…) to which the backups are encrypted.
   recipients: []
 
-# Starts a new cluster from backups. Set either `url` or `claimName`, and clear it once the pods are ready.
+# Starts a new cluster from backups. Set either `url` or `claimName`. Each generation is restored only once.
 restore:
   # A bucket with scheduled backups, usually the same as backup.url. Needs a new `generation`.
   url: ""

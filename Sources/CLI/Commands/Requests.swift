@@ -53,6 +53,16 @@ func removingByteOrderMark(_ bytes: [UInt8], _ source: String) throws(CommandFai
 }
 
 extension ParleyRequest {
+    /// The request with the trace in `TRACEPARENT`. W3C Trace Context has a malformed one ignored.
+    var traced: ParleyRequest {
+        guard let text = Environment.process["TRACEPARENT"],
+            let trace = TraceContext(traceparent: Array(text.utf8)[...])
+        else { return self }
+        var request: ParleyRequest = self
+        request.headers.append(("traceparent", trace.traceparent))
+        return request
+    }
+
     /// Creates a request with a JSON body.
     static func json(
         _ method: String, _ path: String, query: [(name: String, value: String?)] = [], _ json: [UInt8]
@@ -75,7 +85,7 @@ func printWarning(of response: ParleyResponse) {
     if let text = response.header("parley-warning") { printWarning(text) }
 }
 
-func printWarning(_ text: String) {
+package func printWarning(_ text: String) {
     Terminal.write("parley: warning: \(Terminal.printable(text.rawBytes))\n", to: STDERR_FILENO)
 }
 

@@ -121,7 +121,7 @@ package final class Discovery: Sendable {
 
     package var seedURLs: [String] { planner.seeds.map(\.url) }
 
-    /// Tells a node that this one is back, and requests a missing secret. The status is 0 without a response.
+    /// Tells a node that this one is back, and requests a newer secret. The status is 0 without a response.
     package func announceReturn(of identity: String, at ownURL: String, to url: String) -> (Int, [UInt8]) {
         var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
         return probe.announceReturn(of: identity, at: ownURL, to: url)

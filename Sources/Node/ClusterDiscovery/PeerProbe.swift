@@ -79,8 +79,15 @@ package struct PeerProbe: ~Copyable {
         var call: CurlRequest = viewCall(url, query: "?\(ClusterView.returnParameter)=\(identity)")
         call.headers.append(("Parley-Peer-URL", ownURL))
         guard let response = try? client.perform(call) else { return (0, []) }
-        if response.status == 403, keyring.secret == nil { _ = obtainSecret(from: url) }
+        if keyring.secret == nil ? response.status == 403 : offersNewerSecret(url) {
+            _ = obtainSecret(from: url)
+        }
         return (response.status, response.body)
+    }
+
+    private mutating func offersNewerSecret(_ url: String) -> Bool {
+        guard case .offer(let offer) = secrets.offer(at: url), let own = keyring.secret else { return false }
+        return offer.summary.epoch > own.summary.epoch
     }
 
     /// Downloads a checkpoint to `path` that includes everything that the node at `url` has applied so far.

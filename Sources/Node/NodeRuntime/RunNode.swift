@@ -108,7 +108,10 @@ private func start(
     var inbound: [Inbound] = []
     let hasData: Bool = try owner(of: configuration, on: PosixDisk()) != nil
     if !hasData { try withStartError { try ReplicaOwner.disownAll(in: configuration.dataDirectory) } }
-    if !hasData, !isRestart, let warning = admission.emptyNodeWarning { report(.warning(warning)) }
+    let startsClosed: Bool = admission.awaitsAuthentication && discovery.planner.bootstrapsWithPeers
+    if !hasData, !isRestart, !startsClosed, let warning = admission.emptyNodeWarning {
+        report(.warning(warning))
+    }
     if hasData {
         if !configuration.joinURLs.isEmpty {
             report(.notice("the data directory belongs to a member already: --join is ignored"))
@@ -205,7 +208,7 @@ private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
     limits.requestLine = SizeLimits.requestLineBytes
     limits.partialBodies = memory.share(of: limits.partialBodies)
     limits.bodyLimits = [
-        .init(prefix: PeerKeyring.path, bytes: 1 << 10),
+        .init(prefix: PeerKeyring.path, bytes: PeerKeyring.maxBodyBytes),
         .init(prefix: ClusterView.path, bytes: 1 << 10),
         // A relayed import has the largest body, and a head around it.
         .init(prefix: RelayMessage.path, bytes: 65 << 20),

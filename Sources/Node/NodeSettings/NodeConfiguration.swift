@@ -1,6 +1,6 @@
 public import Links
 public import Primitives
-import Store
+package import Store
 public import TLS
 package import WAL
 
@@ -36,6 +36,8 @@ public struct NodeConfiguration: Sendable {
     public var clusterKeys: [SharedKey] = []
     /// The file with the keys, which is read again when it changes.
     public var clusterKeyFile: String?
+    /// If set, the node enables authentication before it serves clients.
+    package var rootPassword: Redacted?
     /// The TLS files; nil to serve only plain HTTP.
     public var tls: TLSFiles?
     /// Whether to also serve plain HTTP and callers without a certificate or the cluster key, while a cluster
@@ -69,6 +71,8 @@ public struct NodeConfiguration: Sendable {
     public var allowHosts: [String] = []
     /// The origins that may send cross-origin requests.
     public var corsOrigins: [String] = []
+    /// The files with the bearer tokens for the discovery of issuers, by URL.
+    public var issuerTokenFiles: [String: String] = [:]
     /// The networks to which health checks may connect.
     public var checkNetworks = CheckNetworks()
     /// A PEM file with the authorities that health checks trust besides the system's.

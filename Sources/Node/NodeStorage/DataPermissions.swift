@@ -4,7 +4,7 @@ import Platform
 private let nodeFileNames: Set = [
     "identity", "identity.new", "identity.tmp", "standing", "lock", "reserve", "joining", "joining.parley",
     "joining.parley.part", "recovery-token", "backup-id", "peer-secret", "log", "checkpoints",
-    "backup-recipients", "backup-watermark", "rejoining",
+    "backup-recipients", "backup-watermark", "rejoining", "member-key",
 ]
 
 /// Removes other users' access to an existing data directory. Returns a warning if stored data stays

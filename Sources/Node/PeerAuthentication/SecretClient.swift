@@ -39,14 +39,20 @@ package struct SecretClient: ~Copyable {
     /// the cluster's secret.
     package mutating func request(_ offer: SecretOffer, from url: String, isMember: Bool) -> Int? {
         var offer = offer
-        if !isMember { (offer.summary.createdAt, offer.summary.isConfidential) = (.max, false) }
+        if !isMember {
+            offer.summary.createdAt = .max
+            offer.summary.isConfidential = false
+            offer.summary.epoch = 0
+        }
         keyring.expect(offer)
         return (try? perform("POST", url, Array(name.utf8)))?.status
     }
 
     /// Sends the secret to a member. Failures are ignored, because the member will ask again.
     mutating func deliver(_ secret: PeerSecret, to url: String) {
-        _ = try? perform("PUT", url, secret.text.bytes)
+        let file: PeerSecretFile = PeerSecretFile(secret: secret, isRequired: keyring.isRequired)
+        // Earlier releases read only a bare secret.
+        _ = try? perform("PUT", url, secret.predecessors.isEmpty ? secret.text.bytes : file.encode())
     }
 
     private mutating func perform(

@@ -14,12 +14,16 @@ package struct SecretExchange: ~Copyable {
         _ keyring: PeerKeyring, _ configuration: NodeConfiguration, _ files: ClientFiles,
         _ report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws(SystemError) {
-        let saved = PeerSecretFile(in: configuration.dataDirectory)
-        if let saved, keyring.secret == nil { keyring.restore(saved) }
+        let secretFile: CredentialFile = CredentialFile("peer-secret", in: configuration.dataDirectory)
+        let keyFile: CredentialFile = CredentialFile("member-key", in: configuration.dataDirectory)
+        if let saved = PeerSecretFile(decoding: secretFile.contents), keyring.secret == nil {
+            keyring.restore(saved)
+        }
+        keyring.restore(memberKey: keyFile.contents)
         let stops = try Mailbox<Void>(capacity: 1)
         let loop = ExchangeLoop(
             keyring: keyring, configuration: configuration, files: files, stop: stops, report: report,
-            saved: saved)
+            secretFile: secretFile, keyFile: keyFile)
         thread = try startThread(named: "peer secret", owning: loop) { $0.run() }
         (self.keyring, self.stops) = (keyring, stops)
     }
@@ -42,8 +46,8 @@ private struct ExchangeLoop: ~Copyable {
     let files: ClientFiles
     let stop: Mailbox<Void>
     let report: @Sendable (NodeLogEvent) -> Void
-    /// The contents of the file in the data directory.
-    var saved: PeerSecretFile?
+    var secretFile: CredentialFile
+    var keyFile: CredentialFile
     var hasSaveFailed = false
     var attempts: [String: (next: Instant, backoff: Instant.TimeAmount)] = [:]
     /// The peers with which to compare secrets once their retry backoff has elapsed.
@@ -74,12 +78,12 @@ private struct ExchangeLoop: ~Copyable {
         let comparisons = work.comparisons.union(deferred)
         deferred = []
         guard !comparisons.isEmpty || !work.deliveries.isEmpty else { return }
-        let peers = keyring.peers
+        let (secret, peers) = keyring.secretAndPeers
         attempts = attempts.filter { peers[$0.key] != nil && Clock.now() < $0.value.next + Self.maxBackoff }
         // Each round uses a new client, so that no idle connections stay open.
         var client = SecretClient(keyring, name: configuration.name, files: files)
         for name in work.deliveries where !isStopped() {
-            guard let secret = keyring.secret, let peer = peers[name], peer.isMember else { continue }
+            guard let secret, let peer = peers[name], peer.isMember else { continue }
             client.deliver(secret, to: peer.url)
         }
         for name in comparisons where !isStopped() {
@@ -88,19 +92,25 @@ private struct ExchangeLoop: ~Copyable {
                 deferred.insert(name)
                 continue
             }
-            compare(with: peer, among: peers, &client)
+            compare(secret, with: peer, among: peers, &client)
             let backoff = attempts[name].map { min($0.backoff * 2, Self.maxBackoff) } ?? Self.pause
             attempts[name] = (Clock.now() + backoff, backoff)
         }
     }
 
-    /// Compares this node's secret with a peer's. If this node's secret takes precedence, there is nothing to
-    /// do: the peer sees the mismatch in this request and starts its own comparison.
+    /// Compares this node's secret with a peer's. If this node's secret takes precedence, the peer sees the
+    /// mismatch in this request and starts its own comparison.
     private func compare(
+        _ secret: PeerSecret?,
         with peer: PeerKeyring.Peer, among peers: [String: PeerKeyring.Peer], _ client: inout SecretClient
     ) {
         switch client.offer(at: peer.url) {
         case .offer(let offer):
+            if peer.isMember, keyring.recordRemoval(in: offer) { return }
+            // A peer that has missed a removal may not know this node, and so would never ask it.
+            if peer.isMember, let secret, offer.summary.epoch < secret.summary.epoch {
+                return client.deliver(secret, to: peer.url)
+            }
             let isWanted =
                 keyring.secret.map { peer.isMember && offer.summary.supersedes($0.summary) } ?? true
             if isWanted { _ = client.request(offer, from: peer.url, isMember: peer.isMember) }
@@ -113,10 +123,10 @@ private struct ExchangeLoop: ~Copyable {
     private mutating func save() {
         guard let secret = keyring.secret else { return }
         let file = PeerSecretFile(secret: secret, isRequired: keyring.isRequired)
-        guard file != saved else { return }
         do throws(SystemError) {
-            try file.write(to: configuration.dataDirectory)
-            (saved, hasSaveFailed) = (file, false)
+            try secretFile.save(file.encode())
+            try keyFile.save(keyring.memberKey)
+            hasSaveFailed = false
         } catch {
             if !hasSaveFailed { report(.warning("can't save the peer secret: \(error)")) }
             hasSaveFailed = true

@@ -73,10 +73,13 @@ package final class RootComponents: EnvironmentAccess {
             diagnostics.endpoint, collector, gossip, AuditPublisher(services: services), services.rateLimits,
             auth.largeBodies, messaging.receiver, MemberBootstrapper(services: services), peerAuth,
             messaging.snapshotRecorder, discovery, shutdown, InboxNotifier(services: services),
-            diagnostics.metrics, readmission,
+            auth.logins.requests, auth.logins.discovery,
+            diagnostics.metrics, readmission, SecretRotator(services: services),
+            AuthBootstrapper(services: services, passwords: passwords), AccessPublisher(services: services),
         ]
         for component in components { component.register(with: scheduler) }
         scheduler.addDeadline { [sampler = replica.operations.sampler] in sampler.nextSample }
+        collector.issuerChecks = { [issuers = auth.logins.discovery] in issuers.checks }
         attachToReplica()
         updateGate()
     }

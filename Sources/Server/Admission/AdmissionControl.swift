@@ -16,11 +16,14 @@ package final class AdmissionControl {
 
     /// The maximum number of calls that wait in admission.
     static let maxSuspended: Int = 20_000
+    package static let closedReason: String = "this node serves no client until authentication is enabled"
 
     package let authenticator: Authenticator
     package let limiter: RateLimiter
     package let scheduler: CallScheduler
     package var readiness: AuthReadiness = AuthReadiness()
+    /// Returns whether the node must serve no client while authentication is off.
+    package var requiresAuthentication: (() -> Bool)?
     private let host: any AdmissionHost
     private let policy: TransportPolicy
     private var suspendedCount: Int = 0
@@ -45,12 +48,15 @@ package final class AdmissionControl {
         return readiness.isConfirmed && !host.hasFailed
     }
 
+    /// Whether only public diagnostics, such as probes, are served.
+    package var isClosed: Bool { requiresAuthentication?() == true && !host.access.isEnabled }
+
     /// Whether diagnostics may include client data.
     package var servesData: Bool { knowsAuthState || readiness.servesData(host.startupState) }
 
     /// Whether every call on an acceptable connection is admitted, so that it need not be described.
     package var admitsEveryCall: Bool {
-        !host.access.hasUsers && host.outage == nil && knowsAuthState && scheduler.isUncontended
+        !host.access.hasUsers && host.outage == nil && knowsAuthState && scheduler.isUncontended && !isClosed
     }
 
     package func violation(by client: ClientInfo) -> TransportPolicy.Violation? {
@@ -86,6 +92,9 @@ package final class AdmissionControl {
         case .temporary(let refusal)?: return delay(call, frontend, progress, orRefuse: refusal)
         }
         guard knowsAuthState || passesBeforeCatchUp(call, frontend, progress) else { return }
+        if isClosed, call.identityRule != .never || !call.isDiagnostic {
+            return frontend.refuse(call, .outOfService(Self.closedReason))
+        }
         let access: AccessSummary = host.access
         guard access.hasUsers else { return schedule(call, frontend, progress) }
 
@@ -235,6 +244,11 @@ package final class AdmissionControl {
             }
             return true
         }
+        // Only the root replica knows a new login, so another node may still accept it.
+        if case .unauthenticated(.unknownToken) = refusal, progress.failure != nil, host.rootAccess != nil {
+            frontend.refuse(call, .notCaughtUp(progress.failure))
+            return true
+        }
         guard case .unauthenticated(.wrongPassword) = refusal, !progress.hasWrongPassword,
             case .password(let user, let password) = call.credentials
         else { return false }
@@ -282,7 +296,8 @@ package final class AdmissionControl {
     /// client has no limits; nil if the call is not counted here.
     @discardableResult package func updateAccount(of ticket: Ticket) -> Int? {
         guard ticket.metering != .unmetered else { return nil }
-        let all: [String: RateLimits] = host.accessState.limits
+        let isForeign: Bool = ticket.caller?.principal.attestation == .foreignUser
+        let all: [String: RateLimits] = (isForeign ? host.rootAccess?.limits : nil) ?? host.accessState.limits
         // While authentication is off, a token is optional and must not select other limits.
         let user: String? = host.access.isEnabled ? ticket.caller?.principal.user : nil
         let consumer: RateLimitKey = user.map(RateLimitKey.user) ?? .address(ticket.client.address)

@@ -34,19 +34,13 @@ is_voter() { [[ ,$PARLEY_CLUSTER == *",$PARLEY_NAME="* ]]; }
 scheme_file=/var/lib/parley/scheme
 record_scheme() { echo "${SERVICE_URL%%:*}" >"$scheme_file"; }
 
-# Without TLS, only authentication protects a new cluster. The readiness probe fails while this file exists.
-withhold_readiness() { [ -z "${AUTH_PENDING_FILE:-}" ] || touch "$AUTH_PENDING_FILE"; }
-
-# Creates the user root and enables authentication. Safe to repeat.
-enable_auth() {
-    local token
-    if ! log_in 30s; then
-        if ! token=$(parley auth bootstrap --password <"$PASSWORD_FILE"); then
-            echo "cannot log in as root, or create that user, with the password in the Secret" >&2
-            return 1
-        fi
-        # Nothing needs the permanent token that the bootstrap returns.
-        PARLEY_AUTH_TOKEN=$token parley logout && log_in 30s || return
-    fi
-    parley auth enable
+# After a restore, its record outranks a forgotten `generation`.
+use_restored_name() {
+    local recorded=${RESTORED_GENERATION:-}
+    # Arithmetic would execute other text.
+    [[ $recorded =~ ^[1-9][0-9]*$ ]] && ((recorded > GENERATION)) || return 0
+    echo "warning: using generation=$recorded of the recorded restore, instead of $GENERATION" >&2
+    ((GENERATION == 1)) || PARLEY_CLUSTER_NAME=${PARLEY_CLUSTER_NAME%.*}
+    PARLEY_CLUSTER_NAME+=.$recorded
+    GENERATION=$recorded
 }

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # Restores an empty volume, unless the cluster has already started: a pod that has lost its volume must rejoin instead.
+# Each pod restores at most once per generation. The RESTORED_* variables are the record of that.
 # The arguments are those of `parley restore`.
 
 # The node has not written this token yet.
@@ -26,21 +27,63 @@ is_awaited() {
         [[ $node != *memory_limit_bytes* ]]
 }
 
-if has_data; then skip "the volume has data; clear restore.url or restore.claimName"; fi
+pod_key=RESTORED_POD_${PARLEY_NAME##*-}
+# Exists from the start of a restore until it is recorded.
+unrecorded_file=/var/lib/parley/restore-unrecorded
+
+# record JSON_FIELDS
+record() {
+    local host=$KUBERNETES_SERVICE_HOST
+    [[ $host != *:* ]] || host=[$host]
+    echo "Authorization: Bearer $(</run/parley/restore-token/token)" |
+        curl -fsS --noproxy '*' --max-time 10 --retry 3 --cacert /run/parley/restore-token/ca.crt --header @- \
+            -X PATCH --header 'Content-Type: application/merge-patch+json' --data "{\"data\":{$1}}" \
+            -o /dev/null "https://$host:$KUBERNETES_SERVICE_PORT$RECORD_PATH" && return
+    echo "cannot record the restore at $RECORD_PATH: the pod must reach the Kubernetes API" >&2
+    exit 1
+}
+
+record_restore() {
+    record "$(<"$unrecorded_file")"
+    rm "$unrecorded_file"
+}
+
+is_recorded() { [ "${RESTORED_GENERATION:-}" = "$GENERATION" ]; }
+
+# Whether the backup may be older than data that this pod has had, or the pod was added after the restore.
+is_spent() { is_recorded && [[ ${!pod_key:-} == "$GENERATION" || ${RESTORED_VOTERS:-} != "$PARLEY_CLUSTER" ]]; }
+
+rejoin() {
+    if is_recorded && ! is_spent; then record "$pod_field"; fi
+    skip "$1"
+}
+
+use_restored_name
+pod_field="\"${pod_key#RESTORED_}\":\"$GENERATION\""
+if has_data; then
+    if [ -e "$unrecorded_file" ]; then record_restore; fi
+    skip "the volume has data"
+fi
 is_voter || skip "only voters are restored"
 # The node refuses the directory of an interrupted restore.
 if [ ! -e "$PARLEY_DATA_DIR/restoring" ] && { is_serving 0 || has_started; }; then
-    is_serving 20 || skip "the cluster has already started, and has no quorum now"
+    rm -f "$unrecorded_file"
+    is_serving 20 || rejoin "the cluster has already started, and has no quorum now"
     # If the other pods were faster, they cannot rebuild a namespace that has no quorum without this one.
-    is_awaited || skip "the cluster is running"
-else
-    echo "warning: no running voter knows of an earlier restore, so this volume gets the backup's state." \
-        "If stopped pods have newer data, clear the restore values, then delete this pod and its claim" >&2
+    if is_spent || ! is_awaited; then rejoin "the cluster is running"; fi
+elif is_spent; then
+    # Going on would start an empty cluster if all volumes are empty.
+    echo "generation $GENERATION has already been restored: waiting for a voter that has its data." \
+        "To restore again, delete all claims and set generation=$((GENERATION + 1))" >&2
+    exit 1
 fi
 record_scheme
-withhold_readiness
+printf '%s,"GENERATION":"%s","VOTERS":"%s"' \
+    "$pod_field" "$GENERATION" "$PARLEY_CLUSTER" >"$unrecorded_file"
+sync "$unrecorded_file"
 parley restore "$@" || {
     code=$?
     echo "if the error asks for another --cluster-name, increase the chart's value generation" >&2
     exit "$code"
 }
+record_restore

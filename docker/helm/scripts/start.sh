@@ -20,18 +20,7 @@ local_history_id() {
     wait "$node"
 }
 
-rejects_anonymous() { [ "$(PARLEY_AUTH_TOKEN='' get /cluster 0 -o /dev/null -w '%{http_code}' 2>/dev/null)" = 401 ]; }
-
-# Runs beside the node, and ends with its container at the latest.
-secure_new_cluster() {
-    local SERVICE_URL=http://127.0.0.1:7070
-    until is_serving 0 && rejects_anonymous; do
-        # The pause after a failure stays below the node's limit on wrong passwords.
-        if is_serving 0; then (enable_auth) || sleep 7; fi
-        sleep 0.2
-    done
-    rm "$AUTH_PENDING_FILE"
-}
+use_restored_name
 
 # The chart's own checks do not run with `helm template`, or after `helm uninstall`.
 # shellcheck disable=SC2154 # common.sh sets it
@@ -63,12 +52,8 @@ if is_serving 2; then
             echo "$PARLEY_NAME is not a member at $SERVICE_URL, but the history identities differ or are unknown: keeping its data" >&2
         fi
     fi
-elif ! has_data; then
-    withhold_readiness
-    if is_voter && [[ $PARLEY_CLUSTER != *,* ]]; then
-        echo "warning: the only voter has an empty volume, so it starts a new, empty cluster." \
-            "If other claims have this release's data, raise replicas, then delete this pod and its claim" >&2
-    fi
+elif ! has_data && is_voter && [[ $PARLEY_CLUSTER != *,* ]]; then
+    echo "warning: the only voter has an empty volume, so it starts a new, empty cluster." \
+        "If other claims have this release's data, raise replicas, then delete this pod and its claim" >&2
 fi
-if [ -e "${AUTH_PENDING_FILE:-}" ]; then secure_new_cluster >&2 & fi
 exec parley serve

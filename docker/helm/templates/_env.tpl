@@ -5,6 +5,8 @@
   valueFrom:
     fieldRef: {fieldPath: metadata.name}
 - {name: PARLEY_CLUSTER_NAME, value: {{ include "parley.clusterName" . }}}
+{{- /* The ConfigMap may already have the generation of the next pod template. */}}
+- {name: GENERATION, value: {{ include "parley.generation" . | quote }}}
 - {name: PARLEY_LISTEN, value: ":7070"}
 - {name: PARLEY_ADVERTISE, value: {{ quote $url }}}
 {{- include "parley.clientEnv" . | nindent 0 }}
@@ -17,9 +19,10 @@
 {{- end }}
 {{- if .Values.auth.secretName }}
 - {name: PARLEY_TOKEN_FILE, value: /var/lib/parley/data/recovery-token}
-{{- if not .Values.tls.secretName }}
-- {name: AUTH_PENDING_FILE, value: /var/lib/parley/auth-pending}
+- {name: PARLEY_ROOT_PASSWORD_FILE, value: /run/parley/auth/password}
 {{- end }}
+{{- if (.Values.auth.kubernetes).enabled }}
+- {name: PARLEY_ISSUER_TOKEN_FILE, value: {{ print .Values.auth.kubernetes.url "=/run/parley/kubernetes/token" | quote }}}
 {{- end }}
 {{- range $api := list "etcd" "consul" }}
 {{- $addresses := list }}
@@ -59,4 +62,16 @@
 {{- with .Values.extraEnv }}
 {{- toYaml . | nindent 0 }}
 {{- end }}
+{{- end }}
+
+{{/* The settings of enable-auth.sh. Takes auth.kubernetes, whose defaults are missing after --reuse-values. */}}
+{{- define "parley.issuerEnv" -}}
+{{- $lines := list }}
+{{- range $name, $binding := .bindings }}
+{{- $lines = append $lines (list $name $binding.serviceAccount $binding.user ($binding.ttl | default "1h") | join " ") }}
+{{- end -}}
+- {name: ISSUER_URL, value: {{ required "set auth.kubernetes.url, or use --reset-then-reuse-values" .url | quote }}}
+- {name: ISSUER_ALIASES, value: {{ without (.aliases | default list) .url | join " " | quote }}}
+- {name: ISSUER_AUDIENCE, value: {{ required "set auth.kubernetes.audience" .audience | quote }}}
+- {name: BINDINGS, value: {{ join "\n" $lines | quote }}}
 {{- end }}

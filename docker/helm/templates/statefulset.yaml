@@ -71,13 +71,16 @@ spec:
           {{- end }}
           envFrom:
             - configMapRef: {name: {{ include "parley.name" . }}-members}
+            - {prefix: RESTORED_, configMapRef: {name: {{ include "parley.name" . }}-restore}}
             {{- with and $restore.url ($restore.secretName | default .Values.backup.secretName) }}
             - secretRef: {name: {{ quote . }}}
             {{- end }}
           env: {{- include "parley.nodeEnv" . | nindent 12 }}
+            - {name: RECORD_PATH, value: /api/v1/namespaces/{{ .Release.Namespace }}/configmaps/{{ include "parley.name" . }}-restore}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/parley}
+            - {name: restore-token, mountPath: /run/parley/restore-token, readOnly: true}
             {{- include "parley.secretMounts" . | indent 12 }}
             {{- if $restore.claimName }}
             - {name: {{ $restoreVolume }}, mountPath: /mnt/restore, readOnly: true}
@@ -94,6 +97,8 @@ spec:
           {{- include "parley.container" (list . "start") | nindent 10 }}
           envFrom:
             - configMapRef: {name: {{ include "parley.name" . }}-members}
+            # The prefix keeps the record's writers from setting other variables.
+            - {prefix: RESTORED_, configMapRef: {name: {{ include "parley.name" . }}-restore, optional: true}}
             {{- with .Values.backup.secretName }}
             - secretRef: {name: {{ quote . }}}
             {{- end }}
@@ -120,16 +125,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: {{ div .Values.probes.livenessSeconds 5 }}
           readinessProbe:
-            {{- if and .Values.auth.secretName (not .Values.tls.secretName) }}
-            # Keeps a new cluster out of the Service until authentication is enabled.
-            exec:
-              command:
-                - sh
-                - -c
-                - test ! -e "$AUTH_PENDING_FILE" && curl -fsS -m 2 --noproxy '*' http://127.0.0.1:7070/readyz
-            {{- else }}
             httpGet: {path: /readyz, port: api}
-            {{- end }}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
@@ -154,6 +150,13 @@ spec:
         - name: {{ $name }}
           persistentVolumeClaim: {claimName: {{ quote $claim }}}
         {{- end }}
+        {{- end }}
+        {{- if or $restore.url $restore.claimName }}
+        - name: restore-token
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
         {{- end }}
         {{- with $identity }}
         # Optional, so that pods still start if the Secret is deleted after the restore.

@@ -101,7 +101,7 @@ struct TaskSubcommand: ParsableCommand {
             if let at { json.field("run_at", at) }
             if let dedupe { json.field("dedupe", dedupe) }
             json.endObject()
-            try sendAndPrint(.json("POST", "/tasks", json.take()), connection)
+            try sendAndPrint(.json("POST", "/tasks", json.take()).traced, connection)
         }
     }
 
@@ -116,7 +116,7 @@ struct TaskSubcommand: ParsableCommand {
             let input: JSONInput = try JSONInput(tasks, limit: 16 << 20)
             var client: ClusterClient<CurlTransport> = try connection.client()
             let response: ParleyResponse = try input.namingLine { () throws(ClientError) in
-                try client.sendChecked(.json("POST", "/tasks", input.bytes))
+                try client.sendChecked(.json("POST", "/tasks", input.bytes).traced)
             }
             printResponse(response.body)
         }

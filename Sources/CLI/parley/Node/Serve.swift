@@ -48,6 +48,7 @@ struct Serve: ParsableCommand, LogsWarnings {
     @OptionGroup(title: "etcd API") var etcd: EtcdSettings
     @OptionGroup(title: "DNS") var dns: DNSSettings
     @OptionGroup(title: "Encryption") var encryption: Encryption
+    @OptionGroup(title: "Authentication") var authentication: AuthSettings
     @OptionGroup(title: "Logging") var logging: LogSettings
 
     struct Identity: ParsableArguments {

@@ -172,6 +172,7 @@ extension Serve {
         configuration.electionTimeout = election
         configuration.dnsPort = try dns.port(environment, electionTimeout: election)
         try consul.apply(to: &configuration, environment)
+        try authentication.apply(to: &configuration, environment)
         configuration.etcdPorts = try etcd.ports(environment)
         guard configuration.etcdPorts.isEmpty || configuration.maxFormatLevel >= .etcdAPI else {
             throw .usage("--listen-etcd needs format level \(FormatLevel.etcdAPI): raise or omit --max-level")

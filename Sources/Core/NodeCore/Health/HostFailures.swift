@@ -34,6 +34,11 @@ package struct HostFailures {
 
     package var isIdle: Bool { down.isEmpty && removed.isEmpty }
 
+    /// Records a node that did not respond to the notice of its removal. Gossip may not have missed it yet.
+    package mutating func recordSilentRemoval(of name: String, address: String, at now: Instant) {
+        removed[name] = (address, now)
+    }
+
     /// Returns the names of the nodes on failed machines. A machine lives while any of its nodes does.
     package mutating func update(_ members: [Member], recorded: [String], at now: Instant) -> [String] {
         let previous: Observations = now - updatedAt > Self.maxGap ? [:] : down

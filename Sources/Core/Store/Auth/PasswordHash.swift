@@ -4,6 +4,7 @@ import Primitives
 /// scrypt's N, then r and p (RFC 7914). The salt and hash are hexadecimal.
 package struct PasswordHash: Sendable, Equatable {
     package static let pattern = "scrypt:14:8:5:SALT:HASH, with SALT and HASH in hexadecimal"
+    package static let passwordBytes: ClosedRange<Int> = 8...1_024
     package var cost = 14, blockSize = 8, parallelism = 5
     package var salt: [UInt8], hash: [UInt8]
 

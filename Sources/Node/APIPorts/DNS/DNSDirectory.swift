@@ -89,7 +89,7 @@ final class DNSDirectory: EnvironmentAccess {
 
     private func showsServices(in namespace: String) -> Bool {
         if port.namesPublicServices { return port.publishesServices(in: namespace) }
-        guard root.core.requiresCredentials else { return true }
+        guard root.core.requiresCredentials || root.admission.isClosed else { return true }
         if !hasWarned {
             report(.warning("clients must authenticate, so DNS shows no service: set --dns-publish"))
         }

@@ -30,8 +30,12 @@ final class HostFailureMonitor: EnvironmentAccess {
     func advance() {
         guard nextCheck <= now else { return }
         nextCheck = now + Self.interval
+        let leavers: [(name: String, address: String)] = exchange(&root.core.silentLeavers, with: [])
         guard root.level >= .hostLiveness, !environment.isStopping else { return }
         let recorded: [String] = root.core.keyspace.failedHosts
+        for (name, address) in leavers where !recorded.contains(name) {
+            failures.recordSilentRemoval(of: name, address: address, at: now)
+        }
         if root.core.isReady { detect(recorded: recorded) } else { failures = HostFailures() }
         guard root.core.isReady || root.core.currentAsOf.map({ now - $0 < Self.maxSilence }) == true else {
             return

@@ -6,7 +6,8 @@ package import HTTPServer
 package import NodeSettings
 package import PeerAuthentication
 import Platform
-import Primitives
+package import Primitives
+import Store
 import Synchronization
 import TLS
 
@@ -24,6 +25,7 @@ package final class ConnectionAdmission: Sendable {
     private let hasKeys: Bool
     /// Whether every client must authenticate as a user, with a token, a password or a certificate.
     private let isAuthEnabled = Atomic<Bool>(false)
+    private let isAuthPending: Atomic<Bool>
     /// Whether every peer must prove that it has the cluster key. Earlier releases send no such proof.
     private let requiresKeyProof = Atomic<Bool>(true)
     private let allowsInsecure, isExposed: Bool
@@ -43,6 +45,7 @@ package final class ConnectionAdmission: Sendable {
 
     package init(_ configuration: NodeConfiguration, _ keyring: PeerKeyring) {
         self.keyring = keyring
+        isAuthPending = Atomic(configuration.rootPassword != nil)
         api = HTTPAPI(
             settings: HTTPAPI.Settings(
                 nodeName: configuration.name, advertisedURL: "", clusterName: configuration.clusterName,
@@ -78,15 +81,18 @@ package final class ConnectionAdmission: Sendable {
     }
 
     /// Whether the peer secret is enough to be admitted as a node.
-    private var acceptsSecret: Bool { allowsInsecure || !hasKeys && !identifiesPeers }
+    package var acceptsSecret: Bool { allowsInsecure || !hasKeys && !identifiesPeers }
 
-    /// The warning for the removal of a member. The secret is not replaced, because a node that was down or
-    /// an expired host could not always obtain the new one.
-    package var removalWarning: String? {
-        guard acceptsSecret, keyring.isRequired else { return nil }
-        return "a removed member keeps full access through the peer secret, until the nodes have a "
-            + "--cluster-key-file: see /help/encryption"
+    /// The warning for the removal of a member while older nodes could not follow a change of the secret.
+    package func removalWarning(at level: FormatLevel) -> String? {
+        guard acceptsSecret, keyring.isRequired, level < .secretRotation else { return nil }
+        return "a removed member keeps full access through the peer secret, until the cluster reaches format "
+            + "level \(FormatLevel.secretRotation)"
     }
+
+    /// Whether the node has `--root-password-file`, and has yet to confirm that authentication is enabled.
+    package var awaitsAuthentication: Bool { isAuthPending.load(ordering: .acquiring) }
+    package func endWaitForAuthentication() { isAuthPending.store(false, ordering: .releasing) }
 
     /// The warning for a start without data, when the node cannot know whether authentication is enabled.
     package var emptyNodeWarning: String? {
@@ -207,7 +213,7 @@ package final class ConnectionAdmission: Sendable {
 
     /// Security warnings for a node that is reachable from other machines.
     package var securityWarnings: [String] {
-        let requiresUsers = isAuthEnabled.load(ordering: .relaxed)
+        let requiresUsers = isAuthEnabled.load(ordering: .relaxed) || awaitsAuthentication
         var securityWarnings = (requiresClientCertificate || requiresUsers ? [] : exposedPorts).map {
             "any \($0) client that reaches \($1) can read and change every key: see /help/security"
         }
@@ -224,7 +230,7 @@ package final class ConnectionAdmission: Sendable {
         if !requiresClientCertificate, !requiresUsers {
             securityWarnings.append(
                 "any client that reaches \(listen) can read and change everything: see /help/security")
-        } else if !identifiesPeers, !hasKeys, !keyring.isRequired {
+        } else if !identifiesPeers, !hasKeys, !keyring.isRequired, !awaitsAuthentication {
             securityWarnings.append(
                 "any client that reaches \(listen) can act as a node until the cluster is at format "
                     + "level 3: --cluster-key-file prevents that")

@@ -86,9 +86,13 @@ package struct RequestServices {
             buffers: buffers,
             observers: Responder.Observers(metrics: metrics, doctor: doctor, tracer: tracer, auditor: auditor)
         )
-        admissionHost = AdmissionAdapter(core: core, recoveryToken: shared.recoveryToken)
+        admissionHost = AdmissionAdapter(
+            core: core, shared: shared.access, recoveryToken: shared.recoveryToken)
         admission = AdmissionControl(
             host: admissionHost, policy: shared.gate.policy, limiter: shared.limiter, scheduler: scheduler)
+        if shared.gate.awaitsAuthentication {
+            admission.requiresAuthentication = { [gate = shared.gate] in gate.awaitsAuthentication }
+        }
         permissions = PermissionChecker(
             environment: environment, core: core, inFlight: inFlight, admission: admission)
         submitter = CommandSubmitter(

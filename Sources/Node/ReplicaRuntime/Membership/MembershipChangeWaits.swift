@@ -96,7 +96,9 @@ final class MembershipChangeWaits: LoopComponent {
             let plan = wait.plan.reporting(status)
             var response: HTTP.Response = responder.api.render(
                 write: plan, outcome: wait.outcome, context: wait.context)
-            if wait.request.targets.contains(where: { $0.role == .leaver }), let text = gate.removalWarning {
+            if wait.request.targets.contains(where: { $0.role == .leaver }),
+                let text = gate.removalWarning(at: core.keyspace.agreedLevel)
+            {
                 response.setField("Parley-Warning", text)
             }
             responder.send(wait.handle, response)

@@ -18,6 +18,8 @@ final class MembershipManager: LoopComponent {
     private var appliedChanges: UInt64 = 0
     /// Removed members that have not been notified yet.
     private var departed: [MemberList.Member] = []
+    /// The removed nodes whose notice is in flight.
+    private var notified: [NodeID: MemberList.Member] = [:]
 
     init(
         services: RequestServices, formatLevels: FormatLevelManager, peerConnections: PeerConnections,
@@ -71,9 +73,17 @@ final class MembershipManager: LoopComponent {
         for old in departed where core.keyspace.expiredHost(old.id) == nil {
             let envelope = core.node.envelope([], 0, to: old.id)
             let url = old.url + "/peer/messages?" + PeerValidator.removalQuery
-            _ = peerChannel.post(.send(peer: old.id, batch: 0, url: url, body: envelope.encode()))
+            let isSent: Bool = peerChannel.post(
+                .send(peer: old.id, batch: 0, url: url, body: envelope.encode()))
+            if isSent, !policy.isMovable { notified[old.id] = old }
         }
         departed = []
+    }
+
+    /// Records the outcome of a request without messages, which may be a removal notice.
+    func finishNotice(to peer: NodeID, hasResponse: Bool) {
+        guard let old = notified.removeValue(forKey: peer), !hasResponse else { return }
+        core.silentLeavers.append((old.name, old.address))
     }
 
     /// Adds a peer of this cluster that this node does not know, because this node missed a membership change

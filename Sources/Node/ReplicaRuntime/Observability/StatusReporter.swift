@@ -1,4 +1,5 @@
 package import API
+import Admission
 import Consensus
 import NodeCore
 import NodeServices
@@ -72,6 +73,11 @@ package final class StatusReporter: EnvironmentAccess {
         status.memoryBytes = resources.usedMemory
         status.checks.insert(serviceState.readinessCheck, at: 1)
         status.checks += startupChecks()
+        if gate.awaitsAuthentication, !core.keyspace.access.isEnabled {
+            status.checks.append(
+                .init(
+                    name: "auth", probes: [.readyz], isPassing: false, reason: AdmissionControl.closedReason))
+        }
         status.memoryLimit = environment.memoryBudget.limit
         status.membersBlockingUpgrade = formatLevels.blockingMembers
         status.warnings = securityWarnings()

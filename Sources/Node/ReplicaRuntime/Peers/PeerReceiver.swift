@@ -158,6 +158,7 @@ package final class PeerReceiver: EnvironmentAccess {
     func receive(_ event: PeerReport) {
         switch event {
         case .responded(let peer, let batch, let status, let body):
+            if batch == 0 { membership.finishNotice(to: peer, hasResponse: true) }
             guard status == 200 || status == 204 else {
                 metrics.recordPeerRejection()
                 let isRemoval = validator.indicatesRemoval(status, body)
@@ -186,6 +187,7 @@ package final class PeerReceiver: EnvironmentAccess {
             if let envelope { clocks.observeClock(of: envelope) }
             core.step(.peerResponded(peer, batch: batch, envelope))
         case .failed(let peer, let batch, let reason, let reached):
+            if batch == 0 { membership.finishNotice(to: peer, hasResponse: false) }
             // Log only TLS errors, which libcurl always marks with "SSL". Other failures are already visible
             // in the members' status.
             if reason.contains("SSL") { validator.warn(of: peer, "can't be reached: \(reason)") }

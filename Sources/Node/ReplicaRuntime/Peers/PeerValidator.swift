@@ -200,6 +200,7 @@ package final class PeerValidator: EnvironmentAccess {
     /// Handles a 403 response from a peer. Such responses are normal just after startup, until this node has
     /// received the peer secret.
     func recordRejection(by peer: NodeID) {
+        if gate.keyring.isRemoved, !policy.isMovable { return recordRemoval(by: peer) }
         gate.keyring.compare(with: name(of: peer))
         rejections = rejections.filter { now - $0.value.last < .seconds(3) }
         let first = rejections[peer]?.first ?? now

@@ -25,6 +25,8 @@ import TLS
     /// Why client requests are rejected; nil while the node is in service. Updated from `node.outOfService`
     /// at the end of each event loop iteration.
     @exclusivity(unchecked) package var outOfService: OutOfService?
+    /// The members that the notice of their removal did not reach, until `HostFailureMonitor` takes them.
+    package var silentLeavers: [(name: String, address: String)] = []
     /// Nil for the root replica, which has an allowance of its own.
     package let sharedAllowance: SharedAllowance?
     private var requestIDs: RequestIDGenerator

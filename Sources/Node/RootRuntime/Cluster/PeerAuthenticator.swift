@@ -68,11 +68,12 @@ final class PeerAuthenticator: LoopComponent {
             keyring.update(RestoreProof(core.keyspace.access, history: inputs.history))
         }
         applied = inputs
+        keyring.set(localID: memberList.localID, history: inputs.history)
         gate.requireKey(inputs.level >= .provenPeers || !inputs.mayHaveUnprovenPeers)
-        let isRequired = inputs.level >= .peerSecret && inputs.isAuthEnabled
+        let isRequired = inputs.level >= .peerSecret && inputs.isAuthEnabled || gate.awaitsAuthentication
         if isRequired != keyring.isRequired, isRequired || inputs.isCurrent { keyring.require(isRequired) }
         keyring.set(isOutOfDate: inputs.level >= .peerSecret && !inputs.isCurrent)
-        let isConfidential = memberList.members.allSatisfy { $0.url.hasPrefix("https:") }
+        let isConfidential = memberList.isEncrypted
         if inputs.isLeader, keyring.secret.map({ isConfidential && !$0.summary.isConfidential }) ?? true {
             keyring.generate(isConfidential: isConfidential)
         }
@@ -88,7 +89,7 @@ final class PeerAuthenticator: LoopComponent {
 
     private func datagramPolicy(at level: FormatLevel) -> DatagramPolicy {
         let keys = gate.keyring.keys.map(\.bytes)
-        let secret = gate.keyring.secret.map { [$0.text.bytes] } ?? []
+        let secret = gate.keyring.datagramSecrets
         // While a cluster key is being rolled out, put the generated peer secret first, because it is the
         // only key that all nodes have.
         var policy = DatagramPolicy(keys: keys.isEmpty || configuration.allowsInsecure ? secret + keys : keys)
@@ -118,10 +119,14 @@ final class PeerAuthenticator: LoopComponent {
             let isMember =
                 agreed.isEmpty
                 ? configuration.members.contains { $0.name == peer.name } : agreed.contains(peer.id)
-            peers[peer.name] = PeerKeyring.Peer(url: peer.url, isMember: isMember)
+            peers[peer.name] = PeerKeyring.Peer(id: peer.id, url: peer.url, isMember: isMember)
         }
         gate.keyring.update(peers)
         applied.levels = -1
     }
+}
 
+extension MemberList {
+    /// Whether all requests between the members use TLS.
+    var isEncrypted: Bool { members.allSatisfy { $0.url.hasPrefix("https:") } }
 }

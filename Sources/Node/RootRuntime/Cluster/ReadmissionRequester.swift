@@ -8,7 +8,7 @@ import ReplicaRuntime
 import Store
 import Synchronization
 
-/// Lets a node without a leader ask those in `--join` whether it has expired, and for a missing peer secret.
+/// Lets a node without a leader ask those in `--join` whether it has expired, and for a newer peer secret.
 /// All the members that it knows may have been replaced in its absence.
 package final class ReadmissionRequester: LoopComponent {
     private static let interval: Instant.TimeAmount = .seconds(2)

@@ -23,6 +23,7 @@ struct FleetScenarios {
     /// The one-way delays between zones, in milliseconds.
     private static let distances: [Int] = [0, 1, 15, 75]
     private static let maxLostHosts: Int = 5
+    private static let secretOverlap: Instant.TimeAmount = .seconds(15)
     private static let slowTime: Instant.TimeAmount = .seconds(25)
 
     private let cluster: Cluster
@@ -76,11 +77,21 @@ struct FleetScenarios {
         if scheduler.plan.coinFlip() { cluster.kill(host) }
         host.unreachable = Set(cluster.members.map(\.number))
         try await awaitRemovals()
+        try await replacePeerSecret()
         host.unreachable = []
         if host.server == nil { try cluster.start(host) }
         try await procedures.awaitReady(host)
         cluster.members.append(host)
         try await awaitRemovals()
+    }
+
+    /// Removes another host, and waits until the old peer secret is invalid.
+    private func replacePeerSecret() async throws {
+        try await procedures.replaceHost()
+        for machine in cluster.members {
+            try await admin.retry(Request("GET /peer/secret"), to: machine) { $0.json["epoch"] != nil }
+        }
+        try await scheduler.sleep(for: Self.secretOverlap)
     }
 
     /// If all disks are slow, no leader and no replica may move.

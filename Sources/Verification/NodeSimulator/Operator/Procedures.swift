@@ -142,7 +142,7 @@ final class Procedures {
         cluster.members += hosts
     }
 
-    private func replaceHost() async throws {
+    func replaceHost() async throws {
         let old: Machine = cluster.members[cluster.members.count - 1]
         try await addHosts(1)
         try await admin.retry(Request("DELETE /members/\(old.name)")) {

@@ -2,6 +2,7 @@
 
 import json
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import pytest
@@ -10,6 +11,8 @@ from fixture.waiting import wait_until
 
 KEPT_SNAPSHOTS = 2
 WRITES = 100
+READERS = 16
+LISTED_KEYS = 10_000
 LARGE_VALUE = bytes(256 << 10)
 
 
@@ -66,6 +69,28 @@ def test_doctor_names_the_shard_of_large_values_but_not_their_key(cluster, check
     text = str(findings())
     assert f"'{SHARDED}." in text
     assert "secret" not in text
+
+
+@pytest.mark.cluster(voters=1, hosts=0, shards=4)
+def test_overload_metrics_of_a_namespace_cover_all_threads(cluster, checks):
+    checks.keep_data()
+    cluster.declare_fault()
+    cluster.create_namespace("idle", replicas=1)
+    admin = cluster.client(user=ADMIN)
+    admin.post("/kv", b"".join(b'{"key":"listed/%d","value":"v"}\n' % number for number in range(LISTED_KEYS)))
+    readers = [cluster.client(user=ADMIN) for _ in range(READERS)]
+
+    def shared_reads(path):
+        return int(admin.get(path).body.partition(b"\nparley_shared_reads_total")[2].splitlines()[0].split()[-1])
+
+    def read_together():
+        with ThreadPoolExecutor(READERS) as pool:
+            list(pool.map(lambda reader: reader.get(f"/kv?prefix=listed/&limit={LISTED_KEYS}"), readers))
+        return shared_reads("/metrics")
+
+    wait_until("reads of the root replica are shared", read_together)
+    wait_until("the namespace counts them", lambda: shared_reads("/ns/idle/metrics") == shared_reads("/metrics"))
+    cluster.delete_namespace("idle")
 
 
 def run(cluster, *arguments):

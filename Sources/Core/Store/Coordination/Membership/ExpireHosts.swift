@@ -62,7 +62,7 @@ package struct ReadmitHost: Action {
     }
 }
 
-private struct ExpiredHost: FieldCodable {
+struct ExpiredHost: FieldCodable {
     var id: NodeID = .zero
     var name: String = ""
     var isDraining: Bool = false
@@ -77,7 +77,7 @@ private struct ExpiredHost: FieldCodable {
 extension Keyspace {
     private static let maxExpiredHosts: Int = 1_000
 
-    fileprivate var expiredHosts: [ExpiredHost] { coordination.value(RowKey(.expiredHosts)) ?? [] }
+    var expiredHosts: [ExpiredHost] { coordination.value(RowKey(.expiredHosts)) ?? [] }
 
     /// Returns the name of a host that was removed without an operator's request.
     package func expiredHost(_ node: NodeID) -> String? { expiredHosts.first { $0.id == node }?.name }

@@ -3,7 +3,7 @@
 package import Primitives
 
 enum MemberActions {
-    static let all: [any Action.Type] = [BootstrapMembers.self, ChangeMembers.self]
+    static let all: [any Action.Type] = [BootstrapMembers.self, ChangeMembers.self, PublishMemberKey.self]
 }
 
 /// Stores the initial members (those that the nodes were started with) as the replicated member list. It is
@@ -140,6 +140,7 @@ extension Keyspace {
 
     mutating func replaceMembers(by list: inout ClusterMembers, expiring hosts: [NodeID]) {
         recordExpiry(of: hosts)
+        revokeKeys(outside: list)
         recordChangeOfNodes()
         for member in memberList.active where list.hasRemoved(member.id) { removePlacement(of: member.id) }
         set(&list)
@@ -155,6 +156,7 @@ extension Keyspace {
         for member in memberList.active { removePlacement(of: member.id) }
         coordination.remove(RowKey(.members))
         coordination.remove(RowKey(.expiredHosts))
+        coordination.remove(RowKey(.memberKeys))
         _ = coordination.removeAll(RowKey(.etcdURL))
         memberList = ClusterMembers()
     }

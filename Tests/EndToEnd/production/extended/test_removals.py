@@ -1,0 +1,147 @@
+"""What a removed member loses, and how the members that missed its removal return."""
+
+import hmac
+import re
+from http import HTTPStatus
+from unittest import mock
+
+import pytest
+from fixture.client import StatusError
+from fixture.cluster import ADMIN, SHARDED
+from fixture.waiting import poll, wait_until
+
+# Longer than a leader takes to replace the secret.
+OBSERVATION_SECONDS = 5
+
+
+def run(cluster, *arguments):
+    return cluster.parley(*arguments, f"--endpoints={cluster.url(cluster.voters[0])}")
+
+
+def secret(node):
+    return (node.data_directory / "peer-secret").read_bytes().split()[0]
+
+
+def admits(cluster, node, sender, *, with_secret=True):
+    """Whether a node accepts the credentials in the sender's data directory."""
+    proof = hmac.new(secret(sender), b"parley peer request", "sha256").hexdigest()[:32] if with_secret else "none"
+    headers = {
+        "Parley-Peer-Secret": f"{sender.name} {proof}",
+        "Parley-Peer-Previous": proof,
+        "Parley-Member-Key": (sender.data_directory / "member-key").read_text(),
+    }
+    client = cluster.client(node, user=None)
+    try:
+        client.stream("GET", "/peer/cluster", headers=headers).read()
+    except StatusError as error:
+        if error.status != HTTPStatus.FORBIDDEN:
+            raise
+        return False
+    finally:
+        client.close()
+    return True
+
+
+def wait_until_locked_out(cluster, removed, meanwhile=lambda: None):
+    def is_locked_out():
+        meanwhile()
+        return not any(admits(cluster, node, removed) for node in cluster.nodes if node.is_running and node != removed)
+
+    wait_until(f"{removed.name} is locked out", is_locked_out)
+
+
+def stop_with_known_key(cluster, node):
+    wait_until("its key is known", lambda: admits(cluster, cluster.voters[0], node, with_secret=False))
+    cluster.kill(node)
+
+
+def has_logged(node, pattern):
+    return re.search(pattern, str(node.log_lines()))
+
+
+@pytest.mark.cluster(hosts=2, shards=0)
+def test_secret_is_replaced_without_a_failed_request(cluster, checks):
+    relay, removed = cluster.hosts
+    cluster.create_namespace(SHARDED, nodes=[node.name for node in cluster.voters])
+    checks.allow_moves()
+    cluster.declare_fault()
+    clients = [cluster.client(node, ADMIN) for node in (*cluster.voters, relay)]
+
+    def write():
+        for client in clients:
+            client.put("/kv/key", b"")
+            client.put(f"/ns/{SHARDED}/kv/key", b"")
+
+    run(cluster, "members", "remove", removed.name, "--wait=30s")
+    assert admits(cluster, relay, removed)
+    wait_until_locked_out(cluster, removed, write)
+    write()
+    assert {secret(node) for node in cluster.voters} == {secret(relay)}
+    assert not any(has_logged(node, "status 403") for node in cluster.nodes)
+    cluster.kill(removed)
+    cluster.delete_namespace(SHARDED)
+
+
+@pytest.mark.cluster(hosts=3, spares=1, shards=0)
+def test_absent_nodes_return_unless_removed(cluster, checks):
+    expired, moved, removed = cluster.hosts
+    voter = cluster.voters[2]
+    checks.allow_moves()
+    stop_with_known_key(cluster, expired)
+    run(cluster, "placement", "set", "--remove-after=3s")
+    wait_until("it expires", lambda: expired.name not in cluster.member_names())
+    run(cluster, "placement", "set", "--remove-after=1h")
+    for node in (moved, removed, voter):
+        stop_with_known_key(cluster, node)
+    cluster.wait_until_available(cluster.voters[0], "/kv?count")
+    run(cluster, "members", "remove", removed.name, "--wait=30s")
+    wait_until_locked_out(cluster, removed)
+
+    # The quorum now needs the voter that has the old secret.
+    cluster.kill(cluster.voters[1])
+    moved.ports = cluster.spares[0].ports
+    cluster.start_nodes(voter, expired, moved)
+    wait_until("all have the secret", lambda: {secret(voter), secret(expired), secret(moved)} == {secret(cluster.voters[0])})
+    with mock.patch.object(cluster, "wait_until_available"):
+        cluster.start_nodes(removed)
+    wait_until("it learns of its removal", lambda: has_logged(removed, "this node was removed"))
+    assert not admits(cluster, voter, removed)
+    cluster.kill(removed)
+
+
+@pytest.mark.cluster(voters=1, hosts=1, spares=1, shards=0)
+@pytest.mark.parametrize("has_expired", [False, True])
+def test_host_returns_to_unknown_voters_with_a_new_secret(cluster, checks, has_expired):
+    founder, host = cluster.nodes
+    checks.allow_moves()
+    old_options = list(cluster.options(host))
+    stop_with_known_key(cluster, host)
+    if has_expired:
+        run(cluster, "placement", "set", "--remove-after=3s")
+        wait_until("it expires", lambda: host.name not in cluster.member_names())
+    with mock.patch.object(cluster, "options", return_value=[*cluster.options(cluster.spares[0]), "--as=voter"]):
+        cluster.add_hosts(1)
+    cluster.voters = cluster.nodes[-1:]
+    run(cluster, "members", "remove", founder.name, "--wait=30s")
+    cluster.kill(founder)
+    wait_until_locked_out(cluster, founder)
+    # The leader contacts a member, so only an expired host needs a current `--join`.
+    with mock.patch.object(cluster, "options", return_value=list(cluster.options(host)) if has_expired else old_options):
+        cluster.start_nodes(host)
+    wait_until("it has the secret", lambda: secret(host) == secret(cluster.voters[0]))
+
+
+@pytest.mark.cluster(hosts=1, shards=0, max_level=4)
+def test_secret_stays_while_an_older_release_may_run(cluster, checks):
+    (removed,) = cluster.hosts
+    checks.allow_moves()
+    cluster.kill(removed)
+    response = cluster.client(user=ADMIN).delete(f"/members/{removed.name}")
+    assert "format level 5" in response.headers["Parley-Warning"]
+    assert not poll(lambda: secret(cluster.voters[0]) != secret(removed), OBSERVATION_SECONDS)
+    for node in cluster.voters:
+        cluster.kill(node)
+        options = [option for option in cluster.options(node) if not option.startswith("--max-level")]
+        with mock.patch.object(cluster, "options", return_value=options):
+            cluster.start_nodes(node)
+    wait_until_locked_out(cluster, removed)
