@@ -143,6 +143,7 @@ let package = Package(
             ["Primitives", "HTTP", "Store", "WAL", "Platform", "DiskIO", "Curl", "Cryptography"]),
         target("Server/DNS", ["Primitives"], pure),
         target("Server/Admission", ["Primitives", "Store", "Cryptography"], pure + uncheckedExclusivity),
+        target("Server/JWT", ["Primitives", "JSON", "Store", "Cryptography"], pure),
         target("Server/COpenAPI"),
         target("Server/CWebUI", [], exclude: ["page", "monitoring"]),
         target(
@@ -151,6 +152,7 @@ let package = Package(
                 "Primitives", "Clocks", "FaultInjection", "Diagnostics", "Gossip", "JSON", "HTTP", "Links",
                 "COpenAPI",
                 "CWebUI", "WatchProtocol", "Store", "Admission",
+                "JWT",
             ], pure),
         target(
             "Server/ConsulAPI",
@@ -216,6 +218,7 @@ let package = Package(
                 "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
                 "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
+                "Curl", "JWT", "Workers",
             ]),
         target(
             "Node/NamespaceHosting",
@@ -260,8 +263,15 @@ let package = Package(
             "CLI/Commands",
             [
                 "Primitives", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport", "Bench",
-                "EtcdMigration", "Cryptography", arguments,
+                "EtcdMigration", "Cryptography", "HTTP", arguments,
             ],
+            common + unoptimized),
+        .systemLibrary(
+            name: "CYAML", path: "Sources/CLI/CYAML", pkgConfig: "yaml-0.1",
+            providers: [.apt(["libyaml-dev"])]),
+        target(
+            "CLI/Apply",
+            ["Primitives", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient", "CLISupport", "CYAML"],
             common + unoptimized),
         program(
             "CLI/parley",
@@ -270,7 +280,8 @@ let package = Package(
                 "Commands",
                 arguments, log, "TLS", "Cryptography", "ClusterDiscovery", "NodeRuntime", "NodeSettings",
                 "NodeStorage",
-                "Store", "PeerAuthentication", "Diagnostics",
+                "Store", "PeerAuthentication", "Diagnostics", "Apply",
+                "JWT",
             ]),
 
         // Verification: the same state machines in virtual time, and checkers of client histories
@@ -323,6 +334,7 @@ let package = Package(
                 "Admission",
             ]),
         tests("Watches", ["WatchProtocol", "Store", "JSON", "Primitives"]),
+        tests("JWT", ["Cryptography", "Store", "Primitives"]),
         tests("Admission", ["Cryptography", "Store", "Primitives"]),
         tests("ConsulAPI", ["Admission", "Store", "HTTP", "JSON", "Primitives"]),
         tests("EtcdAPI", ["Admission", "Store", "JSON", "Primitives"]),
@@ -351,6 +363,7 @@ let package = Package(
                 "ReplicaRuntime", "Replication", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol",
                 "Watches", "Wire", "Workers",
             ]),
+        tests("Apply", ["CLISupport", "JSON"]),
         tests("Linearizability", ["JSON", "Primitives"]),
         tests(
             "Simulator",

@@ -1,7 +1,7 @@
 # Builds the programs with the Swift image and runs them on Debian slim; no toolchain in the result.
 FROM swift:6.3-bookworm AS build
 RUN apt-get update \
- && apt-get install -y --no-install-recommends libcurl4-openssl-dev libssl-dev libnghttp2-dev pkg-config \
+ && apt-get install -y --no-install-recommends libcurl4-openssl-dev libssl-dev libnghttp2-dev libyaml-dev pkg-config \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY Package.swift ./
@@ -13,7 +13,7 @@ RUN bash .ci/build
 
 FROM debian:bookworm-slim
 RUN apt-get update \
- && apt-get install -y --no-install-recommends ca-certificates curl libcurl4 libnghttp2-14 libssl3 tini tzdata \
+ && apt-get install -y --no-install-recommends ca-certificates curl libcurl4 libnghttp2-14 libssl3 libyaml-0-2 tini tzdata \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/log/apt /var/log/dpkg.log \
  && useradd --system --uid 970 --user-group --home-dir /var/lib/parley --create-home --shell /usr/sbin/nologin parley
 COPY --from=build /src/.build-release/bin/parley* /usr/local/bin/

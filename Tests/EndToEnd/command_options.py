@@ -25,6 +25,7 @@ SCOPED = re.compile(
     r"/ns/team/(kv|txn|watch|diff|compact|leases|locks|elections|semaphores|queues|barriers|groups|tasks"
     r"|workers|schedules|jobs|snapshots|leader|transitions|verify|services|members(?!.*check-stop)"
     r"|auth/(quotas|check|whoami)|messages|inbox|participants|broadcast|events|state)\b"
+    r"|/ns/team(\?|$)"
 )
 # The commands for which a 1 in each required argument is not enough.
 ARGUMENTS = {
@@ -34,6 +35,7 @@ ARGUMENTS = {
     "compact": "1",
     "txn": "-",
     "import": "-",
+    "apply": "-f -",
     "revert": "--all --to 1",
     "job create": "1",
     "task batch": "-",

@@ -9,7 +9,7 @@ export PARLEY_BIN=$WORK/bin/parley PORT
 
 NODES=1 start 1
 wait_ready
-for library in libc libcurl libssl libnghttp2; do
+for library in libc libcurl libssl libnghttp2 libyaml-0; do
     check "a node loads Debian 13's $library" grep -q "$debian/.*/$library\.so" "/proc/${PID[1]}/maps"
 done
 end_all

@@ -11,7 +11,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "CChecksum": ([], []), "CPlatform": ([], []), "CCurl": ([], []), "COpenAPI": ([], []),
         "CWebUI": ([], []), "CMemory": ([], []), "COpenSSL": ([], []), "CNghttp2": ([], []),
-        "CSimulation": ([], []),
+        "CSimulation": ([], []), "CYAML": ([], []),
     ],
     [
         "Primitives": (["CChecksum"], []), "CSimulationPreload": (["CSimulation"], []),
@@ -32,6 +32,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "GRPC": (["Primitives", "CNghttp2"], ["Synchronization"]),
     ],
     [
+        "JWT": (["Primitives", "JSON", "Store", "Cryptography"], []),
         "Admission": (["Primitives", "Store", "Cryptography"], ["Synchronization"]),
         "Diagnostics": (["Primitives", "JSON"], []),
         "Workers": (["Primitives", "Platform"], ["Synchronization"]),
@@ -72,7 +73,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Commands": (
             [
                 "Primitives", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport", "Bench",
-                "EtcdMigration", "Cryptography", "ArgumentParser",
+                "EtcdMigration", "Cryptography", "HTTP", "ArgumentParser",
             ],
             ["Glibc", "Synchronization"]
         )
@@ -83,6 +84,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "Primitives", "Clocks", "FaultInjection", "Diagnostics", "Gossip", "JSON", "HTTP", "Links",
                 "Store",
                 "WatchProtocol", "COpenAPI", "CWebUI", "Admission",
+                "JWT",
             ], []
         ),
         "ConsulAPI": (["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography", "Admission"], []),
@@ -95,6 +97,10 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
             ["Glibc", "Synchronization"]
         ),
         "NodeCore": (["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], []),
+        "Apply": (
+            ["Primitives", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient", "CLISupport", "CYAML"],
+            ["Glibc"]
+        ),
         "Linearizability": (["Primitives", "JSON"], []),
     ],
     ["DiskSimulator": (["Primitives", "WAL"], [])],
@@ -177,6 +183,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
                 "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
+                "Curl", "JWT", "Workers",
             ], ["Synchronization"]
         )
     ],
@@ -223,8 +230,9 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
             [
                 "Primitives", "JSON", "Links", "Platform", "ClusterDiscovery", "NodeRuntime", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "Telemetry", "TLS", "Cryptography",
-                "Store", "ParleyClient", "CLISupport", "Diagnostics",
+                "Store", "ParleyClient", "CLISupport", "Diagnostics", "Apply",
                 "Commands", "ArgumentParser", "Logging",
+                "JWT",
             ], ["Glibc"]
         ),
         "parley-lab": (
@@ -254,7 +262,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "APISocket.swift",
             "AuditFile.swift", "ConnectionAdmission.swift", "DiskReserve.swift", "InjectedDiskDelay.swift",
             "ProcessView.swift", "RelayOrigins.swift", "ResourceLedger.swift", "SharedMemoryGauge.swift",
-            "SlotQueue.swift", "DurationQueue.swift", "MetricTotals.swift", "VerifiedPasswords.swift",
+            "SlotQueue.swift", "DurationQueue.swift", "MetricTotals.swift", "VerifiedPasswords.swift", "SharedAccess.swift",
         ],
         "Curl": ["ProbeProtocols.swift", "ProbeThread.swift", "SharedServices.swift"],
     ],
@@ -265,7 +273,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "ClientUsage.swift", "QueueMemory.swift", "RateLimiter.swift", "ResponseMemory.swift",
         ]
     ],
-    "RootRuntime": ["Synchronization": ["ReadmissionRequester.swift"]],
+    "RootRuntime": ["Curl": ["IssuerClient.swift"], "Synchronization": ["ReadmissionRequester.swift", "PasswordJob.swift"]],
     "APIPorts": ["Synchronization": ["EtcdLogins.swift"]],
     "NodeRuntime": ["Curl": ["RunNode.swift"]],
     "BackupStorage": [

@@ -178,6 +178,7 @@ import Testing
         "CWebUI": "embedded files, each with a header comment",
         "COpenSSL": "a module map and wrappers for OpenSSL's macros",
         "CNghttp2": "a module map",
+        "CYAML": "a module map",
         "CSimulation": "explained in the overview of NodeSimulator",
         "CSimulationPreload": "explained in the overview of NodeSimulator",
         "NodeSettings": "explained in the overview of NodeRuntime",

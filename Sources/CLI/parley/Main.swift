@@ -42,6 +42,7 @@ struct Parley: ParsableCommand {
                     Serve.self, Dev.self, Certs.self, Backup.self, Restore.self, RecoverCommand.self,
                 ]),
             CommandGroup(name: "Keys and values", subcommands: keyCommands + [Revert.self]),
+            CommandGroup(name: "Settings", subcommands: [ApplyCommand.self, ExportSettingsCommand.self]),
         ]
             + clientCommands(namespaces: NamespaceCommand.self))
 }

@@ -43,7 +43,8 @@ package enum RouteScope: Sendable, Equatable {
             case "members" where method.isSafe && segments.count > 2: .cluster
             case "members": method.isSafe ? .namespace : .unsupported
             case "auth":
-                ["quotas", "check", "whoami"].contains(segments.dropFirst().first) ? .namespace : .cluster
+                ["quotas", "owners", "check", "whoami"].contains(segments.dropFirst().first)
+                    ? .namespace : .cluster
             case "", "messages", "inbox", "participants", "broadcast", "events", "state", "peer", "api", "ui":
                 .unsupported
             default: .cluster

@@ -99,6 +99,7 @@ extension Coordination {
     mutating func remove(_ schedule: Schedule) {
         remove(.due(schedule))
         remove(RowKey(.schedule, schedule.name))
+        remove(OwnerLabel.row(.schedule, schedule.name))
     }
 
     /// Returns the earliest schedule that is due at `time`.

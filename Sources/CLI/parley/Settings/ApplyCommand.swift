@@ -1,0 +1,74 @@
+import Apply
+import ArgumentParser
+import CLISupport
+import Commands
+import ParleyClient
+
+struct ApplyCommand: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "apply", abstract: "Make the cluster's settings match YAML or JSON files.",
+        discussion: """
+              parley apply -f teams/
+              parley apply -f teams/ --prune
+              parley apply -f teams/ --dry-run --exit-code
+
+            A file has any of owner, namespace, issuers, roles, users, bindings, limits, quotas, queues, \
+            schedules and keys:
+              owner: platform
+              namespace: {name: shop}
+              queues: {orders: {max_attempts: 5}}
+              keys: {config/version: 1.10}
+
+            Validates all files, lists what it will create (+), update (~) and delete (-), and writes only \
+            that. The changes are not atomic; repeat an interrupted command.
+            """)
+
+    @Option(
+        name: [.short, .long],
+        help: ArgumentHelp(
+            "A file, a directory, or - for standard input. Can be repeated.", valueName: "path"))
+    var file: [String]
+    @Flag(help: "Only list the changes.") var dryRun: Bool = false
+    @Flag(help: "With --dry-run, exit with 4 if there are changes.") var exitCode: Bool = false
+    @Flag(help: "Delete what the files' owners created and no longer declare, except namespaces and queues.")
+    var prune: Bool = false
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func validate() throws {
+        if exitCode, !dryRun { throw ValidationError("--exit-code needs --dry-run") }
+    }
+
+    func run() throws {
+        let client: ClusterClient<CurlTransport> = try connection.client()
+        let manifest: Manifest = try Manifest(paths: file, namespace: client.endpoints[0].namespace)
+        let run: ApplyRun = try ApplyRun(manifest, on: Cluster(client), prunes: prune) { printWarning($0) }
+        // Piping the list into `head` must not skip the writes, or hide drift.
+        Terminal.continuesOnBrokenPipe = true
+        Terminal.line(connection.json ? run.json : run.difference)
+        if exitCode, run.hasChanges {
+            throw CommandFailure(.preconditionFailed, "the cluster differs from the files")
+        }
+        if !dryRun { try run.write() }
+    }
+}
+
+struct ExportSettingsCommand: ParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "export-settings", abstract: "Print the cluster's settings in the format of apply.",
+        discussion: """
+              parley export-settings > cluster.yaml
+              parley export-settings --ns shop --json
+
+            Omits passwords, tokens and keys. With a namespace, prints only its own settings, quotas, queues \
+            and schedules.
+            """)
+
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        let client: ClusterClient<CurlTransport> = try connection.client()
+        let export: SettingsExport = try SettingsExport(
+            of: Cluster(client), namespace: client.endpoints[0].namespace)
+        Terminal.line(connection.json ? export.json : export.yaml)
+    }
+}
