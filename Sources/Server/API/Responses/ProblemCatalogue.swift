@@ -302,7 +302,8 @@ extension ProblemCode {
             .issuerNotFound, "issuer_not_found", 404, "Issuer not found", cause: "No issuer has that name.",
             remedy: "List the issuers with /auth/issuers.", example: "curl $P/auth/issuers/none"),
         entry(
-            .bindingNotFound, "binding_not_found", 404, "Binding not found", cause: "No binding has that name.",
+            .bindingNotFound, "binding_not_found", 404, "Binding not found",
+            cause: "No binding has that name.",
             remedy: "List the bindings with /auth/bindings.", example: "curl $P/auth/bindings/none"),
         entry(
             .tokenNotFound, "token_not_found", 404, "Token not found",
