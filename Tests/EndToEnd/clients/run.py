@@ -44,7 +44,8 @@ def failures_on_one_cluster(scenarios: list[Scenario], commands: dict[str, str])
 
 
 def main() -> int:
-    for topic in ("requests", "watches", "locks", "tasks", "services", "examples"):
+    sys.path.append(str(Path(__file__).resolve().parents[1]))  # For the production fixture's issuer.
+    for topic in ("requests", "watches", "locks", "tasks", "services", "credentials", "examples"):
         importlib.import_module(f"scenarios.{topic}")
     parser = argparse.ArgumentParser(description=__doc__)
     for program in PROGRAMS:

@@ -1,9 +1,10 @@
-"""A driver for the task scenarios that runs `parley worker`. See README.md."""
+"""A driver for the task and credential scenarios that runs the command line. See README.md."""
 
 import json
 import os
 import subprocess
 import sys
+import threading
 
 PARLEY = os.environ["PARLEY_BIN"]
 HANDLER = r"""
@@ -17,8 +18,27 @@ sleep "${payload//[^0-9]/}e-3" & wait
 """
 
 
+def emit(request_id, **fields):
+    os.write(1, (json.dumps({"id": request_id} | fields) + "\n").encode())
+
+
 def reply(request_id, **result):
-    print(json.dumps({"id": request_id, "result": result}) + "\n", end="", flush=True)
+    emit(request_id, result=result)
+
+
+def follow(request_id, arguments, event):
+    """Runs a command in the background, and reports each line of its output as an event."""
+    process = subprocess.Popen([PARLEY, *arguments], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    workers[request_id] = process
+
+    def read():
+        for line in process.stdout:
+            emit(request_id, event=event(line.strip()))
+        errors = process.stderr.read()
+        if request_id in workers:
+            emit(request_id, error="unauthenticated" if "unauthenticated" in errors else "lost", message=errors)
+
+    threading.Thread(target=read, daemon=True).start()
 
 
 workers = {}
@@ -29,6 +49,15 @@ for request in map(json.loads, sys.stdin):
             command = [PARLEY, "worker", *options, "--", "bash", "-c", HANDLER, str(request["id"])]
             environment = os.environ | {"DRIVER": str(os.getpid())}
             workers[request["id"]] = subprocess.Popen(command, env=environment, stdout=sys.stderr)
+        case "lock":
+            command = ["sh", "-c", "echo $PARLEY_FENCING_TOKEN; exec sleep 600"]
+            arguments = ["lock", request["name"], f"--ttl={request['ttl_ms']}ms", "--", *command]
+            follow(request["id"], arguments, lambda line: {"token": int(line)})
+        case "lease":
+            follow(request["id"], ["lease", "hold", f"--ttl={request['ttl_ms']}ms"], lambda line: {"lease": line})
+        case "watch":
+            arguments = ["watch", "--prefix", request["prefix"], f"--from={request['from']}"]
+            follow(request["id"], arguments, lambda line: {"key": line.split("\t")[2]})
         case "add_task":
             task = subprocess.check_output([PARLEY, "task", "add", request["kind"], json.dumps(request["payload"])])
             reply(request["id"], task=json.loads(task)["id"])

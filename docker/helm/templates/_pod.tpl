@@ -53,6 +53,9 @@ securityContext:
 {{- if .Values.auth.secretName }}
 - {name: auth, mountPath: /run/parley/auth, readOnly: true}
 {{- end }}
+{{- if (.Values.auth.kubernetes).enabled }}
+- {name: kubernetes, mountPath: /run/parley/kubernetes, readOnly: true}
+{{- end }}
 {{- end }}
 
 {{/* Takes a list of the root context and whether the Secrets are optional. */}}
@@ -62,5 +65,13 @@ securityContext:
 - name: {{ $name }}
   secret: {secretName: {{ quote . }}, defaultMode: 0440, optional: {{ last $ }}}
 {{- end }}
+{{- end }}
+{{- if ((first .).Values.auth.kubernetes).enabled }}
+- name: kubernetes
+  projected:
+    defaultMode: 0440
+    sources:
+      - serviceAccountToken: {path: token}
+      - configMap: {name: kube-root-ca.crt}
 {{- end }}
 {{- end }}

@@ -52,6 +52,9 @@ spec:
             - {name: VOTERS, value: {{ $.Values.replicas | quote }}}
             - {name: NEW_GENERATION, value: {{ include "parley.generation" $ | quote }}}
             - {name: RESTORES, value: {{ or $.Values.restore.url $.Values.restore.claimName | empty | not | quote }}}
+            {{- if and ($.Values.auth.kubernetes).enabled (eq $script "enable-auth") }}
+            {{- include "parley.issuerEnv" $.Values.auth.kubernetes | nindent 12 }}
+            {{- end }}
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 128Mi}

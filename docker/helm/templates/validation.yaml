@@ -12,6 +12,12 @@
 {{- if and .Values.backup.recipients (not (or .Values.backup.url .Values.backup.claimName)) }}
 {{- fail "backup.recipients needs backup.url or backup.claimName" }}
 {{- end }}
+{{- if and (.Values.auth.kubernetes).enabled (not .Values.auth.secretName) }}
+{{- fail "auth.kubernetes.enabled needs auth.secretName" }}
+{{- end }}
+{{- if and (.Values.auth.kubernetes).bindings (not (.Values.auth.kubernetes).enabled) }}
+{{- fail "auth.kubernetes.bindings needs auth.kubernetes.enabled" }}
+{{- end }}
 {{- $generation := include "parley.generation" . | int }}
 {{- $restores := or .Values.restore.url .Values.restore.claimName }}
 {{- if and .Values.restore.url .Values.restore.claimName }}
