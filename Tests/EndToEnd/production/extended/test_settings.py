@@ -158,9 +158,11 @@ def test_audit_log_omits_idle_polls(cluster):
     assert last_record(admin)["route"] == "/queues/{queue}/receive"
 
 
+# With more threads, the new namespace would start an event loop, whose descriptors stay.
+@pytest.mark.cluster(shards=4, threads=1)
 def test_owner_sees_only_its_namespace(cluster):
     admin = cluster.client(user=ADMIN)
-    cluster.create_namespace("team")
+    cluster.create_namespace("team", replicas=1)
     admin.put("/auth/roles/owner", {"grants": [{"resource": "team/*", "actions": ["admin"]}]})
     admin.put("/auth/users/owner", {"roles": ["owner"]})
     owner = bearer(admin.post("/auth/tokens", {"user": "owner"}).json()["token"])
@@ -177,7 +179,7 @@ def test_owner_sees_only_its_namespace(cluster):
     cluster.delete_namespace("team")
 
 
-@pytest.mark.cluster(shards=0, hosts=0, max_level=4)
+@pytest.mark.cluster(shards=0, voters=1, hosts=0, max_level=4)
 def test_commands_work_below_level_5(cluster):
     admin = cluster.client(user=ADMIN)
     run(cluster, "user", "create", "ann")
