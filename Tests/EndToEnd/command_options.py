@@ -30,6 +30,7 @@ SCOPED = re.compile(
 # The commands for which a 1 in each required argument is not enough.
 ARGUMENTS = {
     "recover": ". --administrator a",
+    "login": "a",
     "put": "k v",
     "delete": "k",
     "compact": "1",
