@@ -120,14 +120,15 @@ def fill(token):
     event = do("POST", f"/events/{NAME}?ttl=10m", VALUE)["id"]
     made = must(ADMIN, "POST", "/auth/tokens", {"user": NAME, "name": VALUE})["id"]
 
-    must(ADMIN, "PUT", f"/auth/issuers/{NAME}", {"url": f"http://127.0.0.1:{PORT}", "audience": VALUE})
-    must(ADMIN, "PUT", f"/auth/bindings/{NAME}", {"issuer": NAME, "user": NAME, "claims": {"sub": VALUE}})
+    # An issuer's name belongs to no tenant: /auth/sso and the doctor show it.
+    must(ADMIN, "PUT", "/auth/issuers/shared", {"url": f"http://127.0.0.1:{PORT}", "audience": VALUE})
+    must(ADMIN, "PUT", f"/auth/bindings/{NAME}", {"issuer": "shared", "user": NAME, "claims": {"sub": VALUE}})
 
     leases = [lease, empty, NAME] + [it["lease"] for it in (expiring, election, permit, member, worker, participant)]
     requests = [request["Parley-Request-Id"], "key:k1"]
-    paths = {kind: [NAME] for kind in [*KINDS, "inbox", "users", "limits", "quotas", "issuers", "bindings"]}
+    paths = {kind: [NAME] for kind in [*KINDS, "inbox", "users", "limits", "quotas", "bindings"]}
     paths.update(leases=leases, requests=requests, tasks=tasks, jobs=[job], tokens=[made], roles=[f"{NAME}0"])
-    paths.update(messages=[NAME, *messages], events=[NAME, event])
+    paths.update(messages=[NAME, *messages], events=[NAME, event], issuers=["shared"])
     parameters = {name: [NAME] for name in ("prefix", "start", "kind", "kinds", "topic", "worker", "user", "service")}
     parameters.update(
         lease=leases,
