@@ -62,7 +62,7 @@ import Testing
         }
         node.scheduler.turn()
         #expect([write, read, renewal].map(\.outcome) == ["waiting", "served", "served"])
-        node.keyspace.access.tokens = [:]
+        node.keyspace.access.tokens["t"] = nil
         node.setRoles([])
         window.update(.init(count: 0, bytes: 0), maxBytes: .max, isEnforced: true)
         node.scheduler.turn()

@@ -27,6 +27,8 @@ final class TestNode: AdmissionHost, Frontend {
     var now: Instant = .zero
     var wall: WallTime = WallTime(milliseconds: 1)
     var outage: Refusal?
+    var rootAccess: Access?
+    var usedTokens: [String] = []
     var hasBeenCurrent: Bool = true
     var currentObstacle: Obstacle?
     let hasFailed: Bool = false
@@ -40,6 +42,7 @@ final class TestNode: AdmissionHost, Frontend {
 
     init() {
         var token: AccessToken = AccessToken()
+        token.id = "t"
         token.user = "ann"
         token.digest = Redacted(Crypto.digest(Self.secret.bytes))
         token.expiresAt = WallTime(milliseconds: 1_001)
@@ -82,6 +85,7 @@ final class TestNode: AdmissionHost, Frontend {
     func refreshAccess(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) {
         reads.append(then)
     }
+    func recordUse(ofToken id: String) { usedTokens.append(id) }
     func isRecoveryToken(_: Redacted) -> Bool { false }
     func isVerified(_: Redacted, of _: String) -> Bool { isPasswordVerified }
 

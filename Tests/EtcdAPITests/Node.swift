@@ -66,6 +66,8 @@ extension Node: AdmissionHost {
 
     func readIndex(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
     func refreshAccess(within _: Instant.TimeAmount, then: @escaping ((any Error)?) -> Void) { then(nil) }
+    var rootAccess: Access? { nil }
+    func recordUse(ofToken _: String) {}
     func isRecoveryToken(_: Redacted) -> Bool { false }
     func isVerified(_: Redacted, of _: String) -> Bool { false }
     func verify(_: Redacted, of _: String, for _: WaitingClient, then: @escaping (PasswordVerdict) -> Void) {

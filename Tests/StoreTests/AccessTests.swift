@@ -376,7 +376,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         let second = PutUser { ($0.user, $0.roles, $0.password) = ("two", ["admin"], Redacted([1])) }
         #expect(store.apply(.act(second), by: "root").denial == nil)
         #expect(store.apply(.act(DeleteUser { $0.user = "root" }), by: "root").denial == nil)
-        #expect(store.keyspace.access.tokens.isEmpty)
+        #expect(store.keyspace.access.tokens.count == 0)
     }
 
     @Test func `in-use and built-in roles cannot be deleted, and unknown roles cannot be assigned`() {
@@ -415,7 +415,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         let restored = try store.keyspace.restored()
         #expect(restored.access.users == store.keyspace.access.users)
         #expect(restored.access.roles == store.keyspace.access.roles)
-        #expect(restored.access.tokens == store.keyspace.access.tokens)
+        #expect(restored.access.tokens.explicit == store.keyspace.access.tokens.explicit)
         #expect(restored.access.isEnabled && restored.access.version == store.keyspace.access.version)
         let secret = PutUser { ($0.user, $0.password) = ("x", Redacted(Array("hunter2".utf8))) }
         let text = "\(Store.Operation.act(secret))" + String(reflecting: secret)

@@ -64,6 +64,7 @@ import Testing
     }
 
     @Test mutating func `the copy has no password hashes, and survives a checkpoint`() throws {
+        root.add("ann", [try #require(Grant([.read], to: "shop/kv"))])
         _ = root.apply(.act(PutUser { ($0.user, $0.password) = ("ann", Redacted([1, 2])) }), by: "root")
         #expect(!copy.access.mirrors(root.keyspace.access.version))
         apply(update())
@@ -73,13 +74,65 @@ import Testing
     }
 
     @Test mutating func `an update from a node that is behind does not bring back a user`() {
-        root.add("ann", [])
+        root.add("ann", [Grant([.read], to: "shop/kv")!])
         let behind = root.keyspace.access
         apply(update())
         _ = root.apply(.act(DeleteUser { $0.user = "ann" }), by: "root")
         apply(update())
         apply(MirrorAccess(from: behind, to: copy.access, in: "shop"))
         #expect(copy.access.users.keys.sorted() == ["root"])
+    }
+
+    /// Adds ann, who has a grant in the namespace, and mallory, who has none.
+    private mutating func addTenants() {
+        _ = root.apply(.coordinate(.agree(.newest)))
+        root.add("ann", [Grant([.read], to: "shop/kv")!])
+        root.add("mallory", [Grant([.read], to: "bank/kv")!])
+        apply(update())
+    }
+
+    private func caller(_ principal: String, seenBy replica: Access) -> ResolvedPrincipal {
+        ResolvedPrincipal(Principal(principal), in: copy.access, root: replica, at: root.keyspace.lastTime)
+    }
+
+    @Test mutating func `the copy has no logins, and nothing of other tenants`() {
+        addTenants()
+        root.logIn("ann", as: "a")
+        root.logIn("mallory", as: "m")
+        _ = root.apply(.act(PutUser { ($0.user, $0.roles) = ("ann", ["ann", "mallory"]) }), by: "root")
+        #expect(copy.access.users.keys.sorted() == ["ann", "root"])
+        apply(update())
+        #expect(copy.access.roles.keys.sorted() == ["ann"] && copy.access.users["ann"]?.roles == ["ann"])
+        #expect(copy.access.tokens.values.map(\.id) == ["t0"])
+        #expect(mayRead(copy, caller("ann:a", seenBy: root.keyspace.access).text))
+        let foreign = caller("mallory:m", seenBy: root.keyspace.access)
+        #expect(foreign.authorizer.isKnown && !mayRead(copy, foreign.text))
+        #expect(!caller("ann:m", seenBy: root.keyspace.access).authorizer.isKnown)
+    }
+
+    @Test(arguments: [1, RevokedLogins.maxCount + 1])
+    mutating func `a revoked login is refused by a node whose root replica is behind`(count: Int) throws {
+        addTenants()
+        for number in 0...count { root.logIn("ann", as: "a\(number)") }
+        let behind = root.keyspace.access
+        let inFlight = caller("ann:a\(count)", seenBy: behind).text
+        for number in 1...count { _ = root.apply(.act(RevokeToken { $0.id = "a\(number)" }), by: "ann") }
+        apply(update())
+        copy = try copy.restored()
+        #expect(!caller("ann:a1", seenBy: behind).authorizer.isKnown && !mayRead(copy, inFlight))
+        #expect(caller("ann:a0", seenBy: behind).authorizer.isKnown == (count == 1))
+        #expect(caller("ann:a0", seenBy: root.keyspace.access).authorizer.isKnown)
+    }
+
+    @Test mutating func `an upgrade drops other tenants, and keeps the logins in use`() {
+        root.add("ann", [Grant([.read], to: "shop/kv")!])
+        root.add("mallory", [])
+        root.logIn("ann", as: "a")
+        apply(MirrorAccess(from: root.keyspace.access, to: copy.access, in: "shop", level: FormatLevel(4)))
+        #expect(copy.access.users.count == 3)
+        _ = root.apply(.coordinate(.agree(.newest)))
+        apply(update())
+        #expect(copy.access.users["mallory"] == nil && mayRead(copy, "ann:a"))
     }
 
     @Test mutating func `a large difference takes several updates, and only the last makes the copy current`()

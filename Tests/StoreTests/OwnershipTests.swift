@@ -175,7 +175,7 @@ extension GuardedStore {
             ? .act(PutUser { ($0.user, $0.password) = ("ann", Redacted([2])) })
             : .act(RevokeToken { $0.id = "login" })
         _ = store.apply(end, by: "ann")
-        #expect(store.keyspace.access.tokens.keys.sorted() == ["other", "t0"])
+        #expect(store.keyspace.access.tokens.values.map(\.id).sorted() == ["other", "t0"])
         #expect(store.keyspace.coordination.count(RowKey(.tokenParent)) == 0)
     }
 
@@ -192,14 +192,14 @@ extension GuardedStore {
         #expect(
             store.makeToken("t2", for: "root", by: "root:t1") { $0.scope = grant(.read, to: "kv") }.isDenied)
         _ = store.apply(.act(RevokeToken { $0.id = "t1" }), by: "root")
-        #expect(store.keyspace.access.tokens.keys.sorted() == ["issued", "t0"])
+        #expect(store.keyspace.access.tokens.values.map(\.id).sorted() == ["issued", "t0"])
     }
 
     @Test func `a token survives revocation of its non-expiring creator, which allows rotation`() {
         var store = GuardedStore(level: .owners)
         _ = store.makeToken("t1", for: "root", by: "root:t0")
         #expect(store.apply(.act(RevokeToken { $0.id = "t0" }), by: "root:t1").denial == nil)
-        #expect(store.keyspace.access.tokens.keys.sorted() == ["t1"])
+        #expect(store.keyspace.access.tokens.values.map(\.id).sorted() == ["t1"])
     }
 }
 

@@ -305,7 +305,7 @@ import Testing
         _ = catalogue.run(action("orders"))
         var copy = keyspace
         copy.becomeRestoredNamespace()
-        #expect(copy.access.users.isEmpty && copy.access.tokens.isEmpty)
+        #expect(copy.access.users.isEmpty && copy.access.tokens.count == 0)
         #expect(copy.namespaces().isEmpty && copy.restoreJobs.isEmpty)
         #expect(copy.history.isPendingRestore)
     }

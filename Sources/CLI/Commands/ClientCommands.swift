@@ -36,7 +36,7 @@ package func clientCommands(namespaces: any ParsableCommand.Type) -> [CommandGro
             subcommands: [
                 ContextSubcommand.self, LoginSubcommand.self, LogoutSubcommand.self, AuthSubcommand.self,
                 UserSubcommand.self,
-                RoleSubcommand.self, TokenSubcommand.self,
+                RoleSubcommand.self, TokenSubcommand.self, IssuerSubcommand.self, BindingSubcommand.self,
                 RateLimitSubcommand.self, QuotaSubcommand.self, AuditSubcommand.self,
             ]),
         CommandGroup(

@@ -225,6 +225,15 @@ extension Table {
             ("USER", "name"), ("ROLES", "roles"), ("PASSWORD", "has_password"), ("SINCE", "created_at"),
         ])
     static let roles = Table(noun: "role", columns: [("ROLE", "name"), ("GRANTS", "grants")])
+    static let issuers = Table(
+        noun: "issuer",
+        columns: [("ISSUER", "name"), ("URL", "url"), ("AUDIENCE", "audience"), ("CLIENT", "client_id")])
+    static let bindings = Table(
+        noun: "binding",
+        columns: [
+            ("BINDING", "name"), ("ISSUER", "issuer"), ("USER", "user"), ("TTL", "ttl"), ("CLAIMS", "claims"),
+            ("GROUPS", "groups"),
+        ])
     static let limits = Table(
         noun: "limit",
         columns: [
@@ -251,7 +260,7 @@ extension Table {
         noun: "token",
         columns: [
             ("TOKEN", "id"), ("USER", "user"), ("NAME", "name"), ("ROLES", "roles"), ("PREFIX", "prefix"),
-            ("ENDS", "expires_at"),
+            ("ENDS", "expires_at"), ("LAST USED", "last_used_at"),
         ])
     static let gossipMembers = Table(
         noun: "node",

@@ -36,7 +36,9 @@ final class RootGateway {
         case .submit(let action): root.submit(erased: action)
         case .relocate(let node): if root.memberList.member(node) != nil { root.locator.relocate(node) }
         case .catchUp(let id):
-            root.catchUp { [unowned root] _ in reply(.caughtUp(id: id, accessVersion: root.accessVersion)) }
+            root.catchUp { [unowned root] in
+                reply(.caughtUp(id: id, accessVersion: root.accessVersion, failure: $0))
+            }
         case .verifyPassword(let id, let password, let user, let version, let address):
             // After a restart, the root replica may be behind the namespace's copy.
             guard root.core.keyspace.access.users[user]?.passwordVersion == version else {

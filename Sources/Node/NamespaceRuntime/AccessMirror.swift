@@ -20,13 +20,14 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     private let submitter: CommandSubmitter
     private let root: RootLink
     private let namespace: String
+    private let shared: SharedAccess
     private let passwords: VerifiedPasswords
     /// When the next update may be proposed, and the versions of both states when that was decided.
     private var next: (time: Instant, root: UInt64, copy: UInt64)?
     /// The work that waits until the copy has reached a version of the root group's state, oldest first.
     private var waiting: [(version: UInt64, deadline: Instant, resume: () -> Void)] = []
     /// The requests that the root replica has not replied to, by ID.
-    private var catchUps: [UInt64: () -> Void] = [:]
+    private var catchUps: [UInt64: (ProblemCode?) -> Void] = [:]
     private var passwordChecks: [UInt64: (PasswordVerdict) -> Void] = [:]
     private var lastID: UInt64 = 0
     /// They are handled in this replica's own turn.
@@ -35,6 +36,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     init(services: RequestServices, root: RootLink, namespace: String) {
         (environment, core, submitter) = (services.environment, services.core, services.submitter)
         (self.root, self.namespace) = (root, namespace)
+        shared = services.shared.access
         passwords = services.shared.passwords
     }
 
@@ -60,8 +62,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     /// The version of the root group's permissions that the copy has; nil if there is no copy.
     var version: UInt64? {
         if isPlanted(.mirrorKeepsTokens),
-            core.keyspace.access.tokens.count
-                > root.snapshot.access.tokens.count
+            core.keyspace.access.tokens.values.contains(where: { root.snapshot.access.tokens[$0.id] == nil })
         {
             return .max
         }
@@ -72,7 +73,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     /// A quiescent group has no client, so it updates its copy when the next request wakes it.
     private var canPropose: Bool {
         core.leaderHint != nil && !core.raft.isQuiescent
-            && core.keyspace.agreedLevel >= .namespaces
+            && core.keyspace.agreedLevel >= (root.snapshot.level >= .rootLogins ? .rootLogins : .namespaces)
     }
 
     private var deadline: Instant {
@@ -98,11 +99,11 @@ final class AccessMirror: LoopComponent, AccessAuthority {
 
     private func handle(_ reply: RootReply) {
         switch reply {
-        case .caughtUp(let id, let version):
+        case .caughtUp(let id, let version, let failure):
             guard let resume = catchUps.removeValue(forKey: id) else {
                 fatalError("a second reply")
             }
-            waiting.append((version, now + Self.updateTimeout, resume))
+            waiting.append((version, now + Self.updateTimeout, { resume(failure) }))
         case .verdict(let id, let verdict):
             guard let resume = passwordChecks.removeValue(forKey: id) else {
                 fatalError("a second reply")
@@ -117,7 +118,8 @@ final class AccessMirror: LoopComponent, AccessAuthority {
         var time = next.flatMap { $0.copy == copy.version ? $0.time : nil }
         time = time ?? (isLeader ? now : now + Self.followerDelay)
         if let due = time, due <= now {
-            let action = MirrorAccess(from: root.snapshot.access, to: copy, in: namespace)
+            let action = MirrorAccess(
+                from: root.snapshot.access, to: copy, in: namespace, level: root.snapshot.level)
             submitter.submitInternal(.act(AnyAction(action)))
             time = now + Self.retryInterval
         }
@@ -126,16 +128,22 @@ final class AccessMirror: LoopComponent, AccessAuthority {
 
     // MARK: AccessAuthority
 
-    func catchUp(then completion: @escaping () -> Void) {
+    var rootAccess: Access? { shared.root }
+
+    /// The copy has only the version of each hash, and only for the namespace's own users.
+    private func passwordVersion(of user: String) -> UInt64? {
+        (core.keyspace.access.users[user] ?? rootAccess?.users[user])?.passwordVersion
+    }
+
+    func catchUp(then completion: @escaping (ProblemCode?) -> Void) {
         lastID += 1
         catchUps[lastID] = completion
         root.send(.catchUp(id: lastID))
     }
 
     func isVerified(_ password: Redacted, of user: String) -> Bool {
-        // The copy has only the version of each hash.
         let original: AccessUser? = root.snapshot.access.users[user]
-        return original?.passwordVersion == core.keyspace.access.users[user]?.passwordVersion
+        return original?.passwordVersion == passwordVersion(of: user)
             && passwords.contains(user, password, original?.password, at: now)
     }
 
@@ -148,7 +156,7 @@ final class AccessMirror: LoopComponent, AccessAuthority {
         let token: UInt64 = core.pending.insert(
             .continuation { completion(.unchecked(Problem($0 ?? .shuttingDown))) })
         passwordChecks[lastID] = { [core] in if core.pending.remove(token) != nil { completion($0) } }
-        let version: UInt64? = core.keyspace.access.users[user]?.passwordVersion
+        let version: UInt64? = passwordVersion(of: user)
         root.send(
             .verifyPassword(id: lastID, password, user: user, version: version, address: client.address))
     }

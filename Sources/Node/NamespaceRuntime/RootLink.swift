@@ -1,3 +1,4 @@
+package import API
 package import Admission
 package import NodeCore
 import NodeSettings
@@ -44,7 +45,7 @@ package enum RootRequest: Sendable {
 }
 
 package enum RootReply: Sendable {
-    case caughtUp(id: UInt64, accessVersion: UInt64)
+    case caughtUp(id: UInt64, accessVersion: UInt64, failure: ProblemCode?)
     case verdict(id: UInt64, PasswordVerdict)
 }
 

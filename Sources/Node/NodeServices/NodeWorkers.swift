@@ -1,6 +1,7 @@
 import NodeSettings
 import Platform
 import Primitives
+import Store
 package import Workers
 
 /// The threads that a node's replicas share. Work that may block for different reasons has different pools.
@@ -63,7 +64,9 @@ package final class NodeWorkers {
         let readThreads: Int = min(
             Threads.reads, max(1, configuration.memory.limit / Self.memoryPerReadThread))
         reads = try ThreadExecutor(named: "long reads", threads: readThreads)
-        passwords = try ThreadExecutor(named: "passwords", threads: 1)
+        let hashes: Int =
+            PasswordHash.maxMemory(within: configuration.memory.limit) / PasswordHash.standard.memoryBytes
+        passwords = try ThreadExecutor(named: "passwords", threads: min(Processors.spare(), hashes))
         downloads = try WorkerPool(named: "backup reads", maxThreads: Threads.downloads, priority: .low)
         maintenance = try WorkerPool(named: "maintenance", maxThreads: Threads.maintenance)
         uploads = try WorkerPool(named: "backup copy", maxThreads: uploadThreads, priority: .low)

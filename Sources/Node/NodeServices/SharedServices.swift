@@ -26,6 +26,7 @@ package struct SharedServices {
     package let ledger: ResourceLedger
     package let memory: SharedMemoryGauge = SharedMemoryGauge()
     package let limiter: RateLimiter = RateLimiter()
+    package let access: SharedAccess = SharedAccess()
     package let passwords: VerifiedPasswords
     package let auditFile: AuditFile?
     package let diskDelay: InjectedDiskDelay?

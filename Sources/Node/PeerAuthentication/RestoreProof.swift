@@ -22,7 +22,7 @@ package struct RestoreProof: Sendable, Equatable {
         let passwords = access.users.values.filter(\.isAdministrator).compactMap { user in
             user.password.map { (createdAt: user.createdAt, hash: $0) }
         }
-        let tokens = access.tokens.values.filter {
+        let tokens = access.tokens.explicit.values.filter {
             $0.expiresAt == nil && $0.isUnrestricted && access.users[$0.user]?.isAdministrator == true
         }
         // Use the oldest credentials, which the original and the restored cluster are most likely to share.

@@ -17,6 +17,8 @@ package protocol AdmissionHost: AnyObject {
     var access: AccessSummary { get }
     /// A copy of the users, roles, tokens and limits, which costs more than ``access``.
     var accessState: Access { get }
+    /// In a namespace from level 5, the state of the node's root replica, which has all logins and users.
+    var rootAccess: Access? { get }
     /// A copy of the whole state. It is read only for a call that is over a limit.
     var keyspace: Keyspace { get }
     /// Why the replica takes no calls, because it is shutting down or out of service; nil if it does.
@@ -31,6 +33,7 @@ package protocol AdmissionHost: AnyObject {
     func readIndex(within timeout: Instant.TimeAmount, then completion: @escaping ((any Error)?) -> Void)
     /// The same for the users and permissions, which a namespace copies from the root group.
     func refreshAccess(within timeout: Instant.TimeAmount, then completion: @escaping ((any Error)?) -> Void)
+    func recordUse(ofToken id: String)
     func isRecoveryToken(_ secret: Redacted) -> Bool
     /// Whether the password was recently found correct.
     func isVerified(_ password: Redacted, of user: String) -> Bool

@@ -27,6 +27,10 @@ package final class Authenticator {
         reviewCount += 1
     }
 
+    package func token(_ id: String) -> AccessToken? {
+        host.rootAccess?.tokens[id] ?? host.accessState.tokens[id]
+    }
+
     /// Returns the user that the credentials prove, without hashing a password.
     package func principal(with credentials: Credentials, from client: ClientInfo) -> Principal? {
         var claimed: Principal?
@@ -37,11 +41,12 @@ package final class Authenticator {
         with credentials: Credentials, from client: ClientInfo, claimed: inout Principal?
     ) throws(IdentityFailure) -> Principal {
         let access: Access = host.accessState
+        func exists(_ user: String) -> Bool { access.users[user] ?? host.rootAccess?.users[user] != nil }
         switch credentials {
         case .malformed: throw .malformed
         case .none:
             guard let name = client.certificateName else { throw .noCredentials }
-            guard !client.isNode, access.users[name] != nil else { throw .unknownCertificate }
+            guard !client.isNode, exists(name) else { throw .unknownCertificate }
             claimed = Principal(user: name)
             return Principal(user: name)
         case .token(TokenFormat.recoveryID, let secret):
@@ -52,7 +57,7 @@ package final class Authenticator {
             claimed = Principal(user: name, token: TokenFormat.recoveryID)
             return Principal(user: name)
         case .token(let id, let secret):
-            guard let token = access.tokens[id] else { throw .unknownToken }
+            guard let token = token(id) else { throw .unknownToken }
             claimed = Principal(user: token.user, token: id)
             guard Crypto.constantTimeEquals(Crypto.digest(secret.bytes), token.digest.bytes) else {
                 throw .unknownToken
@@ -60,7 +65,7 @@ package final class Authenticator {
             return Principal(user: token.user, token: id)
         case .password(let user, let password):
             // An unknown name is not logged, because it may be a password typed into the wrong field.
-            if access.users[user] != nil { claimed = Principal(user: user) }
+            if exists(user) { claimed = Principal(user: user) }
             guard host.isVerified(password, of: user) else { throw .wrongPassword }
             return Principal(user: user)
         }
@@ -123,7 +128,7 @@ package final class Authenticator {
         }
         ticket.caller = caller
         if ticket.initialCaller == nil { ticket.initialCaller = caller }
-        if let end = caller.expiresAt {
+        if let end = caller.validUntil {
             let left: Int64 = min(
                 max(0, end.milliseconds - host.wall.milliseconds), Self.maxTimerMilliseconds)
             nextExpiry = min(nextExpiry, host.now + .milliseconds(Int(left)))
@@ -139,7 +144,10 @@ package final class Authenticator {
 
     private func resolve(_ principal: Principal) -> ResolvedPrincipal? {
         let time: WallTime = host.authTime
-        let caller: ResolvedPrincipal = ResolvedPrincipal(principal, in: host.accessState, at: time)
-        return caller.isCurrent(in: caller.version, at: time) ? caller : nil
+        let caller: ResolvedPrincipal = ResolvedPrincipal(
+            principal, in: host.accessState, root: host.rootAccess, at: time)
+        guard caller.isCurrent(in: caller.version, at: time) else { return nil }
+        if let token = caller.token, !token.hasRecordedUse(at: time) { host.recordUse(ofToken: token.id) }
+        return caller
     }
 }

@@ -33,9 +33,12 @@ struct TokenCache {
     }
 
     mutating func insert(_ caller: ResolvedPrincipal, with text: ArraySlice<UInt8>, in slot: Int) {
-        if version != caller.version { shared = [:] }
+        if version != caller.version || shared.count >= Self.slotCount { shared = [:] }
         version = caller.version
-        if shared[caller.principal]?.matches(text) != true { shared[caller.principal] = Entry(text, caller) }
+        let known: Entry? = shared[caller.principal]
+        if known?.matches(text) != true || known?.caller.validUntil != caller.validUntil {
+            shared[caller.principal] = Entry(text, caller)
+        }
         let slot: Int = slot % Self.slotCount
         while bySlot.count <= slot { bySlot.append(nil) }
         bySlot[slot] = shared[caller.principal]

@@ -8,6 +8,13 @@ public enum Processors {
         return max(1, min(Int(parley_allowed_cpus()), quota ?? .max))
     }
 
+    /// Returns how many cores work of low priority can use. Under a quota that is one fewer, because a used
+    /// quota stops the threads of all priorities.
+    public static func spare() -> Int {
+        let cores: Int = available()
+        return cores < Int(parley_allowed_cpus()) ? max(1, cores - 1) : cores
+    }
+
     /// Returns the lowest CPU quota of the cgroups and their ancestors, in whole cores.
     static func quota(inGroups groups: String, read: (String) -> String?) -> Int? {
         ControlGroups.directories(of: "cpu", in: groups).compactMap { directory in

@@ -44,9 +44,9 @@ import Testing
 
     @Test func `a call waits for the version that the root replica reports, but not forever`() throws {
         var hasResumed = false
-        mirror.catchUp { hasResumed = true }
+        mirror.catchUp { _ in hasResumed = true }
         guard case .catchUp(let id)? = sent.last else { throw UnexpectedPlan() }
-        mirror.receive(.caughtUp(id: id, accessVersion: 7))
+        mirror.receive(.caughtUp(id: id, accessVersion: 7, failure: nil))
         replica.scheduler.run(.timers)
         #expect(!hasResumed)
         replica.advance(by: .seconds(1))

@@ -1,5 +1,6 @@
 // Users, roles, tokens and rate limits are managed in the root group. Each namespace holds a copy, so that it
-// authorizes requests like any store, also while the root group is unavailable.
+// authorizes requests like any store, also while the root group is unavailable. From level 5, the copy has
+// only the namespace's own users, and no logins.
 
 package import Primitives
 
@@ -10,6 +11,7 @@ private enum AccessUpdate: BinaryCodable {
     case token(AccessToken)
     case limits(RateLimits)
     case removal(RowKind, String)
+    case revokedLogins(String, RevokedLogins)
 
     func encode(into writer: inout ByteWriter) {
         switch self {
@@ -18,6 +20,7 @@ private enum AccessUpdate: BinaryCodable {
         case .token(let token): writer.tagged(3, token)
         case .limits(let limits): writer.tagged(4, limits)
         case .removal(let kind, let name): writer.tagged(5, kind.rawValue, name)
+        case .revokedLogins(let user, let logins): writer.tagged(6, user, logins)
         }
     }
 
@@ -30,6 +33,7 @@ private enum AccessUpdate: BinaryCodable {
         case 5:
             guard let kind = RowKind(rawValue: try reader.byte()) else { throw .malformed }
             self = .removal(kind, try reader.next())
+        case 6: self = .revokedLogins(try reader.next(), try reader.next())
         default: throw .malformed
         }
     }
@@ -38,6 +42,53 @@ private enum AccessUpdate: BinaryCodable {
         var writer = ByteWriter()
         encode(into: &writer)
         return writer.take().count
+    }
+}
+
+/// The part of the root group's state that a namespace holds.
+private struct Projection {
+    var roles: [String: AccessRole] = [:]
+    var users: [String: AccessUser] = [:]
+    var tokens: [String: AccessToken] = [:]
+    var limits: [String: RateLimits] = [:]
+    var revokedLogins: [String: RevokedLogins] = [:]
+
+    init(ofAll root: Access, to namespace: String) {
+        roles = root.roles.mapValues { $0.projected(to: namespace) }
+        users = root.users.mapValues(\.withoutPassword)
+        tokens = root.tokens.byID.mapValues { $0.projected(to: namespace) }
+        limits = root.limits
+    }
+
+    init(ofUsersIn namespace: String, _ root: Access, copied: [String: AccessToken]) {
+        let own: [String: AccessRole] = root.roles.mapValues { $0.projected(to: namespace) }
+            .filter { !$0.value.grants.isEmpty }
+        let applies: (String) -> Bool = { $0 == AccessRole.administrator || own[$0] != nil }
+        roles = own
+        limits[RateLimits.defaultUser] = root.limits[RateLimits.defaultUser]
+        // Logins that were copied at level 4 stay, because commands in flight name them.
+        var ids: [String] = copied.values.filter(\.isPlainLogin).map(\.id)
+        for (name, user) in root.users where user.roles.contains(where: applies) {
+            users[name] = user.withoutPassword
+            users[name]?.roles = user.roles.filter(applies)
+            limits[name] = root.limits[name]
+            revokedLogins[name] = root.revokedLogins[name]
+            ids += root.tokens.explicitIDs(of: name)
+        }
+        for id in ids {
+            guard var token = root.tokens[id]?.projected(to: namespace), users[token.user] != nil else {
+                continue
+            }
+            token.roles = token.roles?.filter(applies)
+            token.name = ""
+            tokens[id] = token
+        }
+    }
+}
+
+extension TokenTable {
+    fileprivate var byID: [String: AccessToken] {
+        loginCount == 0 ? explicit : Dictionary(values.map { ($0.id, $0) }) { first, _ in first }
     }
 }
 
@@ -56,20 +107,25 @@ package struct MirrorAccess: AccessAction {
     package init() {}
 
     /// Computes the updates that turn `copy` into the part of `root` that applies to `namespace`.
-    package init(from root: Access, to copy: Access, in namespace: String) {
+    package init(from root: Access, to copy: Access, in namespace: String, level: FormatLevel = .newest) {
         (baseVersion, rootVersion, isEnabled) = (copy.version, root.version, root.isEnabled)
         var (removals, changes): ([AccessUpdate], [AccessUpdate]) = ([], [])
         func compare<Value: Equatable>(
             _ kind: RowKind, _ wanted: [String: Value], _ current: [String: Value],
-            _ update: (Value) -> AccessUpdate
+            _ update: (String, Value) -> AccessUpdate
         ) {
             removals += current.keys.filter { wanted[$0] == nil }.map { .removal(kind, $0) }
-            changes += wanted.filter { current[$0.key] != $0.value }.map { update($0.value) }
+            changes += wanted.filter { current[$0.key] != $0.value }.map { update($0.key, $0.value) }
         }
-        compare(.role, root.roles.mapValues { $0.projected(to: namespace) }, copy.roles) { .role($0) }
-        compare(.user, root.users.mapValues(\.withoutPassword), copy.users) { .user($0) }
-        compare(.token, root.tokens.mapValues { $0.projected(to: namespace) }, copy.tokens) { .token($0) }
-        compare(.rateLimits, root.limits, copy.limits) { .limits($0) }
+        let copied: [String: AccessToken] = copy.tokens.byID
+        let wanted: Projection =
+            level >= .rootLogins
+            ? Projection(ofUsersIn: namespace, root, copied: copied) : Projection(ofAll: root, to: namespace)
+        compare(.role, wanted.roles, copy.roles) { .role($1) }
+        compare(.user, wanted.users, copy.users) { .user($1) }
+        compare(.revokedLogins, wanted.revokedLogins, copy.revokedLogins) { .revokedLogins($0, $1) }
+        compare(.token, wanted.tokens, copied) { .token($1) }
+        compare(.rateLimits, wanted.limits, copy.limits) { .limits($1) }
         var bytes = 0
         for update in removals + changes {
             bytes += update.byteCount
@@ -110,6 +166,25 @@ extension Access {
     /// The newest version of the root group's state that this copy includes.
     package var rootVersion: UInt64? { mirroredVersion ?? (isBootstrapped ? nil : 0) }
 
+    /// In the root group, returns the principal with an attestation if it is valid and `copy` omits it.
+    func attest(_ claimed: Principal, for copy: Access, at time: WallTime) -> Principal {
+        var principal: Principal = Principal(user: claimed.user, token: claimed.token)
+        guard let user = users[principal.user], permissions(of: principal, at: time) != nil else {
+            return principal
+        }
+        guard let copied = copy.users[user.name] else {
+            principal.attestation = .foreignUser
+            return principal
+        }
+        // This replica may be behind the copy, and have an earlier user of the same name.
+        if let id = principal.token, tokens.explicit[id] == nil, copied.createdAt == user.createdAt,
+            version >= copy.revokedLogins[user.name]?.minVersion ?? 0
+        {
+            principal.attestation = .login
+        }
+        return principal
+    }
+
     /// In the root group, throws unless a namespace's copy would grant the caller `admin` on `cluster`.
     package func requireAdministrator(of namespace: String, _ caller: Authorizer, at time: WallTime)
         throws(AccessRejection)
@@ -136,6 +211,8 @@ extension Keyspace {
         case .removal(.user, let name): removeUser(name)
         case .removal(.token, let id): removeToken(id)
         case .removal(.rateLimits, let name): removeLimits(of: name)
+        case .revokedLogins(let user, let logins): setRevokedLogins(logins, of: user)
+        case .removal(.revokedLogins, let user): setRevokedLogins(nil, of: user)
         case .removal: break
         }
     }
@@ -170,8 +247,10 @@ extension AccessRole {
 extension AccessToken {
     /// A token that is restricted to resources of another namespace has no permissions in this one.
     fileprivate func projected(to namespace: String) -> AccessToken {
-        guard let scope else { return self }
         var token = self
+        token.identity = nil
+        token.lastUsedAt = nil
+        guard let scope else { return token }
         token.scope = scope.namespace == namespace ? scope.moved(to: nil) : nil
         if scope.namespace != namespace { token.roles = [] }
         return token

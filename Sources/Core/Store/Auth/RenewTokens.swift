@@ -21,15 +21,18 @@ package struct RenewTokens: AccessAction {
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
-        let end: WallTime = state.tokenExpiry(after: timeToLive)
         var isChanged: Bool = false
         for id in ids {
             guard var token = state.access.tokens[id], token.isLogin, let expiry = token.expiresAt,
-                state.lastTime < expiry, expiry < end
+                state.lastTime < expiry
             else { continue }
+            let age: Int64 = max(0, state.lastTime.milliseconds - token.createdAt.milliseconds)
+            let allowed: Int64 = state.access.maxTokenLifetime(of: token.user).map { $0 - age } ?? .max
+            let end: WallTime = state.tokenExpiry(after: min(timeToLive, allowed))
+            guard expiry < end else { continue }
             token.expiresAt = end
             state.set(token)
-            isChanged = true
+            isChanged = isChanged || state.isMirrored(token)
         }
         if isChanged { state.recordAccessChange() }
         return AccessChange()

@@ -3,11 +3,18 @@ package import Primitives
 /// A principal with its computed permissions. Computing the permissions costs more than checking a request
 /// against them, so instances are cached.
 package final class ResolvedPrincipal: Sendable {
+    /// How long a principal is cached while the node's root replica is behind the namespace's copy.
+    private static let laggingMilliseconds: Int64 = 1_000
+
     package let authorizer: Authorizer
+    package let user: AccessUser?
+    package let token: AccessToken?
     /// The principal as it is encoded in commands.
     package let text: String
     /// The expiry time of the token that authenticated the principal.
     package let expiresAt: WallTime?
+    /// When a token must be checked again: at its expiry, or to record its use.
+    package let validUntil: WallTime?
     /// The `Access.version` at which the permissions were resolved.
     package let version: UInt64
     /// The version of the user's password, which changes with the password. Nil if a token authenticated the
@@ -19,19 +26,34 @@ package final class ResolvedPrincipal: Sendable {
 
     package var principal: Principal { authorizer.principal }
 
-    /// Resolves a principal's permissions.
-    package init(_ principal: Principal, in access: Access, at time: WallTime, level: FormatLevel = .newest) {
-        (authorizer, text, version) = (
-            access.authorizer(principal, at: time, level: level), principal.text, access.version
-        )
+    /// Resolves a principal's permissions. In a namespace, `root` has the credentials that `access` omits.
+    package init(
+        _ claimed: Principal, in access: Access, root: Access? = nil, at time: WallTime,
+        level: FormatLevel = .newest
+    ) {
+        let principal: Principal = root?.attest(claimed, for: access, at: time) ?? claimed
+        let token: AccessToken? = principal.token.flatMap { root?.tokens[$0] ?? access.tokens[$0] }
+        let user: AccessUser? = root?.users[principal.user] ?? access.users[principal.user]
+        self.token = token
+        self.user = user
+        authorizer = access.authorizer(principal, at: time, level: level)
+        text = principal.text
+        version = access.version
         requestTag = RequestID.tag(of: principal.user)
-        expiresAt = principal.token.flatMap { access.tokens[$0]?.expiresAt }
-        passwordVersion = principal.token == nil ? access.users[principal.user]?.passwordVersion : nil
+        expiresAt = token?.expiresAt
+        passwordVersion =
+            principal.token == nil ? (access.users[principal.user] ?? user)?.passwordVersion : nil
+        var end: WallTime = AccessToken.endOfUsePeriod(at: time)
+        if let root, root.version < access.mirroredVersion ?? 0 {
+            let periods: Int64 = time.milliseconds / Self.laggingMilliseconds + 1
+            end = WallTime(milliseconds: periods * Self.laggingMilliseconds)
+        }
+        validUntil = token.map { min($0.expiresAt ?? end, end) }
     }
 
     /// Returns whether the principal is known and this cached entry is still current.
     package func isCurrent(in version: UInt64, at time: WallTime) -> Bool {
-        self.version == version && authorizer.isKnown && expiresAt.map { time < $0 } ?? true
+        self.version == version && authorizer.isKnown && validUntil.map { time < $0 } ?? true
     }
 }
 

@@ -52,25 +52,26 @@ package struct CreateToken: AccessAction {
             throw .access(.roleNotFound(role))
         }
         let creator = state.sender?.principal.token.flatMap { state.access.tokens[$0] }
-        let parent = creator?.user == user ? creator : nil
+        // Not even an administrator may outlast its login with a JWT through another user's token.
+        let parent = creator?.user == user || creator?.identity != nil ? creator : nil
         var new = token
-        if let parent { try new.restrict(to: parent, at: state.lastTime) }
-        let created = try state.createToken(new, for: user)
+        if let end = parent?.expiresAt {
+            new.timeToLive = min(new.timeToLive ?? .max, end.milliseconds - state.lastTime.milliseconds)
+        }
+        if let parent, parent.user == user { try new.restrict(to: parent) }
+        let created = try state.createToken(new, for: user, identity: parent?.identity)
         // A linked token is revoked together with its parent (the token that created it). Link only to a
         // parent that expires, so that a permanent token can create its own replacement and then be revoked.
         if let parent, parent.expiresAt != nil { state.setParent(parent.id, ofToken: token.id) }
-        state.recordAccessChange()
+        if let stored = state.access.tokens[token.id], state.isMirrored(stored) { state.recordAccessChange() }
         return created
     }
 }
 
 extension NewToken {
-    /// Limits this new token to the lifetime and permissions of `parent`, the token that creates it.
-    fileprivate mutating func restrict(to parent: AccessToken, at time: WallTime) throws(Rejection) {
+    /// Limits this new token to the permissions of `parent`, the token that creates it.
+    fileprivate mutating func restrict(to parent: AccessToken) throws(Rejection) {
         let denied = Rejection.access(.denied(user: parent.user, .admin, .auth, name: []))
-        if let end = parent.expiresAt {
-            timeToLive = min(timeToLive ?? .max, end.milliseconds - time.milliseconds)
-        }
         if let inherited = parent.roles, inherited != [AccessRole.administrator] {
             // Require exactly the parent's roles: dropping a role that contains a deny rule would give the
             // new token more access.
@@ -102,40 +103,34 @@ package struct RevokeToken: AccessAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard let token = state.access.tokens[id] else { throw .access(.tokenNotFound(id)) }
-        try state.changeWithoutLockout { state in state.removeTokens { $0.id == id } }
+        try state.changeWithoutLockout { state in state.revokeTokens([id]) }
         return AccessChange { ($0.name, $0.user) = (id, token.user) }
     }
 }
 
-extension Keyspace {
-    func tokenExpiry(after timeToLive: Int64) -> WallTime {
-        WallTime(milliseconds: lastTime.milliseconds + min(timeToLive, 1 << 42))
+/// Sets the time of the tokens' last use.
+package struct RecordTokenUse: AccessAction {
+    package static let code: ActionCode = ActionCode(53, 30)
+    package static let minLevel: FormatLevel = .rootLogins
+
+    package var ids: [String] = []
+
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&ids) }
+
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
+        nil  // Only nodes propose this action.
     }
 
-    mutating func createToken(_ new: NewToken, for user: String) throws(Rejection) -> AccessChange
-    {
-        guard hasCapacity else { throw .coordination(.full) }
-        let count = access.tokens.count
-        // Purge expired tokens only occasionally, because a purge scans all tokens.
-        if count >= 64, count & (count - 1) == 0 || count >= Limits.tokens {
-            let time = lastTime
-            removeTokens { $0.expiresAt.map { $0 <= time } ?? false }
-        }
-        guard access.tokens.count < Limits.tokens else { throw .access(.tooMany(Limits.tokens)) }
-        if access.tokens.count >= Limits.tokensPerUser {
-            let (own, time) = (access.tokens.values.filter { $0.user == user }, lastTime)
-            guard own.count(where: { $0.expiresAt.map { time < $0 } ?? true }) < Limits.tokensPerUser else {
-                throw .access(.tooMany(Limits.tokensPerUser))
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
+        for id in ids {
+            guard var token = state.access.tokens[id], !token.hasRecordedUse(at: state.lastTime) else {
+                continue
             }
+            token.lastUsedAt = state.lastTime
+            state.set(token)
         }
-        var token = AccessToken()
-        (token.id, token.digest, token.user, token.name) = (new.id, new.digest, user, new.name)
-        (token.roles, token.scope, token.isLogin) = (new.roles, new.scope, new.isLogin)
-        token.expiresAt = new.timeToLive.map { tokenExpiry(after: $0) }
-        token.createdAt = lastTime
-        set(token)
-        return AccessChange {
-            ($0.name, $0.isNew, $0.user, $0.expiresAt) = (new.id, true, user, token.expiresAt)
-        }
+        return AccessChange()
     }
 }

@@ -24,6 +24,8 @@ extension Keyspace {
             if previous < .compactedDeletions { resetCompactedDeletions() }
             if previous < .serviceHosts { propagateHealthOfAllHosts() }
             if previous < .safeRestore, level >= .safeRestore { recordLongestLease() }
+            // Namespaces then update their copies, and drop the users of others.
+            if previous < .rootLogins, level >= .rootLogins, access.isBootstrapped { recordAccessChange() }
             // The cached permissions were resolved by the rules of the old level.
             recentPrincipals = []
         }

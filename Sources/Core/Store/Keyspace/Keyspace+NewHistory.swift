@@ -62,6 +62,7 @@ extension Keyspace {
     private mutating func dropOldClusterState() {
         dropHistory()
         setMirroredVersion(nil)
+        for user in access.revokedLogins.keys { setRevokedLogins(nil, of: user) }
         coordination.remove(RowKey(.clockSteps))
         // The restored catalogue sets the limit again.
         sizeLimit = SizeLimit()

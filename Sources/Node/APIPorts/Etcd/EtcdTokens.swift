@@ -104,18 +104,18 @@ final class EtcdTokens: EnvironmentAccess, @unchecked Sendable {
         }
     }
 
-    private func isReusable(_ token: AccessToken, among tokens: [String: AccessToken]) -> Bool {
+    private func isReusable(_ token: AccessToken, among tokens: TokenTable) -> Bool {
         guard !expiresSoon(token.expiresAt, at: wall) else { return false }
         if wall.milliseconds - token.createdAt.milliseconds < tokenMilliseconds / 2 { return true }
         // Clients that run for months keep their tokens, and must not use up their user's limit.
-        return tokens.values.count(where: { $0.user == token.user }) >= Store.Limits.tokensPerUser / 2
+        return tokens.loginCount(of: token.user) >= Store.Limits.tokensPerUser / 2
     }
 
     /// Returns false if the caller needs a new token.
     private func reuseToken(
         for caller: ResolvedPrincipal, then: @escaping (Result<String, EtcdError>) -> Void
     ) -> Bool {
-        let tokens: [String: AccessToken] = root.core.keyspace.access.tokens
+        let tokens: TokenTable = root.core.keyspace.access.tokens
         if let last = issued[caller.principal.user], let token = tokens[last.id],
             isReusable(token, among: tokens)
         {
@@ -128,13 +128,14 @@ final class EtcdTokens: EnvironmentAccess, @unchecked Sendable {
 
     func issueToken(for caller: ResolvedPrincipal, then: @escaping (Result<String, EtcdError>) -> Void) {
         guard !reuseToken(for: caller, then: then) else { return }
-        let (user, tokens) = (caller.principal.user, root.core.keyspace.access.tokens)
+        let user: String = caller.principal.user
+        let users: [String: AccessUser] = root.core.keyspace.access.users
         let login: Login = Login(of: caller)
         waiting[login] = [then]
         func finish(_ result: Result<String, EtcdError>) {
             for completion in waiting.removeValue(forKey: login) ?? [] { completion(result) }
         }
-        issued = issued.filter { tokens[$0.value.id] != nil }
+        if issued.count > users.count { issued = issued.filter { users[$0.key] != nil } }
         let (id, secret) = (hexadecimal(Crypto.random(8)), hexadecimal(Crypto.random(24)))
         var action = CreateToken { $0.user = user }
         (action.token.id, action.token.digest) = (id, Redacted(Crypto.digest(Array(secret.utf8))))

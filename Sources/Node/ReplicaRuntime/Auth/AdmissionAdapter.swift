@@ -1,7 +1,8 @@
-import API
+package import API
 package import Admission
 import Consensus
 import NodeCore
+import NodeServices
 import NodeSettings
 import NodeStorage
 package import Primitives
@@ -9,9 +10,11 @@ package import Store
 
 /// The source of a replica's users and permissions.
 package protocol AccessAuthority: AnyObject {
+    /// The root replica's state, if the replica has only a part of it.
+    var rootAccess: Access? { get }
     /// Calls `completion` once the replica has every change that was committed before the call, or after a
-    /// timeout.
-    func catchUp(then completion: @escaping () -> Void)
+    /// timeout. It gets the reason if the root replica could not catch up.
+    func catchUp(then completion: @escaping (ProblemCode?) -> Void)
     func isVerified(_ password: Redacted, of user: String) -> Bool
     func verify(
         _ password: Redacted, of user: String, for client: WaitingClient,
@@ -26,11 +29,13 @@ package final class AdmissionAdapter: AdmissionHost {
     package var onInput: () -> Void = {}
     private let environment: NodeEnvironment
     private let core: ReplicaCore
+    private let shared: SharedAccess
     private let recoveryToken: RecoveryToken?
 
-    init(core: ReplicaCore, recoveryToken: RecoveryToken?) {
+    init(core: ReplicaCore, shared: SharedAccess, recoveryToken: RecoveryToken?) {
         environment = core.environment
         self.core = core
+        self.shared = shared
         self.recoveryToken = recoveryToken
     }
 
@@ -39,6 +44,7 @@ package final class AdmissionAdapter: AdmissionHost {
     package var authTime: WallTime { max(core.keyspace.lastTime, environment.wall) }
     package var access: AccessSummary { AccessSummary(core.keyspace.access) }
     package var accessState: Access { core.keyspace.access }
+    package var rootAccess: Access? { authority.rootAccess }
     package var keyspace: Keyspace { core.keyspace }
     package var hasBeenCurrent: Bool { core.currentAsOf != nil }
     package var hasFailed: Bool { environment.failure != nil }
@@ -65,9 +71,13 @@ package final class AdmissionAdapter: AdmissionHost {
     package func refreshAccess(
         within timeout: Instant.TimeAmount, then completion: @escaping ((any Error)?) -> Void
     ) {
+        var rootFailure: Problem?
         // Registered first, so that a shutdown finds the call while it waits for the root group.
-        let token: UInt64 = register(completion)
-        authority.catchUp { [weak self] in self?.read(token, within: timeout) }
+        let token: UInt64 = register { completion($0 ?? rootFailure) }
+        authority.catchUp { [weak self] failure in
+            rootFailure = failure.map { Problem($0) }
+            self?.read(token, within: timeout)
+        }
     }
 
     private func register(_ completion: @escaping ((any Error)?) -> Void) -> UInt64 {
@@ -78,6 +88,8 @@ package final class AdmissionAdapter: AdmissionHost {
         onInput()
         core.step(.read(token: token, deadline: now + timeout))
     }
+
+    package func recordUse(ofToken id: String) { shared.recordUse(ofToken: id) }
 
     package func isRecoveryToken(_ secret: Redacted) -> Bool { recoveryToken?.matches(secret) == true }
 

@@ -1,6 +1,7 @@
 import Cryptography
 import Primitives
 import Store
+import Synchronization
 
 struct PasswordResult: Sendable {
     /// Whether the password matched, or the new hash was computed.
@@ -13,6 +14,9 @@ struct PasswordResult: Sendable {
 
 /// A password to be hashed. That is deliberately slow, so it runs on another thread.
 struct PasswordJob: Sendable {
+    /// The number of threads allows for hashes of the default size, so larger ones take turns.
+    private static let largeHashLock: Mutex<Void> = Mutex(())
+
     let password: Redacted
     /// The stored hash to verify against; nil to hash a new password.
     let storedHash: PasswordHash?
@@ -30,6 +34,11 @@ struct PasswordJob: Sendable {
                 + "user)"
             return PasswordResult(succeeded: false, warning: warning)
         }
+        let isLarge: Bool = storedHash?.memoryBytes ?? 0 > PasswordHash.standard.memoryBytes
+        return isLarge ? Self.largeHashLock.withLock { _ in compute() } : compute()
+    }
+
+    private func compute() -> PasswordResult {
         var parameters = storedHash ?? PasswordHash(salt: Crypto.random(16), hash: [])
         let hash = Crypto.scrypt(
             password.bytes, salt: parameters.salt, cost: parameters.cost, blocks: parameters.blockSize,

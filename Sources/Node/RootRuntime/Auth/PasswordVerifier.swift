@@ -33,8 +33,10 @@ package final class PasswordVerifier: EnvironmentAccess, AccessAuthority {
         maxMemory = services.responder.api.settings.limits.passwordHashBytes
     }
 
+    var rootAccess: Access? { nil }
+
     /// The root replica has the original users, so its own read index is enough.
-    func catchUp(then completion: @escaping () -> Void) { completion() }
+    func catchUp(then completion: @escaping (ProblemCode?) -> Void) { completion(nil) }
 
     private func storedHash(of user: String) -> Redacted? {
         core.keyspace.access.users[user]?.password

@@ -14,7 +14,9 @@ from fixture.cluster import ADMIN, SHARDED, Cluster
 from fixture.issuer import Issuer
 from fixture.waiting import TIMEOUT_SECONDS, wait_until
 
-pytestmark = pytest.mark.cluster(shards=4)
+# Enough for each node to have started all its threads before a test adds a namespace.
+SHARDS = 8
+pytestmark = pytest.mark.cluster(shards=SHARDS)
 
 Document = dict[str, Any]
 NO_CHANGES = "no changes\n"
@@ -35,7 +37,9 @@ class Operator:
         self.token = self.admin.post("/auth/tokens", {"user": user}).json()["token"]
 
     def add_user(self, name: str, action: str, *resources: str) -> None:
-        self.admin.put(f"/auth/roles/{name}", {"grants": [{"resource": each, "actions": [action]} for each in resources]})
+        self.admin.put(
+            f"/auth/roles/{name}", {"grants": [{"resource": each, "actions": [action]} for each in resources]}
+        )
         self.admin.put(f"/auth/users/{name}", {"roles": [name]})
 
     def start(self, *arguments: str) -> subprocess.Popen[str]:
@@ -73,9 +77,9 @@ class Operator:
         return True
 
     def writes_nothing(self, action: Callable[[], object]) -> bool:
-        def audited() -> list[Document]:
+        def audited() -> list[bytes]:
             clients = [self.cluster.client(node, ADMIN) for node in self.cluster.nodes]
-            return [item for client in clients for item in client.get("/audit?limit=5000").json()["items"]]
+            return [line for client in clients for line in client.get("/audit").body.splitlines()]
 
         before = audited()
         action()
@@ -162,7 +166,7 @@ def test_killed_apply_is_repeated_and_forgets_nothing(operator: Operator) -> Non
     output = operator.apply({"owner": "killed", "queues": {"killed": {}}}, "--prune")
     assert deleted(output) == {each for each in created if not each.startswith(("namespace", "queue"))}
     assert operator.admin.get(f"/ns/{SHARDED}/kv?prefix=.apply:killed:").json()["items"] == []
-    assert not any(operator.exists(f"/ns/{SHARDED}.{shard}/auth/quotas/killed/") for shard in range(4))
+    assert not any(operator.exists(f"/ns/{SHARDED}.{shard}/auth/quotas/killed/") for shard in range(SHARDS))
     operator.cluster.delete_namespace("killed")
 
 
@@ -186,7 +190,9 @@ def test_prunes_only_what_its_owner_created(operator: Operator) -> None:
     assert operator.apply(declare("one", "kept")) == NO_CHANGES
     assert deleted(operator.apply(declare("one", "kept"), "--prune")) == {"role gone", "schedule gone", "key gone"}
     for path in by_hand:
-        assert [name for name in ("before", "again", "gone", "kept", "other") if not operator.exists(f"{path}/{name}")] == ["gone"]
+        assert [
+            name for name in ("before", "again", "gone", "kept", "other") if not operator.exists(f"{path}/{name}")
+        ] == ["gone"]
 
 
 def test_bad_input_changes_nothing(operator: Operator) -> None:
@@ -194,7 +200,7 @@ def test_bad_input_changes_nothing(operator: Operator) -> None:
         "users: {u: {roles: [absent]}}": ":3: user u: the role absent does not exist",
         "users: {root: {}}": ":3: user root: this would remove your own access",
         "namespace: absent": ":3: there is no namespace 'absent'",
-        f"namespace: {{name: {SHARDED}}}": "it has shards: 4, which cannot be changed",
+        f"namespace: {{name: {SHARDED}}}": f"it has shards: {SHARDS}, which cannot be changed",
         json.dumps({"namespace": SHARDED, "schedules": {"s": SCHEDULE}}): "need a namespace without shards",
         json.dumps({"keys": {f"k{index}": "v" for index in range(128)}}): "one transaction of at most 127",
         "queues: {q: {max_length: no}}": ":3: 'max_length' must be a whole number",

@@ -17,22 +17,17 @@ JOIN_SECONDS = 180
 MAX_GROWTH = 2
 
 
-def cpu_milliseconds(node):
-    threads = Path(f"/proc/{node.process.pid}/task").glob("*/schedstat")
-    return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e6
-
-
 def loopback_bytes():
     return int(Path("/proc/net/dev").read_text().partition("lo:")[2].split()[0])
 
 
 def idle_cost(cluster):
     time.sleep(SETTLE_SECONDS)
-    before = {node: cpu_milliseconds(node) for node in cluster.hosts}
+    before = {node: node.cpu_milliseconds() for node in cluster.hosts}
     sent = loopback_bytes()
     time.sleep(IDLE_SECONDS)
     traffic = (loopback_bytes() - sent) / len(cluster.nodes)
-    cpu = statistics.median(cpu_milliseconds(node) - start for node, start in before.items())
+    cpu = statistics.median(node.cpu_milliseconds() - start for node, start in before.items())
     connections = sum(usage.peer_connections.total() for usage in measure(cluster.nodes).values())
     return {
         "CPU ms/s": round(cpu / IDLE_SECONDS, 1),

@@ -36,10 +36,12 @@ extension Keyspace {
         beginNewHistory(maxLevel: maxLevel)
         for name in access.users.keys { removeUser(name) }
         for name in access.roles.keys { removeRole(name) }
-        for id in access.tokens.keys { removeToken(id) }
+        for token in access.tokens.values { removeToken(token.id) }
         for name in access.limits.keys { removeLimits(of: name) }
+        removeIssuers()
         recordAccessChange(isEnabled: false)
         for kind in Self.clusterRows { _ = coordination.removeAll(RowKey(kind)) }
+        for kind: Setting.Kind in [.issuer, .binding] { _ = coordination.removeAll(OwnerLabel.row(kind)) }
     }
 
     /// Drops the old versions of keys, which a restore does not need.

@@ -1,0 +1,60 @@
+import NodeServices
+import Primitives
+import ReplicaRuntime
+import Store
+
+/// The root replica's end of `SharedAccess`.
+final class AccessPublisher: LoopComponent {
+    private static let useInterval: Instant.TimeAmount = .seconds(1)
+    private static let maxTokensPerEntry: Int = 1_024
+
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let submitter: CommandSubmitter
+    private let shared: SharedAccess
+    private var publishedVersion: UInt64 = 0
+    private var publishedTokens: TokenTable
+    /// The used tokens that have not been proposed yet.
+    private var used: [String] = []
+    private var nextProposal: Instant = .zero
+
+    init(services: RequestServices) {
+        environment = services.environment
+        core = services.core
+        submitter = services.submitter
+        shared = services.shared.access
+        publishedTokens = services.core.keyspace.access.tokens
+        publish()
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        // A login is published before its client learns of it.
+        scheduler.on(.beforeEffects) { [self] in publish() }
+        // The root replica never quiesces, so this needs no deadline.
+        scheduler.on(.timers) { [self] in if nextProposal <= now { proposeUses() } }
+    }
+
+    private func publish() {
+        let version: UInt64 = core.keyspace.access.version
+        if version == publishedVersion,
+            version == 0 || core.keyspace.access.tokens.isIdentical(to: publishedTokens)
+        {
+            return
+        }
+        publishedVersion = version
+        publishedTokens = core.keyspace.access.tokens
+        if core.keyspace.agreedLevel >= .rootLogins { shared.root = core.keyspace.access }
+    }
+
+    private func proposeUses() {
+        nextProposal = now + Self.useInterval
+        guard core.leaderHint != nil, core.keyspace.agreedLevel >= .rootLogins else { return }
+        if used.isEmpty { used = shared.takeUsedTokens().sorted() }
+        var action: RecordTokenUse = RecordTokenUse()
+        action.ids = used.suffix(Self.maxTokensPerEntry).filter {
+            core.keyspace.access.tokens[$0]?.hasRecordedUse(at: wall) == false
+        }
+        used = used.dropLast(Self.maxTokensPerEntry)
+        if !action.ids.isEmpty { submitter.submitInternal(.act(AnyAction(action))) }
+    }
+}
