@@ -44,6 +44,7 @@ same "the first example reads its Codable value" db1 "$(PARLEY_ENDPOINTS=$(endpo
 same "the blocking example reads its fenced write" v42 "$("$bin/blocking" "$(url 1)")"
 ldd "$bin/start" >"$WORK/libraries"
 no_output "the library does not link Foundation" sed -n /Foundation/p "$WORK/libraries"
+no_output "the library does not link libyaml" sed -n /libyaml/p "$WORK/libraries"
 check "the async client's calls work" env PARLEY_ENDPOINTS="$(endpoints)" timeout 300 "$bin/calls"
 
 # The scenarios start their own nodes on the same ports.
