@@ -13,7 +13,8 @@ struct JSONParser {
     static func parse(_ text: [UInt8], file: String, size: inout InputSize) throws -> Tree {
         do {
             var parser: JSONParser = JSONParser(
-                text: text, reader: try JSONReader(text), size: size, location: Location(file: file, line: 1))
+                text: text, reader: try JSONReader(text), size: size,
+                location: Location(file: file, line: 1, isJSON: true))
             let tree: Tree = try parser.value()
             try parser.reader.finish()
             size = parser.size

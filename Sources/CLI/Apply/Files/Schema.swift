@@ -30,7 +30,7 @@ indirect enum Schema {
             guard tree.plainText != "" else {
                 throw tree.location.failure("\(subject) has no value; quote an empty text, or one with #")
             }
-            content = .string(try require(tree.text, "text"))
+            content = .string(try require(tree.isNull && tree.location.isJSON ? nil : tree.text, "text"))
         case .integer: content = .plain("\(try require(tree.integer, "a whole number without quotes"))")
         case .size:
             let bytes: Int? = tree.text.flatMap { parseByteCount(Array($0.utf8)) }

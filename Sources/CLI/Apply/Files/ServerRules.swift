@@ -41,7 +41,9 @@ enum ServerRules {
         if sharding.count > 1,
             case .rejected(let problem) = router.route(request(resource.id, resource.settings))
         {
-            throw resource.failure(problem.detail)
+            guard resource.id.kind == .queue else { throw resource.failure(problem.detail) }
+            throw resource.failure(
+                "choose a dead_letter name on the queue's shard: \(problem.detail)", field: "dead_letter")
         }
     }
 

@@ -6,6 +6,7 @@ import ParleyClient
 struct Location: CustomStringConvertible {
     var file: String = ""
     var line: Int = 0
+    var isJSON: Bool = false
 
     var description: String { "\(file):\(line)" }
 

@@ -20,6 +20,13 @@ struct Change: Hashable {
         action = .delete
     }
 
+    /// Rewrites equal settings, to clear a condition that files cannot declare.
+    init(_ id: ResourceID, clearing condition: String) {
+        self.id = id
+        action = .update
+        details = ["- \(condition)"]
+    }
+
     /// Returns nil if the settings mean the same. `old` is nil if the resource does not exist.
     init?(_ id: ResourceID, from old: Tree?, to new: Tree) {
         self.id = id

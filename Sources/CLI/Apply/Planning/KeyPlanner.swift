@@ -53,18 +53,45 @@ struct KeyPlanner {
         }
     }
 
+    /// Returns the declared keys that an owner outside the files has created, with that owner.
+    func foreignKeys(besides owners: Set<String>) throws -> [(id: ResourceID, owner: String)] {
+        guard manifest.resources.contains(where: { $0.id.kind == .key && $0.id.namespace == layout.name })
+        else { return [] }
+        var found: [(id: ResourceID, owner: String)] = []
+        for record in try records(below: KeyRecord.prefix) where !owners.contains(record.owner) {
+            for id in record.keys.prefix(Self.maxKeys).map({ ResourceID(.key, $0, in: layout.name) })
+            where manifest.declared[id] != nil {
+                if let item = try read(id, beside: record), record.owns(item) {
+                    found.append((id, record.owner))
+                }
+            }
+        }
+        return found
+    }
+
+    private func records(below prefix: String) throws -> [KeyRecord] {
+        guard !layout.isNew else { return [] }
+        let items: [Tree] = try cluster.list(
+            Kind.key.path, query: [("prefix", prefix)], from: layout.name, tolerating: [Status.forbidden])
+        return items.compactMap { KeyRecord($0) }
+    }
+
     private func writes(of keys: [Resource], in store: String, _ document: Document) throws -> [Write] {
         var writes: [Write] = []
         for key in keys {
             let value: [UInt8] = Array((key.settings.text ?? "").utf8)
             let old: JSONValue? = try read(key.id)
-            guard old?.bytes("value") != value else { continue }
+            let isEqual: Bool = old?.bytes("value") == value
+            guard !isEqual || old?.text("lease") != nil else { continue }
             guard writes.count < Self.maxKeys else {
                 throw key.failure(
                     "a document's keys change in one transaction of at most \(Self.maxKeys): "
                         + "divide them among several documents")
             }
-            let change: Change = Change(key: key.id, from: old?.bytes("value"), to: key.settings)
+            let change: Change =
+                isEqual
+                ? Change(key.id, clearing: "lease")
+                : Change(key: key.id, from: old?.bytes("value"), to: key.settings)
             writes.append(
                 Write(key: key.id.bytes, value: value, revision: old?.number("revision"), change: change))
         }
@@ -78,13 +105,9 @@ struct KeyPlanner {
 
     /// Returns the keys to prune, each before its record, which is deleted once it owns nothing.
     private func deletions(of owner: String) throws -> [Write] {
-        guard !layout.isNew else { return [] }
-        let items: [Tree] = try cluster.list(
-            Kind.key.path, query: [("prefix", KeyRecord.prefix(of: owner))], from: layout.name,
-            tolerating: [Status.forbidden])
         var writes: [Write] = []
         var seen: Set<ResourceID> = []
-        for record in items.compactMap({ KeyRecord($0) }) {
+        for record in try records(below: KeyRecord.prefix(of: owner)) {
             var isNeeded: Bool = false
             for name in record.keys.prefix(Self.maxKeys) where !name.hasPrefix(KeyRecord.prefix) {
                 let id: ResourceID = ResourceID(.key, name, in: layout.name)

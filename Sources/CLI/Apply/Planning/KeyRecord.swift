@@ -26,6 +26,11 @@ struct KeyRecord {
         keys = item["version"]?.integer == 1 ? value?.elements?.compactMap(\.string) ?? [] : []
     }
 
+    var owner: String {
+        let rest: ArraySlice<UInt8> = name.dropFirst(Self.prefix.utf8.count)
+        return String(decoding: rest.prefix { $0 != UInt8(ascii: ":") }, as: UTF8.self)
+    }
+
     func owns(_ item: JSONValue) -> Bool { item.number("create_revision") == revision }
 
     /// Returns an unused name that belongs to a store. It takes one attempt per shard on average.

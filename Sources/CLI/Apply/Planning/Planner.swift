@@ -24,10 +24,10 @@ struct Planner {
         let namespaces: [Layout] = layouts.values.sorted { $0.name < $1.name }
         if prunes { for layout in namespaces where !layout.isNew { try prune(layout) } }
         for layout in namespaces {
-            steps += try KeyPlanner(
-                cluster: cluster, manifest: manifest, layout: layout, prunedOwners: prunedOwners
-            )
-            .steps()
+            let keys: KeyPlanner = KeyPlanner(
+                cluster: cluster, manifest: manifest, layout: layout, prunedOwners: prunedOwners)
+            steps += try keys.steps()
+            if !layout.isNew { try warnOfOtherOwners(in: layout, keys) }
         }
         let access: [Change] = changes.filter { Kind.access.contains($0.id.kind) }
         if !access.isEmpty {
@@ -51,7 +51,10 @@ struct Planner {
         let current = try cluster.get(id.path, tolerating: [Status.notFound])
         layout.isNew = current == nil
         layouts[id.name] = layout
-        guard let current else { return try plan(resource) }
+        guard let current else {
+            try checkPlacement(of: resource)
+            return try plan(resource)
+        }
         guard Layout(id.name, settings: current.body).sharding == layout.sharding else {
             let shards: Int = current.body["shards"]?.integer ?? 1
             let depth: String = current.body["depth"]?.text.map { " and depth: \($0)" } ?? ""
@@ -67,10 +70,25 @@ struct Planner {
             old = old.setting("nodes", to: new["nodes"])
         }
         guard let change = Change(id, from: old, to: new) else { return }
+        if change.fields.contains(where: ["replicas", "nodes"].contains) { try checkPlacement(of: resource) }
         let patch: Tree = Tree(.mapping(change.fields.map { Tree.Member(name: $0, value: new[$0] ?? .null) }))
         try add(
             ParleyRequest("PATCH", id.path, json: patch.json), ifMatch: current.etag, change, in: id.namespace
         )
+    }
+
+    private func checkPlacement(of resource: Resource) throws {
+        guard let nodes = try cluster.get("/placement", tolerating: [Status.forbidden])?.body["nodes"] else {
+            return
+        }
+        let names: [String] = nodes.elements.compactMap { $0["name"]?.text }
+        if let unknown = resource.settings["nodes"]?.texts.first(where: { !names.contains($0) }) {
+            throw resource.failure("there is no member '\(unknown)'", field: "nodes")
+        }
+        if resource.settings["replicas"]?.integer ?? 0 > names.count {
+            throw resource.failure(
+                "replicas exceeds the number of members, \(names.count)", field: "replicas")
+        }
     }
 
     private mutating func findNamespaces() throws {
@@ -111,7 +129,10 @@ struct Planner {
             let current =
                 layout.isNew ? nil : try cluster.get(id.path, from: store, tolerating: [Status.notFound])
             let old: Tree? = current.map { id.kind.settings(in: $0.body) }
-            guard let change = Change(id, from: old, to: resource.settings) else { continue }
+            let repair: Change? = current?.body["unauthorized"].map { _ in
+                Change(id, clearing: "unauthorized")
+            }
+            guard let change = Change(id, from: old, to: resource.settings) ?? repair else { continue }
             var request: ParleyRequest = id.put(resource.settings)
             if let current {
                 try add(request, ifMatch: current.etag, change, in: store)
@@ -125,20 +146,28 @@ struct Planner {
         }
     }
 
+    /// Returns the settings that have an owner, in the order in which they can be deleted.
+    private func labels(in store: String, of layout: Layout) throws -> [(id: ResourceID, owner: String)] {
+        let labels: [Tree] = try cluster.list("/auth/owners", from: store, tolerating: [Status.forbidden])
+        var found: [(id: ResourceID, owner: String)] = []
+        for kind in Kind.allCases.reversed() where kind.isPrunable {
+            for label in labels where [kind.rawValue, kind.section].contains(label["kind"]?.text) {
+                let id: ResourceID = ResourceID(kind, label["name"]?.text ?? "", in: layout.name)
+                if let owner = label["owner"]?.text, id.namespace == layout.name { found.append((id, owner)) }
+            }
+        }
+        return found
+    }
+
     private mutating func prune(_ layout: Layout) throws {
         for store in layout.stores {
-            let labels: [Tree] = try cluster.list("/auth/owners", from: store, tolerating: [Status.forbidden])
-            for kind in Kind.allCases.reversed() where kind.isPrunable {
-                for label in labels where [kind.rawValue, kind.section].contains(label["kind"]?.text) {
-                    let id: ResourceID = ResourceID(kind, label["name"]?.text ?? "", in: layout.name)
-                    guard let owner = label["owner"]?.text, prunedOwners.contains(owner),
-                        id.namespace == layout.name, manifest.declared[id] == nil,
-                        let current = try cluster.get(id.path, from: store, tolerating: [Status.notFound])
-                    else { continue }
-                    let request: ParleyRequest = ParleyRequest(
-                        "DELETE", id.path, headers: [("Parley-Owner", owner)])
-                    try add(request, ifMatch: current.etag, Change(deleting: id), in: store)
-                }
+            for (id, owner) in try labels(in: store, of: layout)
+            where prunedOwners.contains(owner) && manifest.declared[id] == nil {
+                guard let current = try cluster.get(id.path, from: store, tolerating: [Status.notFound])
+                else { continue }
+                let request: ParleyRequest = ParleyRequest(
+                    "DELETE", id.path, headers: [("Parley-Owner", owner)])
+                try add(request, ifMatch: current.etag, Change(deleting: id), in: store)
             }
         }
     }
@@ -157,6 +186,24 @@ struct Planner {
     }
 
     // MARK: Checks
+
+    /// A file without an owner, such as an export, claims nothing.
+    private mutating func warnOfOtherOwners(in layout: Layout, _ keys: KeyPlanner) throws {
+        guard manifest.resources.contains(where: { $0.owner != nil && $0.id.namespace == layout.name }) else {
+            return
+        }
+        let owners: Set<String> = Set(manifest.documents.compactMap(\.owner))
+        let labelled: [(id: ResourceID, owner: String)] = try layout.stores.flatMap {
+            try labels(in: $0, of: layout)
+        }
+        var seen: Set<ResourceID> = []
+        for (id, owner) in try labelled + keys.foreignKeys(besides: owners) where !owners.contains(owner) {
+            guard let resource = manifest.declared[id], seen.insert(id).inserted else { continue }
+            warnings.append(
+                "\(resource.location): the \(id) belongs to '\(Terminal.printable(owner.rawBytes))', "
+                    + "whose --prune can delete it; to take it over, delete it and apply again")
+        }
+    }
 
     private mutating func collectWarnings() throws {
         var seen: Set<String> = Set(layouts.keys)

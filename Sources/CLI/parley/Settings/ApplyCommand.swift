@@ -24,7 +24,7 @@ struct ApplyCommand: ParsableCommand {
             """)
 
     @Option(
-        name: [.short, .long],
+        name: [.short, .long], parsing: .upToNextOption,
         help: ArgumentHelp(
             "A file, a directory, or - for standard input. Can be repeated.", valueName: "path"))
     var file: [String]

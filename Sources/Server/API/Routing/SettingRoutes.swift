@@ -61,7 +61,7 @@ extension Setting.Kind {
                 "created_at", "ready", "in_flight", "delayed", "dead", "dropped", "expired", "oldest_age_ms",
                 "oldest_enqueued_at",
             ]
-        case .schedule: ["next", "last", "skipped", "owner", "paused"]
+        case .schedule: ["next", "last", "skipped", "owner", "unauthorized", "paused"]
         case .semaphore:
             ["held", "available", "holders", "holder_count", "closed", "closed_ms", "queue", "queue_length"]
         case .barrier:

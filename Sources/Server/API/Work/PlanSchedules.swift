@@ -108,7 +108,7 @@ extension HTTPAPI {
         return page(last, TaskQuery.schedules, query.link, keyspace.revision, traits, context) { json in
             for schedule in schedules.prefix(query.limit) {
                 json.beginObject()
-                write(schedule, to: &json)
+                write(schedule, isAuthorized: keyspace.isAuthorized(schedule), to: &json)
                 json.endObject()
             }
         }
@@ -122,13 +122,13 @@ extension HTTPAPI {
         }
         return json(revision: keyspace.revision, traits: traits, context: context) { json in
             json.beginObject()
-            write(schedule, to: &json)
+            write(schedule, isAuthorized: keyspace.isAuthorized(schedule), to: &json)
             json.endObject()
         }
         .tagged(as: Setting(.schedule, name), in: keyspace)
     }
 
-    func write(_ schedule: Schedule, to json: inout JSONWriter) {
+    func write(_ schedule: Schedule, isAuthorized: Bool = true, to json: inout JSONWriter) {
         let (plan, task) = (schedule.plan, schedule.plan.task)
         json.field("schedule", schedule.name)
         json.field("cron", plan.times.text)
@@ -144,6 +144,7 @@ extension HTTPAPI {
         }
         json.field("skipped", schedule.skipped)
         if let owner = schedule.owner { json.field("owner", owner) }
+        if !isAuthorized { json.field("unauthorized", true) }
         if schedule.isPaused { json.field("paused", true) }
         json.name("task")
         json.beginObject()

@@ -246,3 +246,21 @@ def test_concurrent_change_is_kept(operator: Operator) -> None:
     operator.admin.put("/queues/contested", {"max_length": 3})
     assert "another client has changed the queue contested" in finish(process, code=4)
     assert operator.admin.get("/queues/contested").json()["max_length"] == 3
+
+
+def test_lease_and_unauthorized_schedule_are_drift(operator: Operator) -> None:
+    document = {"owner": "repair", "keys": {"leased": "v"}, "schedules": {"orphan": SCHEDULE}}
+    operator.add_user("leaver", "admin", "*")
+    operator.act_as("leaver")
+    operator.apply(document)
+    operator.act_as(ADMIN)
+    operator.admin.delete("/auth/users/leaver")
+    operator.admin.put("/kv/leased?ttl=1h", b"v")
+    assert "0 to create, 2 to update" in operator.apply(document)
+    assert operator.apply(document) == NO_CHANGES
+    assert operator.apply(document | {"owner": "other"}).count("belongs to 'repair'") == 2
+
+
+@pytest.mark.parametrize("placement", [{"replicas": 7}, {"nodes": ["n99"]}])
+def test_impossible_placement_names_its_line(operator: Operator, placement: Document) -> None:
+    assert "settings.yaml:4" in operator.apply({"namespace": {"name": "nowhere"} | placement}, "--dry-run", code=1)
