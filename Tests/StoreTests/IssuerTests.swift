@@ -58,6 +58,17 @@ import Testing
         #expect(store.keyspace.access.version == version)
     }
 
+    @Test mutating func `a binding ends with its user`() {
+        store.add("job", [])
+        var put: PutBinding = PutBinding()
+        put.binding.name = "job"
+        put.binding.issuer = "idp"
+        put.binding.user = "job"
+        #expect(store.apply(.act(put), by: "root").denial == nil)
+        _ = store.apply(.act(DeleteUser { $0.user = "job" }), by: "root")
+        #expect(Array(store.keyspace.access.identities.bindings.keys) == ["staff"])
+    }
+
     @Test mutating func `the rows hold the settings until the issuer is deleted`() {
         #expect(Access(store.keyspace.coordination)?.identities.bindings["staff"]?.issuer == "idp")
         _ = store.apply(.act(DeleteIssuer { $0.issuer = "idp" }), by: "root")

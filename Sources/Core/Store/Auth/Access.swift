@@ -304,8 +304,7 @@ extension Access {
         }
     }
 
-    static func read<Value: BinaryCodable>(_ kind: RowKind, _ state: Coordination) -> [String: Value]?
-    {
+    static func read<Value: BinaryCodable>(_ kind: RowKind, _ state: Coordination) -> [String: Value]? {
         var (values, isValid): ([String: Value], Bool) = ([:], true)
         state.forEach(RowKey(kind)) { key, bytes in
             var reader = ByteReader(bytes)
@@ -330,6 +329,7 @@ extension Keyspace {
     }
 
     mutating func removeUser(_ name: String) {
+        removeBindings(to: name)
         access.users[name] = nil
         coordination.remove(RowKey(.user, name))
         coordination.remove(RowKey(.boundUser, name))

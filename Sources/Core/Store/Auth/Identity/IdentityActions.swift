@@ -262,6 +262,12 @@ extension Keyspace {
         for name in access.identities.issuers.keys.sorted() { removeIssuer(name) }
     }
 
+    /// A later user of that name must not inherit them.
+    mutating func removeBindings(to user: String) {
+        let names: [String] = access.identities.bindings.values.filter { $0.user == user }.map(\.name)
+        if !names.isEmpty { removeBindings(Set(names)) }
+    }
+
     fileprivate mutating func removeIssuer(_ name: String) {
         removeBindings(bindingNames(of: name))
         removeUsers(of: name)
