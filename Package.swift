@@ -219,7 +219,7 @@ let package = Package(
                 "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
                 "Curl", "JWT", "Workers",
-            ]),
+            ], common + uncheckedExclusivity),
         target(
             "Node/NamespaceHosting",
             [
@@ -271,7 +271,10 @@ let package = Package(
             providers: [.apt(["libyaml-dev"])]),
         target(
             "CLI/Apply",
-            ["Primitives", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient", "CLISupport", "CYAML"],
+            [
+                "Primitives", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient", "CLISupport",
+                "CYAML",
+            ],
             common + unoptimized),
         program(
             "CLI/parley",

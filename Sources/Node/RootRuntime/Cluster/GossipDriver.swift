@@ -15,7 +15,7 @@ final class GossipDriver: LoopComponent {
     private let peerSender: PeerSender
     private let transitions: TransitionRecorder
     /// Whether a timer or a datagram was handled in this iteration.
-    @exclusivity(unchecked) private var mayHaveProbes: Bool = false
+    private var mayHaveProbes: Bool = false
 
     init(
         services: RequestServices, faultControl: FaultControl?, peerSender: PeerSender,

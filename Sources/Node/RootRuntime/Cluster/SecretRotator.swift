@@ -19,7 +19,7 @@ final class SecretRotator: LoopComponent {
     private let core: ReplicaCore
     private let gate: ConnectionAdmission
     private let submitter: CommandSubmitter
-    @exclusivity(unchecked) private var nextCheck: Instant = .zero
+    private var nextCheck: Instant = .zero
     private var nextProposal: Instant = .zero
     private var dueSince: Instant?
 
