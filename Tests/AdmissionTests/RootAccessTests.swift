@@ -33,6 +33,6 @@ import Testing
         node.rootAccess?.tokens["t"] = nil
         let call = node.send()
         node.finishReads(catchesUp ? nil : Timeout())
-        #expect(call.outcome == (catchesUp ? "unauthenticated" : "notCaughtUp"))
+        #expect(call.outcome == (catchesUp ? "unauthenticated" : "unavailable"))
     }
 }

@@ -56,7 +56,10 @@ while IFS= read -r -d $'\x01' example; do
     if [ "$method" = HEAD ]; then request+=(-I); else request+=(-X "$method"); fi
     nobody=$(curl "${request[@]}" "$b$target") || true
     without=$(curl "${request[@]}" -H "$(bearer "$poor")" "$c$target") || true
+    # Their credential is in the body, and the example's is not valid.
+    if [[ $id =~ ^(loginWithJWT|signOn)$ ]]; then right=body; fi
     case $right in
+        body) [ "$nobody" = 401 ] && [ "$without" = 401 ] || wrong+=" $id:$nobody:$without" ;;
         none) [ "$nobody" != 401 ] && [ "$without" != 403 ] || wrong+=" $id:$nobody:$without" ;;
         identity) [ "$nobody" = 401 ] && [ "$without" != 401 ] || wrong+=" $id:$nobody:$without" ;;
         *) [ "$nobody" = 401 ] && [ "$without" = 403 ] || wrong+=" $id:$nobody:$without" ;;

@@ -98,7 +98,10 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         ),
         "NodeCore": (["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], []),
         "Apply": (
-            ["Primitives", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient", "CLISupport", "CYAML"],
+            [
+                "Primitives", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient", "CLISupport",
+                "CYAML",
+            ],
             ["Glibc"]
         ),
         "Linearizability": (["Primitives", "JSON"], []),
@@ -262,7 +265,8 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "APISocket.swift",
             "AuditFile.swift", "ConnectionAdmission.swift", "DiskReserve.swift", "InjectedDiskDelay.swift",
             "ProcessView.swift", "RelayOrigins.swift", "ResourceLedger.swift", "SharedMemoryGauge.swift",
-            "SlotQueue.swift", "DurationQueue.swift", "MetricTotals.swift", "VerifiedPasswords.swift", "SharedAccess.swift",
+            "SlotQueue.swift", "DurationQueue.swift", "MetricTotals.swift", "VerifiedPasswords.swift",
+            "SharedAccess.swift",
         ],
         "Curl": ["ProbeProtocols.swift", "ProbeThread.swift", "SharedServices.swift"],
     ],
@@ -273,7 +277,10 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "ClientUsage.swift", "QueueMemory.swift", "RateLimiter.swift", "ResponseMemory.swift",
         ]
     ],
-    "RootRuntime": ["Curl": ["IssuerClient.swift"], "Synchronization": ["ReadmissionRequester.swift", "PasswordJob.swift"]],
+    "RootRuntime": [
+        "Curl": ["IssuerClient.swift"],
+        "Synchronization": ["ReadmissionRequester.swift", "PasswordJob.swift"],
+    ],
     "APIPorts": ["Synchronization": ["EtcdLogins.swift"]],
     "NodeRuntime": ["Curl": ["RunNode.swift"]],
     "BackupStorage": [

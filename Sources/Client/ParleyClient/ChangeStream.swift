@@ -109,8 +109,10 @@ public final class ChangeStream {
                 continue
             }
             let token = endpoint.token
+            var wasAccepted: Bool = false
             let outcome = try run(at: endpoint.with(token: token)) { line in
                 reconnection.succeeded()
+                wasAccepted = true
                 endpoint.tokenSource?.markAccepted()
                 return body(line)
             }
@@ -128,6 +130,8 @@ public final class ChangeStream {
                 guard problem.status == 401, let token,
                     endpoint.tokenSource?.replacement(for: token, until: nil) == .found
                 else { throw .refused(problem) }
+                // An identity's tokens expire routinely.
+                if wasAccepted, endpoint.identity != nil { continue }
                 if try reconnection.failed("\(problem)") { pause() }
             }
         }

@@ -2,6 +2,7 @@ import ArgumentParser
 import CLISupport
 import JSON
 import ParleyClient
+import Platform
 import Primitives
 
 struct UserSubcommand: ParsableCommand {
@@ -203,6 +204,8 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
     }
 
     struct CreateOptions: ParsableArguments {
+        private static let clockSkewMilliseconds: Int64 = 60_000
+
         @Option(help: ArgumentHelp("The token's name.", valueName: "text")) var name: String?
         @Option(help: ArgumentHelp("The token's user. (default: you)", valueName: "name")) var user: String?
         @Option(
@@ -229,8 +232,27 @@ struct TokenSubcommand: ParsableCommand, ListedResource {
             {
                 printWarning("the current namespace restricts a token only with --prefix '\(current)/*'")
             }
-            let response = try withClientErrors { () throws(ClientError) in
-                try client.sendChecked(.json("POST", "/auth/tokens", json))
+            let start: WallTime = Clock.wallTime()
+            let response: ParleyResponse
+            do throws(ClientError) {
+                response = try client.sendChecked(.json("POST", "/auth/tokens", json))
+            } catch {
+                let failure: CommandFailure = CommandFailure(error)
+                guard case .refused(let problem) = error, problem.status == 403, user == nil else {
+                    throw failure
+                }
+                throw CommandFailure(
+                    failure.code,
+                    "\(failure.message); without it, your token must be unrestricted and outlast --ttl")
+            }
+            if let text = (try? response.json())?.text("expires_at"),
+                let end = parseTimestamp(Array(text.utf8)),
+                end.milliseconds - start.milliseconds + Self.clockSkewMilliseconds < ttl.map({
+                    Int64($0.span.milliseconds)
+                }) ?? .max
+            {
+                printWarning(
+                    "the token expires at \(text), because of max_token_ttl or your own token's expiry")
             }
             try saveToken(response, nil, connection)
         }

@@ -66,7 +66,14 @@ final class EtcdTokens: EnvironmentAccess, @unchecked Sendable {
     func renew(_ ids: [String]) {
         guard root.core.keyspace.agreedLevel >= .tokenRenewal, root.core.leaderHint != nil else { return }
         var action: RenewTokens = RenewTokens()
-        action.ids = ids
+        let access: Access = root.core.keyspace.access
+        // A token that has reached its user's maximum lifetime would cost an entry for each call.
+        action.ids = ids.filter { id in
+            guard let token = access.tokens[id], let end = token.expiresAt else { return false }
+            let lifetime: Int64 = end.milliseconds - token.createdAt.milliseconds
+            return lifetime < access.maxTokenLifetime(of: token.user) ?? .max
+        }
+        guard !action.ids.isEmpty else { return }
         action.timeToLive = tokenMilliseconds
         root.needsTurn = true
         root.services.submitter.submitInternal(.act(AnyAction(action)))

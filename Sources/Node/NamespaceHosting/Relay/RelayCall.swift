@@ -199,7 +199,8 @@ final class RelayCall {
                     client.root.gate.keyring.compare(with: client.name(of: node))
                 }
                 let detail = status == 503 ? (try? JSONValue(parsing: report.body))?["detail"]?.string : nil
-                let reason = detail ?? "it rejected the request with \(status)"
+                let hint: String = client.root.core.isRemoved ? "; this node was removed" : ""
+                let reason = detail ?? "it rejected the request with \(status)\(hint)"
                 return fail(reason, mayHaveExecuted: false)
             }
             response.removeField(RelayMessage.servedHeader)

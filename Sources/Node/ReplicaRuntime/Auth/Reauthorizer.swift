@@ -134,12 +134,13 @@ final class Reauthorizer: LoopComponent {
             responder.send(handle, responder.api.problem(problem, context: core.responseContext()))
             return responder.notifyClosed(handle)
         }
-        auditor.recordRevocation(of: handle, problem.code)
+        // The expiry of a login with a JWT is routine: its client continues with the next token.
+        let caller: ResolvedPrincipal? = inFlight.caller(on: handle)
+        let isRefresh: Bool =
+            caller?.token?.identity != nil && caller?.expiresAt.map { $0 <= permissions.authTime } == true
+        if !isRefresh { auditor.recordRevocation(of: handle, problem.code) }
         if let hold = holds.hold(of: handle) {
-            // After an expiry, the client has the rest of the lease's TTL to continue with its next token.
-            let hasExpired: Bool =
-                inFlight.caller(on: handle)?.expiresAt.map { $0 <= permissions.authTime } ?? false
-            if !hasExpired { holds.release(hold, of: handle) }
+            if !isRefresh { holds.release(hold, of: handle) }
             holds.end(handle, problem.code, problem.detail)
         } else if let format = watches.format(of: handle) ?? streams.format(of: handle) {
             watches.remove(handle)

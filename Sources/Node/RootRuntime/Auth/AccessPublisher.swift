@@ -5,7 +5,7 @@ import Store
 
 /// The root replica's end of `SharedAccess`.
 final class AccessPublisher: LoopComponent {
-    private static let useInterval: Instant.TimeAmount = .seconds(1)
+    private static let interval: Instant.TimeAmount = .seconds(1)
     private static let maxTokensPerEntry: Int = 1_024
 
     let environment: NodeEnvironment
@@ -17,6 +17,7 @@ final class AccessPublisher: LoopComponent {
     /// The used tokens that have not been proposed yet.
     private var used: [String] = []
     private var nextProposal: Instant = .zero
+    private var hasChanged: Bool = false
 
     init(services: RequestServices) {
         environment = services.environment
@@ -25,13 +26,14 @@ final class AccessPublisher: LoopComponent {
         shared = services.shared.access
         publishedTokens = services.core.keyspace.access.tokens
         publish()
+        hasChanged = false
     }
 
     func register(with scheduler: TurnScheduler) {
         // A login is published before its client learns of it.
         scheduler.on(.beforeEffects) { [self] in publish() }
         // The root replica never quiesces, so this needs no deadline.
-        scheduler.on(.timers) { [self] in if nextProposal <= now { proposeUses() } }
+        scheduler.on(.timers) { [self] in if nextProposal <= now { propose() } }
     }
 
     private func publish() {
@@ -42,13 +44,19 @@ final class AccessPublisher: LoopComponent {
             return
         }
         publishedVersion = version
+        hasChanged = true
         publishedTokens = core.keyspace.access.tokens
         if core.keyspace.agreedLevel >= .rootLogins { shared.root = core.keyspace.access }
     }
 
-    private func proposeUses() {
-        nextProposal = now + Self.useInterval
+    private func propose() {
+        nextProposal = now + Self.interval
         guard core.leaderHint != nil, core.keyspace.agreedLevel >= .rootLogins else { return }
+        // Nodes write their commit index only with the next entry. Without it, one that restarts while the
+        // root group has no quorum would miss the last login or revocation.
+        if exchange(&hasChanged, with: false), core.isLeader {
+            submitter.submitInternal(.agree(core.keyspace.agreedLevel))
+        }
         if used.isEmpty { used = shared.takeUsedTokens().sorted() }
         var action: RecordTokenUse = RecordTokenUse()
         action.ids = used.suffix(Self.maxTokensPerEntry).filter {

@@ -56,6 +56,8 @@ extension RouteEntry {
     ) -> RouteEntry {
         RouteEntry(name, .post, pattern, .anonymous, Parameter.routing) { api, request throws(Problem) in
             try rejectIdempotencyKey(of: request, pattern)
+            // A wrong parameter must not use up an authorization code.
+            _ = try plan(LogInIdentity(), .post, request, api, allowsHold: false) { _ in .json { _ in } }
             var secret: SecretPlan = SecretPlan(password: nil, createsToken: true, traits: request.traits) {
                 secrets throws(Problem) in
                 guard var action = secrets.login else { throw Problem(.unauthenticated) }

@@ -131,6 +131,21 @@ def test_maximum_lifetime_holds_on_every_api(cluster):
     assert status(native, "PUT", "/auth/users/short", {"password": "another password"}, basic) == 403
 
 
+def test_bounded_etcd_token_is_not_renewed(cluster):
+    admin = cluster.client(user=ADMIN)
+    etcd = cluster.client(user=None, api="etcd")
+    admin.put("/auth/users/hourly", {"roles": ["admin"], "password": PASSWORD, "max_token_ttl": "1h"})
+    token = etcd.post("/v3/auth/authenticate", {"name": "hourly", "password": PASSWORD}).json()["token"]
+
+    def raft_index():
+        return int(json.load(etcd.stream("POST", "/v3/maintenance/status", {}, bearer(token)))["raftIndex"])
+
+    before = raft_index()
+    for _ in range(50):
+        assert status(etcd, "POST", "/v3/kv/range", {"key": "YQ=="}, bearer(token)) == 200
+    assert raft_index() - before < 10
+
+
 def test_audit_log_names_what_was_granted(cluster):
     admin = cluster.client(user=ADMIN)
     admin.put("/auth/roles/treasury", {"grants": GRANTS})

@@ -37,6 +37,6 @@ def test_backup_omits_other_tenants(cluster):
     token = admin.post("/auth/tokens", {"user": "stranger"}).json()["token"]
     with pytest.raises(StatusError, match="status 403"):
         cluster.client(user=None).stream("GET", KEY, headers={"Authorization": f"Bearer {token}"})
-    backup = admin.get(f"/ns/{SHARDED}/shards/0/backup").body
+    backup = admin.get(f"/ns/{SHARDED}/shards/0/snapshots/latest").body
     assert USER.encode() in backup
     assert b"stranger" not in backup

@@ -65,8 +65,13 @@ class ChangeStream:
                     self._position = None
                     continue
                 if attempts is None:
-                    logger.warning(
-                        "the watch at %s was interrupted: %s", endpoint, str(failure) or "no response"
+                    # Tokens expire routinely, and the next attempt fails if there is no new one.
+                    has_expired = isinstance(failure, APIError) and failure.code == "unauthenticated"
+                    logger.log(
+                        logging.INFO if has_expired else logging.WARNING,
+                        "the watch at %s was interrupted: %s",
+                        endpoint,
+                        str(failure) or "no response",
                     )
                     attempts = Attempts(
                         math.inf if max_outage is None else max_outage, len(transport.endpoints)
