@@ -82,7 +82,7 @@ struct NamespaceResponder {
         services.admission.admit(
             UnroutedCall(
                 request: pending.request, handle: pending.handle, ticket: ticket, api: services.responder.api,
-                relayedNamespace: isRelayed ? Namespace.split(pending.name).namespace : nil,
+                relayedNamespace: Namespace.split(pending.name).namespace,
                 relayRequirement: isRelayed ? room : nil, proceed: proceed), from: frontend)
     }
 

@@ -14,7 +14,7 @@ PATH = "/ns/single/kv?count"
 @pytest.mark.parametrize("logs_out", [False, True])
 def test_last_change_survives(cluster, logs_out):
     node = cluster.voters[0]
-    cluster.create_namespace("single", nodes=[node.name])
+    cluster.create_namespace("single", nodes=[node.name], shards=2)
     cluster.client(user=ADMIN).put(f"/auth/users/{ADMIN}", {"password": PASSWORD})
     cluster.wait_until_available(node, PATH)
     time.sleep(IDLE_SECONDS)
@@ -33,3 +33,5 @@ def test_last_change_survives(cluster, logs_out):
             client.stream("GET", PATH, headers=headers)
     else:
         assert client.stream("GET", PATH, headers=headers).read()
+    # Without a quorum, the namespace can't be deleted.
+    cluster.kill(node)
