@@ -88,7 +88,7 @@ say "packages and a clean Debian 12 after $SECONDS s"
 
 machine archive
 tar -C "$root/opt" -xf "$PACKAGES/$name.tar.gz"
-check "archive: its README installs what is missing" online sh -c "$(sed -n 's/^ *\(apt-get install\) \([^ ]*\).*/\1 -qy \2/p' "$root/opt/$name/README")"
+check "archive: its README installs what is missing" online sh -c "$(sed -n 's/^ *\(apt-get install\) \(.*\)/\1 -qy \2/p' "$root/opt/$name/README")"
 boot
 same "archive: a cluster runs from any folder, and tells six lines to paste" 6 \
     "$(inside sh -c "cd /tmp && timeout --preserve-status -s INT 6 /opt/$name/bin/parley dev" 2>&1 | tee -a "$log" | grep -c '^ *curl ')"
