@@ -84,6 +84,16 @@ import Testing
             source: NodeID(source))
     }
 
+    @Test func `a probe from before a member's start is no evidence against it`() {
+        var single = Single(peers: 1)
+        single.run(until: single.node.deadline)
+        single.receive(.gossip, from: 2)
+        single.run(until: single.now + single.node.options.period)
+        #expect(single.node.state(of: two) == .alive)
+        single.run(until: single.now + single.node.options.period)
+        #expect(single.node.state(of: two) == .suspect)
+    }
+
     @Test func `a suspected node refutes the suspicion with a higher incarnation`() throws {
         var single = Single()
         single.receive(.ping(1), from: 2, [update(one, .suspect, 4)])

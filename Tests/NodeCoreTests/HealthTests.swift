@@ -53,6 +53,14 @@ struct HealthTests {
         #expect(outliers(slow: nodes(1, 7, 8, 9)).isEmpty)
     }
 
+    @Test func `a slow first start is no outage`() {
+        var history = OutageHistory()
+        history.update(down: nodes(4, 5), unseen: nodes(4), at: now)
+        #expect(history.unstable == nodes(4, 5))
+        history.update(down: [], at: now + .seconds(5))
+        #expect(history.unstable == nodes(5))
+    }
+
     @Test func `the outages of a flapping node add up, but it is never dead`() {
         var history = OutageHistory()
         for second in 0..<36 {

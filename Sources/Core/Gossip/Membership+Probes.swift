@@ -102,6 +102,10 @@ extension Membership {
             if missed == 1 { retryTarget = probe.target }
             return
         }
+        if probe.precedesFirstContact {
+            retryTarget = probe.target
+            return
+        }
         counters.failedProbes += 1
         // Helpers send a nack if they can't reach the target either. Each missing nack suggests that this
         // node itself is losing messages, so worsen its own health score.

@@ -54,7 +54,9 @@ extension Membership {
         }
         let isNewProcess = before.incarnation.process != update.incarnation.process
         // A probe that the previous process did not answer is no evidence against the new one.
-        if isNewProcess, before.incarnation.process != 0, probe?.target == update.member { probe = nil }
+        if isNewProcess, probe?.target == update.member {
+            if before.incarnation.process == 0 { probe?.precedesFirstContact = true } else { probe = nil }
+        }
         guard before.state != update.state || isNewProcess else { return }
         members[index].since = now
         if update.state == .dead { counters.deaths += 1 }

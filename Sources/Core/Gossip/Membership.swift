@@ -50,6 +50,8 @@ public struct Membership: Sendable {
         var hasSentPingRequests = false
         var isAcked = false
         var isAckedIndirectly = false
+        /// Whether the target may not have been running yet when the probe was sent.
+        var precedesFirstContact: Bool = false
     }
 
     /// A probe sent on behalf of another node.
@@ -76,6 +78,7 @@ public struct Membership: Sendable {
     public var awaitsAcknowledgement: Bool { probe?.isAcked == false || !indirectProbes.isEmpty }
 
     var members: [Member]
+    private let addressOnly = AddressOnlyMarker()
     var updates = GossipQueue()
     var suspicions: [Suspicion] = []
     var health: LocalHealth
@@ -211,6 +214,10 @@ public struct Membership: Sendable {
     public var liveMembers: [NodeID] { members.filter { $0.state <= .suspect }.map(\.id) }
     /// The members that are suspect, dead or have left.
     package var doubtedMembers: Set<NodeID> { Set(members.lazy.filter { $0.state != .alive }.map(\.id)) }
+    /// The members of which no process is known yet.
+    package var unseenMembers: Set<NodeID> {
+        Set(members.lazy.filter { $0.incarnation.process == 0 }.map(\.id))
+    }
 
     // MARK: Helpers
 

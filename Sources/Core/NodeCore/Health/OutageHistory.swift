@@ -6,6 +6,8 @@ package struct OutageHistory {
     private struct Episode {
         var isDown: Bool = true
         var changedAt: Instant
+        /// A new member is listed before it listens, and its start says nothing about its stability.
+        let precedesStart: Bool
         var endedOutages: Int = 0
         var endedDowntime: Instant.TimeAmount = .zero
     }
@@ -19,19 +21,21 @@ package struct OutageHistory {
 
     package init() {}
 
-    /// `down` must no longer include the members that were removed.
-    package mutating func update(down: Set<NodeID>, at now: Instant) {
+    /// `down` must no longer include the members that were removed. The `unseen` ones have never been up.
+    package mutating func update(down: Set<NodeID>, unseen: Set<NodeID> = [], at now: Instant) {
         for (node, old) in episodes where old.isDown != down.contains(node) {
             episodes[node]?.isDown.toggle()
             episodes[node]?.changedAt = now
-            guard old.isDown, now - old.changedAt >= Self.minOutage else { continue }
+            guard old.isDown, !old.precedesStart, now - old.changedAt >= Self.minOutage else { continue }
             episodes[node]?.endedOutages += 1
             episodes[node]?.endedDowntime = old.endedDowntime + (now - old.changedAt)
         }
         episodes = episodes.filter {
             $0.value.isDown || $0.value.endedOutages > 0 && now - $0.value.changedAt < Self.stableTime
         }
-        for node in down where episodes[node] == nil { episodes[node] = Episode(changedAt: now) }
+        for node in down where episodes[node] == nil {
+            episodes[node] = Episode(changedAt: now, precedesStart: unseen.contains(node))
+        }
     }
 
     /// The nodes that are down, or have only just returned.

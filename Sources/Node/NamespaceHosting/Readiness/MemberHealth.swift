@@ -19,7 +19,7 @@ final class MemberHealth: EnvironmentAccess {
     private let root: RootReplica
     private let host: NamespaceHost
     private let doctor: Doctor
-    @exclusivity(unchecked) private var nextUpdate: Instant = .zero
+    private var nextUpdate: Instant = .zero
     /// According to gossip.
     private(set) var outages: OutageHistory = OutageHistory()
     /// The nodes that are much slower than their peers.
@@ -41,7 +41,9 @@ final class MemberHealth: EnvironmentAccess {
     func advance() {
         guard nextUpdate <= now else { return }
         nextUpdate = now + Self.interval
-        outages.update(down: root.services.datagrams.membership.doubtedMembers, at: now)
+        outages.update(
+            down: root.services.datagrams.membership.doubtedMembers,
+            unseen: root.services.datagrams.membership.unseenMembers, at: now)
         slowNodes = root.services.lagTracker.slowNodes
         outliers = slowNodes.outliers(
             groups: [root.core.raft.configuration.voters]
