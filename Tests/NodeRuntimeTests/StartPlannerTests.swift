@@ -74,6 +74,16 @@ import Testing
         #expect(waits(try plan(configuration("a"), [], callers: ["b"], others: .unsupported)))
     }
 
+    @Test func `a node at a host's URL waits until it knows who responds there`() throws {
+        let node = configuration("a", join: ["b"])
+        var cluster = view(of: "b", ["b": 2])
+        cluster.members.append(.init(id: NodeID(3), name: "old", url: Self.url("a"), isDisposable: true))
+        #expect(waits(try plan(node, [cluster])))
+        #expect(
+            try plan(node, [cluster], others: .ownProcess)
+                == .join(through: [Self.url("b")], replacing: nil, reusesURL: true))
+    }
+
     @Test func `another cluster at a listed address is ignored`() throws {
         let founder = configuration("a", cluster: ["a", "b"])
         var other = view(of: "b", ["a": 1, "b": 2])

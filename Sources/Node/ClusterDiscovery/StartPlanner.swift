@@ -136,7 +136,12 @@ package struct StartPlanner: Sendable {
 
     private func plan(in view: ClusterView, at seed: Seed, _ probe: (String) -> ProbeResult) -> StartPlan? {
         func admission(through seed: Seed, replacing member: String?) -> StartPlan {
-            self.admission(through: seed, replacing: member, reusesURL: hasURLOfHost(in: view, probe))
+            // The probe keeps a wrong `--advertise` from removing a running host.
+            let holder: ProbeResult? = urlSharedWithHost(in: view).map(probe)
+            if case .unreachable(let reason)? = holder {
+                return .wait("lists another host at this node's URL, which can't be reached: \(reason)")
+            }
+            return self.admission(through: seed, replacing: member, reusesURL: holder == .ownProcess)
         }
         let isInitialMember = bootstrapsWithPeers && view.cluster == listed.cluster
         guard let member = view.member(named: configuration.name) else {
@@ -162,13 +167,11 @@ package struct StartPlanner: Sendable {
         }
     }
 
-    /// The probe keeps a wrong `--advertise` from removing a running host.
-    private func hasURLOfHost(in view: ClusterView, _ probe: (String) -> ProbeResult) -> Bool {
-        view.members.contains {
-            $0.isDisposable && $0.name != configuration.name
+    private func urlSharedWithHost(in view: ClusterView) -> String? {
+        view.members.first {
+            $0.isDisposable && ![configuration.name, configuration.replaces].contains($0.name)
                 && [listed.localMember.url, configuration.advertise].contains($0.url)
-                && probe($0.url) == .ownProcess
-        }
+        }?.url
     }
 
     private func admission(through seed: Seed? = nil, replacing member: String?, reusesURL: Bool = false)
