@@ -22,6 +22,8 @@ let common: [SwiftSetting] =
         .enableUpcomingFeature("ExistentialAny"),
         .enableUpcomingFeature("InternalImportsByDefault"),
         .enableUpcomingFeature("MemberImportVisibility"),
+        // The checks at run time would take a fifth of a request. The debug and planted builds keep them.
+        .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
     ] + warnings
 
 /// Settings for targets that do no I/O: unsafe code must be marked.
@@ -39,12 +41,6 @@ let testIndex: [SwiftSetting] =
 
 /// Settings for test targets. Nothing depends on them, so they are always compiled as a whole.
 let testSettings: [SwiftSetting] = common + unoptimized + wholeModule + testIndex
-
-/// Settings for single-threaded targets that would spend much of their time on exclusivity checks (7% in
-/// the simulator). Debug builds keep the checks.
-let uncheckedExclusivity: [SwiftSetting] = [
-    .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
-]
 
 let log = Target.Dependency.product(name: "Logging", package: "swift-log")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
@@ -142,7 +138,7 @@ let package = Package(
             "Server/BackupStorage",
             ["Primitives", "HTTP", "Store", "WAL", "Platform", "DiskIO", "Curl", "Cryptography"]),
         target("Server/DNS", ["Primitives"], pure),
-        target("Server/Admission", ["Primitives", "Store", "Cryptography"], pure + uncheckedExclusivity),
+        target("Server/Admission", ["Primitives", "Store", "Cryptography"], pure),
         target("Server/JWT", ["Primitives", "JSON", "Store", "Cryptography"], pure),
         target("Server/COpenAPI"),
         target("Server/CWebUI", [], exclude: ["page", "monitoring"]),
@@ -219,7 +215,7 @@ let package = Package(
                 "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
                 "Curl", "JWT", "Workers",
-            ], common + uncheckedExclusivity),
+            ]),
         target(
             "Node/NamespaceHosting",
             [
@@ -289,13 +285,13 @@ let package = Package(
 
         // Verification: the same state machines in virtual time, and checkers of client histories
         target("Verification/Linearizability", ["Primitives", "JSON"], pure),
-        target("Verification/DiskSimulator", ["Primitives", "WAL"], pure + uncheckedExclusivity),
+        target("Verification/DiskSimulator", ["Primitives", "WAL"], pure),
         target(
             "Verification/Simulator",
             [
                 "Primitives", "Consensus", "Store", "WAL", "Replication", "Wire", "NodeCore",
                 "DiskSimulator", "Linearizability", "WatchProtocol", "Watches",
-            ], pure + uncheckedExclusivity),
+            ], pure),
         target("Verification/CSimulation"),
         target("Verification/CSimulationPreload", ["CSimulation"]),
         target(

@@ -119,7 +119,9 @@ struct Fixture {
     ) throws -> HTTP.Response {
         var plan = try write(method, target, fields, body: body)
         plan = plan.warningOfTakeover(in: keyspace) ?? plan
-        let outcome = apply(plan.operation(in: keyspace), idempotencyKey: plan.idempotencyKey)
+        let outcome = apply(
+            plan.operation(at: keyspace.revision, level: keyspace.agreedLevel),
+            idempotencyKey: plan.idempotencyKey)
         let response = api.render(write: plan, outcome: outcome, context: context)
         if let summary = plan.summary(of: outcome) {
             #expect(summary.status == response.status && 6 * summary.bodyBytes >= response.body.count)

@@ -15,6 +15,8 @@ final class TestCall: Ticket, CallDescription {
     var permissions: [RequiredPermission] = []
     var isDiagnostic: Bool = false
     var mayWrite = false
+    var socketWait: Instant.TimeAmount = .zero
+    var occupiesConnection = false
     /// `served`, or the name of the refusal.
     var outcome: String = "waiting"
 }

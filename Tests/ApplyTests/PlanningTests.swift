@@ -43,6 +43,24 @@ import Testing
         #expect(try details(from: old, to: new) == nil)
     }
 
+    @Test(arguments: [
+        ("{u: {roles: []}}", ["u", "a", "b"]), ("{u: {roles: [b]}}", ["b", "u", "a"]),
+        ("{u: {roles: [b]}, v: {roles: [a]}}", []),
+    ])
+    func `a role changes after users leave it, and before they join it`(users: String, order: [String]) throws
+    {
+        let old: String =
+            "roles: {a: {grants: []}, b: {grants: []}}\nusers: {u: {roles: [a]}, v: {roles: [b]}}"
+        let role: String = "{grants: [{resource: kv, actions: [read]}]}"
+        let current: [ResourceID: Tree] = try manifest(old).declared.mapValues(\.settings)
+        let new: Manifest = try manifest("roles: {a: \(role), b: \(role)}\nusers: \(users)")
+        let changes: [Change] = new.resources.compactMap {
+            Change($0.id, from: current[$0.id], to: $0.settings)
+        }
+        let ordered: [Change] = AccessOrder(changes, from: current, to: new)?.changes ?? []
+        #expect(ordered.map(\.id.name) == order)
+    }
+
     @Test func `the difference has only what changes, and omitted fields are reset`() throws {
         #expect(
             try details(

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # One of ten busy namespaces, with 12 shards and 1 GB, is deleted and restored from SeaweedFS, with TLS and users.
-# MEGABYTES sets the size, and RESTORE_OPTIONS adds options such as --from. It prints the others' latencies.
+# MEGABYTES sets the size, and RESTORE_OPTIONS adds options such as --from. It checks the others' latencies.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 # shellcheck source=Tests/EndToEnd/secured.sh
@@ -16,5 +16,6 @@ PARLEY_AUTH_TOKEN=$(<"$WORK/root.token") PARLEY_ENDPOINTS=$(endpoints) PARLEY_BI
 say "$(<"$WORK/result")"
 check "the contents are exact" json_holds .exact "$WORK/result"
 same "the other namespaces saw no error" 0 "$(jq .errors "$WORK/result")"
+check "their p99 stayed below 250 ms" json_holds '.during_ms.p99 < 250' "$WORK/result"
 check "every node stayed within its memory limit" json_holds .within_limit "$WORK/result"
 same "no new replica warns of lost data" 0 "$(cat "$WORK"/n[123].log | grep -c 'has lost data' || true)"

@@ -24,6 +24,7 @@ BATCH = 100
 OTHERS = 9
 INTERVAL = 0.04
 BASELINE_SECONDS = 30
+SLOW = 0.25
 samples, errors, peaks = [], [], dict.fromkeys(PIDS, 0)
 stopping = threading.Event()
 
@@ -134,6 +135,7 @@ def main():
                 "seconds": round(restored - deleted),
                 "before_ms": latencies(began, deleted),
                 "during_ms": latencies(deleted, restored),
+                "slow_seconds": sorted({int(due - deleted) for due, latency in samples if due >= deleted and latency > SLOW}),
                 "peak_mib": max(peaks.values()) >> 20,
                 "within_limit": max(peaks.values()) <= LIMIT,
             }

@@ -13,6 +13,7 @@ check "namespaces that move" "$parley" simulate --profile placement --from 1 --s
 check "half-working nodes, lost hosts and leader zones" "$parley" simulate --profile fleet --from 1 --seeds 11
 check "a follower with a slow disk relays" "$parley" simulate --profile fleet --from 0x43 --seeds 1
 check "a hold moves around a cut link" "$parley" simulate --profile fleet --from 0x101 --seeds 1
+check "logins with a JWT" "$parley" simulate --profile identity --from 1 --seeds 2
 
 reports() { # reports EXIT_CODE PATTERN OPTION...
     local output

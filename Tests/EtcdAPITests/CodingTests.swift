@@ -34,6 +34,22 @@ import Testing
         let value = [UInt8](repeating: 7, count: size)
         let bytes = MessageWriter.encode(.protobuf) { $0.message(2, "m") { $0.bytes(1, "v", value) } }
         #expect(try MessageReader(bytes, .protobuf).message(2, "m")?.bytes(1, "v") == value)
+        let declared = MessageWriter.encode(.protobuf) {
+            $0.message(2, "m", minBytes: size) { $0.bytes(1, "v", value) }
+        }
+        #expect(declared == bytes)
+    }
+
+    @Test func `the last of repeated fields counts, and numbers that are 64 apart differ`() throws {
+        let bytes = MessageWriter.encode(.protobuf) { writer in
+            writer.uint64(1, "a", 5)
+            writer.uint64(1, "a", 6)
+            writer.uint64(65, "b", 7)
+        }
+        let reader = try MessageReader(bytes, .protobuf)
+        let values: [UInt64] = try [1, 65, 129, 2].map { try reader.uint64($0, "") }
+        #expect(values == [6, 7, 0, 0])
+        #expect(try reader.count(1, "a") == 2)
     }
 
     @Test func `JSON accepts camel case, null, and numbers as strings`() throws {

@@ -34,6 +34,8 @@ final class Node: EtcdReplica, EtcdAuthority {
                 returnPrevious: false))
     }
 
+    func withKeyspace(_ body: (Keyspace) -> Void) { body(keyspace) }
+
     func propose(
         _ operation: Operation, by _: ResolvedPrincipal?, then: @escaping (Result<Outcome, EtcdError>) -> Void
     ) {

@@ -102,6 +102,23 @@ private final class Client: CallChannel {
         #expect(clients[2].summary == "2 3 4" && late.summary == "2 3 4")
     }
 
+    @Test func `only equal watches share a message`() {
+        node.put("a")
+        let options: [String] = ["", #","prev_kv":true"#, #","watch_id":7"#]
+        let clients: [Client] = (0..<30).map { watchAll(options[$0 % 3]) }
+        for _ in 0..<2 {
+            node.put("a")
+            deliver()
+        }
+        for (index, client) in clients.enumerated() {
+            let hasPrevious: Bool = client.messages.last?["events"]?.elements?.first?["prev_kv"] != nil
+            let hasID: Bool = client.messages.last?["watch_id"] != nil
+            #expect(client.summary == "3 4")
+            #expect(hasPrevious == (index % 3 == 1))
+            #expect(hasID == (index % 3 == 2))
+        }
+    }
+
     @Test func `a large value reaches many watches over several steps`() {
         let clients = (0..<24).map { _ in watchAll() }
         node.put("a", bytes: 400_000)

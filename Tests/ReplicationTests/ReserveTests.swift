@@ -51,6 +51,22 @@ struct ReserveTests {
         #expect((0..<3).flatMap { _ in owner.commit().answered } == [1, 4, 2, 3])
     }
 
+    @Test func `new entries leave half of the pipeline to a follower that lags`() {
+        var limits: Replica.Limits = limits
+        limits.logWindowBytes = 400_000
+        var owner = ReplicaHarness(limits: limits, tune: { $0.maxBytesInFlight = 400_000 })
+        owner.lead()
+        owner.turn(owner.acknowledgement(of: owner.replica.raft.lastIndex, from: NodeID(3)))
+        let value: [UInt8] = Array(repeating: 0, count: 100_000)
+        var counts: [Int] = []
+        for base: UInt64 in [10, 20, 30] {
+            let writes = (base..<base + 3).map { owner.put($0, "key", value) }
+            counts.append(owner.turn(writes).appended.count)
+            owner.commit()
+        }
+        #expect(counts == [3, 3, 2])
+    }
+
     @Test func `writes that wait for the log go to the next leader`() {
         var owner = ReplicaHarness(limits: limits)
         owner.lead()

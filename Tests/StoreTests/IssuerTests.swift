@@ -58,6 +58,48 @@ import Testing
         #expect(store.keyspace.access.version == version)
     }
 
+    @Test mutating func `a login can repeat an issuer and add bindings, but cannot outlast itself`() {
+        let sender: String = Principal(user: "ann", token: "t1").text
+        let same: PutIssuer = PutIssuer { $0.issuer.name = "idp" }
+        var rekeyed: PutIssuer = same
+        rekeyed.issuer.keys = "own"
+        let lasting: [any Action] = [
+            rekeyed, PutIssuer { $0.issuer.name = "own" }, SetAccessEnabled(),
+            EditAccess { $0.kind = .disable },
+        ]
+        for action in lasting {
+            let denial: AccessRejection? = store.apply(.act(action), by: sender).denial
+            #expect(denial == .identity(.needsLocalCredential, name: "ann"))
+        }
+        var put: PutBinding = PutBinding()
+        put.binding.name = "new"
+        put.binding.issuer = "idp"
+        #expect(store.apply(.act(same), by: sender).isCoordination)
+        #expect(store.apply(.act(put), by: sender).isCoordination)
+    }
+
+    @Test mutating func `a namespace follows changes of single users, and others between them`() {
+        var copy: GuardedStore = GuardedStore()
+        _ = copy.apply(.coordinate(.agree(.newest)))
+        func mirror(_ root: Access) -> [String] {
+            _ = copy.apply(.act(MirrorAccess(from: root, to: copy.keyspace.access, in: "team")))
+            return copy.keyspace.access.users.keys.sorted()
+        }
+        #expect(mirror(store.keyspace.access) == ["ann", "root"])
+        _ = store.apply(.act(RevokeToken { $0.id = "t1" }), by: "root")
+        login.user.name = "bob"
+        login.token.id = "t2"
+        _ = store.apply(.act(login))
+        #expect(store.keyspace.access.changedUsers == ["ann", "ann", "bob"])
+        #expect(mirror(store.keyspace.access) == ["ann", "bob", "root"])
+        #expect(copy.keyspace.access.revokedLogins["ann"] != nil && copy.keyspace.access.tokens["t0"] != nil)
+        _ = store.apply(.act(DeleteUser { $0.user = "ann" }), by: "root")
+        login.roles = []
+        login.token.id = "t3"
+        _ = store.apply(.act(login))
+        #expect(mirror(store.keyspace.access) == ["root"])
+    }
+
     @Test mutating func `a binding ends with its user`() {
         store.add("job", [])
         var put: PutBinding = PutBinding()

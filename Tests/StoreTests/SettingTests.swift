@@ -51,11 +51,24 @@ import Testing
     @Test mutating func `repeating a user's settings is no change from level 5`() {
         let repeated: Store.Operation = put("root") { $0.roles = ["admin"] }
         let version: UInt64 = store.keyspace.access.version
-        #expect(store.apply(repeated, by: "root").output(AccessChange.self)?.isUnchanged == true)
+        #expect(store.apply(repeated, by: "root").isCoordination)
         #expect(store.keyspace.access.version == version)
         var old: GuardedStore = GuardedStore()
         _ = old.apply(.coordinate(.agree(FormatLevel(4))))
-        #expect(old.apply(repeated, by: "root").output(AccessChange.self)?.isUnchanged == false)
+        let oldVersion: UInt64 = old.keyspace.access.version
+        _ = old.apply(repeated, by: "root")
+        #expect(old.keyspace.access.version > oldVersion)
+    }
+
+    @Test mutating func `only a write that repeats the preceding one is unchanged`() {
+        var requests: [RequestID] = []
+        for permits: UInt64 in [1, 1, 2, 1, 1] {
+            let write: Store.Operation = .act(PutSemaphore("pool", permits: permits))
+            _ = store.apply(write.naming(Setting(.semaphore, "pool")), by: "root")
+            requests.append(RequestID(high: 1, low: store.keyspace.appliedIndex.rawValue))
+        }
+        let unchanged: [Bool] = requests.map(store.keyspace.leftSettingUnchanged)
+        #expect(unchanged == [false, true, false, false, true])
     }
 
     @Test mutating func `a maximum lifetime bounds old and new tokens, and ends with its user`() {

@@ -51,6 +51,21 @@ import Testing
         #expect(pause(pacer, at: second(7_200)) == 15)
     }
 
+    @Test("all computations share a quarter of a core, and less beside a slowed transfer")
+    func computations() {
+        let node = Node()
+        let pacer = node.pacer()
+        func step(at milliseconds: Int) -> Int {
+            let start = Instant.zero + .milliseconds(milliseconds)
+            return Int(
+                (pacer.pause(afterStepFrom: start, to: start + .milliseconds(1)) - Instant.zero).milliseconds)
+        }
+        #expect([0, 1, 2].map(step) == [4, 8, 12])
+        node.wait(.seconds(5))
+        _ = pause(pacer, at: second(10))
+        #expect([10_000, 20_000].map(step) == [10_016, 20_004])
+    }
+
     @Test("a failed sample does not count as congestion")
     func missingStatistics() {
         let node = Node()

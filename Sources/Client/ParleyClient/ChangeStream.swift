@@ -39,6 +39,8 @@ public final class ChangeStream {
     /// The `wait` parameter of the next request. A node counts as failed if its response has not ended after
     /// this time plus `timeout`.
     private var waitTime = ChangeStream.shortWait
+    /// Whether the node began a stream for the last request, even if its only line was an error.
+    private var wasAccepted: Bool = false
     /// Whether the caller has already reached the cluster, so that even the first connection is retried
     /// indefinitely.
     package var isEstablished = false
@@ -109,10 +111,9 @@ public final class ChangeStream {
                 continue
             }
             let token = endpoint.token
-            var wasAccepted: Bool = false
+            wasAccepted = false
             let outcome = try run(at: endpoint.with(token: token)) { line in
                 reconnection.succeeded()
-                wasAccepted = true
                 endpoint.tokenSource?.markAccepted()
                 return body(line)
             }
@@ -168,6 +169,7 @@ public final class ChangeStream {
             response = try http.perform(request, header: WatchHistory.header) { code, id, chunk in
                 input.append(contentsOf: chunk)
                 guard code == 200 else { return input.count < 1 << 20 }
+                wasAccepted = true
                 if let problem = history.connect(to: id, at: endpoint, isResuming: next != nil) {
                     end = .success(.rejected(problem))
                 }

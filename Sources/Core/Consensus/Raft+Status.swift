@@ -74,9 +74,17 @@ extension Raft {
     /// When this node became leader; nil if it does not lead.
     public var leadingSince: Instant? { leadership?.since }
     /// Whether this node is the leader and has committed an entry of its term, so that it can serve reads.
-    public var isReady: Bool { leadership.map { commit >= $0.termStart } ?? false }
+    public var isReady: Bool {
+        guard let start = leadership?.termStart else { return false }
+        return commit >= start
+    }
     /// The highest index up to which this node has no entries to send to any peer.
     package var replicatedIndex: LogIndex { leadership?.peers.reduce(commit) { min($0, $1.match) } ?? commit }
+
+    /// Whether a reachable peer is so far behind that committed entries wait for room in its pipeline.
+    package var hasLaggingPeer: Bool {
+        leadership?.peers.contains { $0.state == .replicate && $0.next <= commit } ?? false
+    }
     /// The target of the leadership transfer in progress.
     public var transferTarget: NodeID? { leadership?.transfer?.target }
     /// Whether this node leads despite degraded storage, because no other node took over.

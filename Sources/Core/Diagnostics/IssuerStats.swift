@@ -11,9 +11,9 @@ package struct IssuerStats: DiagnosticCheck {
     package func findings(by reporter: ReportingNode) -> [Finding] {
         [
             Finding(
-                .issuerUnavailable, .warning, "The discovery of the issuer \(issuer) fails.",
+                .issuerUnavailable, .warning, "Requests to the issuer \(issuer) fail.",
                 on: [reporter.node], [Evidence("failure", failure)],
-                effect: "Its last keys stay in use. Tokens with a newer key cannot log in.",
+                effect: "Its last keys stay in use. Single sign-on and tokens with a newer key may fail.",
                 next: "parley issuer show \(issuer)")
         ]
     }

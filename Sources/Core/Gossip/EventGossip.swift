@@ -60,6 +60,7 @@ public struct EventGossip: Sendable {
     /// The positions, in this node's arrival order, of the newest event received and of the newest event
     /// dropped from the store. A reader whose position is before `lastDroppedPosition` has missed events.
     public private(set) var lastPosition: UInt64 = 0, lastDroppedPosition: UInt64 = 0
+    private let addressOnly = AddressOnlyMarker()
 
     /// Creates an empty store that exchanges events with the given peers.
     ///

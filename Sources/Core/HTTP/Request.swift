@@ -1,4 +1,4 @@
-import Primitives
+package import Primitives
 
 /// A complete request: head and body.
 ///
@@ -21,6 +21,8 @@ public struct Request: Sendable {
     public let keepsAlive: Bool
     /// Whether the node that relayed the request has already checked its authority against the allowed hosts.
     public var isHostVerified = false
+    /// How long the complete request lay unread in its socket; zero if that was brief.
+    package var socketWait: Instant.TimeAmount = .zero
     /// The raw request line and header lines, which the stored offsets point into.
     let head: [UInt8]
     let lines: [FieldLine]
@@ -147,14 +149,12 @@ public struct Request: Sendable {
         return Request(method: method, path: path, query: query, fields: kept + added, body: body)
     }
 
-    private func named(_ name: StaticString, _ line: FieldLine) -> Bool {
+    @inline(__always) private func named(_ name: StaticString, _ line: FieldLine) -> Bool {
         guard Int(line.nameCount) == name.utf8CodeUnitCount else { return false }
-        let start = Int(line.start)
-        for index in 0..<name.utf8CodeUnitCount
-        where unsafe lowerCase(head[start + index]) != name.utf8Start[index] {
-            return false
+        // Backwards, because many names share a prefix.
+        return (0..<name.utf8CodeUnitCount).reversed().allSatisfy {
+            unsafe lowerCase(head[Int(line.start) + $0]) == name.utf8Start[$0]
         }
-        return true
     }
 
     private func value(_ line: FieldLine) -> ArraySlice<UInt8> {

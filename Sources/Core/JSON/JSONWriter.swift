@@ -60,6 +60,18 @@ public struct JSONWriter: Sendable {
         isAfterName = true
     }
 
+    /// Writes a member's name that needs no escaping.
+    package mutating func name(plain name: StaticString) {
+        separate()
+        bytes.append(atMost: name.utf8CodeUnitCount + 3) {
+            $0.text("\"")
+            $0.text(name)
+            $0.text("\":")
+        }
+        if isPretty { bytes.append(UInt8(ascii: " ")) }
+        isAfterName = true
+    }
+
     /// Writes a newline, which ends a document.
     public mutating func lineEnd() { bytes.append(UInt8(ascii: "\n")) }
 
@@ -242,6 +254,17 @@ public struct JSONWriter: Sendable {
 
     /// Writes bytes as a text or base 64 member.
     public mutating func bytesField(_ name: String, _ data: [UInt8]) { bytesField(name, data[...]) }
+
+    /// The same for borrowed bytes, and a name that needs no escaping.
+    package mutating func bytesField(plain name: StaticString, _ data: UnsafeBufferPointer<UInt8>) {
+        let text: Span<UInt8> = unsafe data.span
+        guard isPlainText(text) else { return unsafe bytesField(name.description, [UInt8](data)) }
+        self.name(plain: name)
+        separate()
+        bytes.append(UInt8(ascii: "\""))
+        unsafe bytes.append(contentsOf: data)
+        bytes.append(UInt8(ascii: "\""))
+    }
 }
 
 // MARK: - Bytes

@@ -40,6 +40,7 @@ public struct Broadcast: Sendable {
     /// longer in ``pending`` is skipped.
     private var deliveredOrder = FIFO<BroadcastID>()
     private var causal: CausalDelivery
+    private let addressOnly = AddressOnlyMarker()
 
     /// Creates the initial state.
     ///

@@ -72,6 +72,7 @@ public struct GlobalSnapshots: Sendable {
     /// This node's log position.
     private var position: UInt64 = 0
     private var collector: GlobalSnapshotCollector?
+    private let addressOnly = AddressOnlyMarker()
 
     /// Creates the initial state.
     ///

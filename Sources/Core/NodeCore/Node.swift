@@ -156,7 +156,7 @@ public struct Node: Sendable {
             perform(replicaEffects[index], now, wall)
             index += 1
         }
-        replicaEffects.removeAll(keepingCapacity: true)
+        if index > 0 { replicaEffects.removeAll(keepingCapacity: true) }
         // Delay the responses to the peer requests of this event loop iteration until the iteration's disk
         // write is durable, so that they can carry the acknowledgements.
         for index in links.indices {
@@ -168,8 +168,8 @@ public struct Node: Sendable {
             swap(&effects, &pending)
         } else {
             effects += pending
+            pending.removeAll(keepingCapacity: true)
         }
-        pending.removeAll(keepingCapacity: true)
     }
 
     /// Queues a message for a peer, to be sent at the end of the loop iteration. Does nothing for an unknown

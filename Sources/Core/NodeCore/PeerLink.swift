@@ -116,6 +116,8 @@ public struct PeerLink: Sendable {
         var resendAfter: Instant
     }
 
+    private let addressOnly = AddressOnlyMarker()
+
     init(_ id: NodeID) {
         self.id = id
         batchLimit = limits.batchBytes
@@ -293,8 +295,8 @@ public struct PeerLink: Sendable {
     mutating func responded(_ batch: UInt64, at now: Instant) {
         isFailing = false
         guard let request = end(batch) else { return }
-        delivered.removeAll { $0.until <= now }
-        if rejectedAt.map({ $0 < request.since }) ?? true {
+        if !delivered.isEmpty { delivered.removeAll { $0.until <= now } }
+        if !request.entries.isEmpty, rejectedAt.map({ $0 < request.since }) ?? true {
             delivered += request.entries.map { ($0, min(request.resendAfter, now + limits.acknowledgement)) }
         }
         let sample = now - request.since

@@ -5,11 +5,24 @@
 @safe public struct ByteBuilder: ~Copyable {
     /// The most bytes that ``decimal(_:)`` writes.
     @inlinable public static var maxDecimalCount: Int { 20 }
+    /// The most bytes that ``varint(_:)`` writes.
+    @inlinable public static var maxVarintCount: Int { 10 }
 
     @usableFromInline let buffer: UnsafeMutableBufferPointer<UInt8>
     @usableFromInline var count = 0
 
     @inlinable init(_ buffer: UnsafeMutableBufferPointer<UInt8>) { unsafe self.buffer = buffer }
+
+    @inlinable @inline(__always) static func build(
+        atMost limit: Int, _ build: (inout ByteBuilder) -> Void,
+        then use: (UnsafeBufferPointer<UInt8>) -> Void
+    ) {
+        unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: limit) { buffer in
+            var builder = unsafe ByteBuilder(buffer)
+            build(&builder)
+            unsafe use(UnsafeBufferPointer(start: buffer.baseAddress, count: builder.count))
+        }
+    }
 
     /// Takes the next `size` bytes of the buffer.
     @inlinable @inline(__always) mutating func claim(_ size: Int) -> UnsafeMutablePointer<UInt8> {
@@ -34,6 +47,25 @@
         }
     }
 
+    /// Writes a little-endian integer.
+    @inlinable @inline(__always) public mutating func fixed<Number: FixedWidthInteger>(_ value: Number) {
+        let size: Int = MemoryLayout<Number>.size
+        let target = unsafe UnsafeMutableRawPointer(claim(size))
+        unsafe withUnsafePointer(to: value.littleEndian) {
+            unsafe target.copyMemory(from: $0, byteCount: size)
+        }
+    }
+
+    /// Writes an unsigned LEB128 varint.
+    @inlinable @inline(__always) public mutating func varint(_ value: UInt64) {
+        var rest: UInt64 = value
+        while rest > 127 {
+            byte(UInt8(truncatingIfNeeded: rest) | 128)
+            rest >>= 7
+        }
+        byte(UInt8(rest))
+    }
+
     /// Writes a number in decimal.
     public mutating func decimal(_ number: UInt64) {
         var (size, power) = (1, UInt64(10))
@@ -53,10 +85,6 @@ extension [UInt8] {
     @inlinable @inline(__always) public mutating func append(
         atMost limit: Int, _ build: (inout ByteBuilder) -> Void
     ) {
-        unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: limit) { buffer in
-            var builder = unsafe ByteBuilder(buffer)
-            build(&builder)
-            unsafe append(contentsOf: UnsafeBufferPointer(start: buffer.baseAddress, count: builder.count))
-        }
+        unsafe ByteBuilder.build(atMost: limit, build) { unsafe append(contentsOf: $0) }
     }
 }

@@ -32,25 +32,25 @@ public struct ByteWriter: Sendable {
 
     /// Writes a fixed-width little-endian integer.
     @inlinable @inline(__always) public mutating func fixed<Number: FixedWidthInteger>(_ value: Number) {
-        littleEndian(UInt64(truncatingIfNeeded: value), size: MemoryLayout<Number>.size)
+        write(atMost: MemoryLayout<Number>.size) { $0.fixed(value) }
     }
 
-    @usableFromInline mutating func littleEndian(_ value: UInt64, size: Int) {
-        precondition(size <= MemoryLayout<UInt64>.size)
-        unsafe withUnsafeBytes(of: value.littleEndian) {
-            unsafe bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0[..<size]))
-        }
+    /// Writes several short values for the cost of one.
+    @inlinable @inline(__always) public mutating func write(
+        atMost limit: Int, _ build: (inout ByteBuilder) -> Void
+    ) {
+        unsafe ByteBuilder.build(atMost: limit, build) { unsafe append($0) }
+    }
+
+    @usableFromInline mutating func append(_ buffer: UnsafeBufferPointer<UInt8>) {
+        unsafe bytes.append(contentsOf: buffer)
     }
 
     /// Writes an unsigned LEB128 varint: seven bits per byte, least significant first, with the top bit set
     /// if more follow.
     public mutating func varint(_ value: UInt64) {
-        var rest = value
-        while rest > 127 {
-            bytes.append(UInt8(truncatingIfNeeded: rest) | 128)
-            rest >>= 7
-        }
-        bytes.append(UInt8(rest))
+        if value < 128 { return bytes.append(UInt8(value)) }
+        write(atMost: ByteBuilder.maxVarintCount) { $0.varint(value) }
     }
 
     /// Writes a typed counter, such as a term or log index, as a varint.
@@ -126,9 +126,15 @@ public struct ByteReader: Sendable {
     /// compiler specializes only short generic functions across modules.
     public mutating func littleEndian(_ size: Int) throws(ByteReaderError) -> UInt64 {
         guard bytes.endIndex - position >= size else { throw .truncated }
-        var value: UInt64 = 0
-        for index in 0..<size {
-            value |= UInt64(bytes[position + index]) << UInt64(8 * index)
+        let offset: Int = position - bytes.startIndex
+        // Safe: the guard has checked the bounds.
+        let value: UInt64 = unsafe bytes.withUnsafeBytes {
+            if size == MemoryLayout<UInt64>.size {
+                return unsafe $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self).littleEndian
+            }
+            var value: UInt64 = 0
+            for index in 0..<size { value |= unsafe UInt64($0[offset &+ index]) &<< (8 &* index) }
+            return value
         }
         position += size
         return value

@@ -23,9 +23,11 @@ public struct HistoryStamp: Hashable, Sendable {
 
     /// Writes the binary encoding. A nil `origin` or `id` is written as zero.
     public func encode(into writer: inout ByteWriter) {
-        writer.fixed(origin ?? 0)
-        writer.fixed(id?.rawValue ?? 0)
-        writer.varint(since.rawValue)
+        writer.write(atMost: 3 * ByteBuilder.maxVarintCount) {
+            $0.fixed(origin ?? 0)
+            $0.fixed(id?.rawValue ?? 0)
+            $0.varint(since.rawValue)
+        }
     }
 
     /// Reads the binary encoding.

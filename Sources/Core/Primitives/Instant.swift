@@ -23,6 +23,10 @@ public struct Instant: Hashable, Comparable, Sendable {
     public static func - (a: Instant, b: Instant) -> TimeAmount {
         TimeAmount(nanoseconds: a.nanoseconds &- b.nanoseconds)
     }
+
+    package func earlier(by span: TimeAmount) -> Instant {
+        Instant(nanoseconds: nanoseconds - span.nanoseconds)
+    }
 }
 
 extension Instant {
@@ -35,7 +39,7 @@ extension Instant {
         public init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
         /// The zero duration.
-        public static let zero = TimeAmount(nanoseconds: 0)
+        public static var zero: TimeAmount { TimeAmount(nanoseconds: 0) }
         /// Returns a duration in milliseconds, saturating at 292 years.
         public static func milliseconds(_ count: Int) -> TimeAmount { scaled(count, 1_000_000) }
         /// Returns a duration in microseconds, saturating at 292 years.
@@ -83,26 +87,25 @@ public struct WallTime: Hashable, Comparable, Sendable {
     public var rfc3339: String {
         let civil = self.civil
         var text: [UInt8] = []
-        text.reserveCapacity(24)
         // Formatted by hand for speed: a response may contain thousands of timestamps.
-        func add(_ number: Int, digits: Int, then mark: Unicode.Scalar) {
-            var scale = 1
-            for _ in 1..<digits { scale *= 10 }
-            while number / scale > 9 { scale *= 10 }
-            while scale > 0 {
-                text.append(UInt8(48 + number / scale % 10))
-                scale /= 10
-            }
-            text.append(UInt8(ascii: mark))
+        func add(_ mark: Unicode.Scalar, _ twoDigits: Int, to builder: inout ByteBuilder) {
+            builder.byte(UInt8(ascii: mark))
+            builder.byte(UInt8(48 + twoDigits / 10))
+            builder.byte(UInt8(48 + twoDigits % 10))
         }
-        if civil.year < 0 { text.append(UInt8(ascii: "-")) }
-        add(abs(civil.year), digits: 4, then: "-")
-        add(civil.month, digits: 2, then: "-")
-        add(civil.day, digits: 2, then: "T")
-        add(civil.hour, digits: 2, then: ":")
-        add(civil.minute, digits: 2, then: ":")
-        add(civil.second, digits: 2, then: ".")
-        add(civil.millisecond, digits: 3, then: "Z")
+        text.append(atMost: 2 * ByteBuilder.maxDecimalCount) { builder in
+            if civil.year < 0 { builder.text("-") }
+            for power in [1_000, 100, 10] where abs(civil.year) < power { builder.text("0") }
+            builder.decimal(UInt64(abs(civil.year)))
+            add("-", civil.month, to: &builder)
+            add("-", civil.day, to: &builder)
+            add("T", civil.hour, to: &builder)
+            add(":", civil.minute, to: &builder)
+            add(":", civil.second, to: &builder)
+            add(".", civil.millisecond / 10, to: &builder)
+            builder.decimal(UInt64(civil.millisecond % 10))
+            builder.text("Z")
+        }
         return String(decoding: text, as: UTF8.self)
     }
 

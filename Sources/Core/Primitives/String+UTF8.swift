@@ -11,3 +11,21 @@ extension String {
         }
     }
 }
+
+// The generic comparisons take about 50 instructions for each byte of a string.
+
+extension ArraySlice<UInt8> {
+    package func starts(with text: String.UTF8View) -> Bool {
+        let prefix: Span<UInt8> = text.span
+        guard prefix.count <= count else { return false }
+        for index in 0..<prefix.count where prefix[index] != self[startIndex + index] { return false }
+        return true
+    }
+
+    package func elementsEqual(_ text: String.UTF8View) -> Bool { count == text.count && starts(with: text) }
+}
+
+extension [UInt8] {
+    package func starts(with text: String.UTF8View) -> Bool { self[...].starts(with: text) }
+    package func elementsEqual(_ text: String.UTF8View) -> Bool { count == text.count && starts(with: text) }
+}

@@ -16,6 +16,8 @@ public struct TimerWheel: Sendable {
     private var occupied = [UInt64](repeating: 0, count: bucketCount / 64)
     /// The last tick processed.
     private var current: Int64
+    /// Cached, because an event loop asks for the deadline several times in each turn.
+    private var nextTick: Int64?
 
     /// Creates a wheel whose current time is `now`.
     public init(at now: Instant) { current = now.nanoseconds / Self.tick }
@@ -31,6 +33,7 @@ public struct TimerWheel: Sendable {
         let bucket = Int(tick) & (Self.bucketCount - 1)
         buckets[bucket].append(slot)
         occupied[bucket >> 6] |= 1 << UInt64(bucket & 63)
+        if tick < nextTick ?? .max { nextTick = findNextTick() }
     }
 
     /// Advances to `now` and moves the due entries, with their ticks, into `due`.
@@ -41,6 +44,7 @@ public struct TimerWheel: Sendable {
             for slot in buckets[bucket] { due.append((slot, tick)) }
             buckets[bucket].removeAll(keepingCapacity: true)
             occupied[bucket >> 6] &= ~(1 << UInt64(bucket & 63))
+            nextTick = findNextTick()
         }
         current = max(current, target)
     }
@@ -51,8 +55,8 @@ public struct TimerWheel: Sendable {
         return Instant(nanoseconds: tick * Self.tick)
     }
 
-    /// The first tick after ``current`` that has entries. All entries lie within one revolution of the wheel.
-    private var nextTick: Int64? {
+    /// Returns the first tick after ``current`` that has entries. They all lie within one revolution.
+    private func findNextTick() -> Int64? {
         let start = Int(current + 1) & (Self.bucketCount - 1)
         for step in 0...occupied.count {
             let word = ((start >> 6) + step) & (occupied.count - 1)

@@ -27,9 +27,13 @@ struct ProposalScheduler: Sendable {
         static func + (a: Load, b: Load) -> Load { Load(count: a.count + b.count, bytes: a.bytes + b.bytes) }
     }
 
+    static let minCatchUpBytes: Int = 64 << 10
+
+    /// A smaller window, while a follower catches up.
+    var catchUpBytes: Int = .max
     /// The limit of the uncommitted entries and the backlog together.
     private let capacity: Load
-    private let windowBytes: Int
+    private let maxWindowBytes: Int
     private let reserve: Load
     private var backlog: [Proposal] = []
     private(set) var backlogLoad: Load = Load()
@@ -39,11 +43,12 @@ struct ProposalScheduler: Sendable {
 
     init(capacity: Load, windowBytes: Int, reserve: Load) {
         self.capacity = capacity
-        self.windowBytes = windowBytes
+        maxWindowBytes = windowBytes
         self.reserve = reserve
     }
 
     var hasBacklog: Bool { !backlog.isEmpty }
+    private var windowBytes: Int { min(maxWindowBytes, catchUpBytes) }
 
     /// Whether a log with this uncommitted load, which includes the new proposals, needs scheduling.
     func isCongested(by load: Load) -> Bool { hasBacklog || load.bytes > windowBytes || !load.fits(capacity) }

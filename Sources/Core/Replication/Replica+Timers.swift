@@ -132,12 +132,12 @@ extension Replica {
             var dueAgainAt = retryAt
             if isPlanted(.firesOnlyOnce) { dueAgainAt = .never }
             var numbers = timing.queue.takeDue(at: now, limit: limits.timersPerFiring, retryAt: dueAgainAt)
-            numbers.removeAll { number in
+            numbers = numbers.filter { number in
                 // Postpone a timer whose wall-clock time has not come yet. The clock was ahead when the timer
                 // was started, or has been set back since.
-                guard let wait = timing.dates.wait(of: number, at: wall) else { return false }
+                guard let wait = timing.dates.wait(of: number, at: wall) else { return true }
                 timing.queue.postpone(number, to: now + wait)
-                return true
+                return false
             }
             if !numbers.isEmpty {
                 timing.firing = Set(numbers)

@@ -73,10 +73,8 @@ struct PendingWrites: Sendable {
     mutating func markSent(_ id: RequestID, in term: Term) {
         // Optional chaining through the subscript would allocate.
         guard let index = byRequest.index(forKey: id) else { return }
-        var pending = byRequest.values[index]
-        pending.sentTerm = term
-        pending.openAttempts += 1
-        byRequest.values[index] = pending
+        byRequest.values[index].sentTerm = term
+        byRequest.values[index].openAttempts += 1
     }
 
     /// Requeues a write that is definitely not in any log. It waits for a leader until `leaderDeadline`.
@@ -196,9 +194,8 @@ extension Replica {
     /// Submits all waiting writes to the leader, if there is one.
     mutating func submitWaiting(at now: Instant, into effects: inout [ReplicaEffect]) {
         guard !writes.waiting.isEmpty, canSubmit, writes.retryAt <= now else { return }
-        let waiting = writes.waiting
-        writes.waiting.removeAll(keepingCapacity: true)
-        for id in waiting {
+        defer { writes.waiting.removeAll(keepingCapacity: true) }
+        for id in writes.waiting {
             guard let pending = writes[id], pending.sentTerm == nil else { continue }
             if rejectsWrites, Command.consumesSpace(encoded: pending.payload) {
                 reject(id, .storageFull, into: &effects)
@@ -254,6 +251,10 @@ extension Replica {
             count: Int(raft.lastIndex - raft.commit), bytes: raft.uncommittedBytes)
         var load: ProposalScheduler.Load = uncommitted
         for index in proposals.indices { load.add(bytes: proposals[index].payload.count) }
+        // A follower catches up only if new entries leave room in its pipeline.
+        let half: Int = max(raft.options.maxBytesInFlight / 2, ProposalScheduler.minCatchUpBytes)
+        let exceedsHalf: Bool = load.bytes + scheduler.backlogLoad.bytes > half
+        scheduler.catchUpBytes = exceedsHalf && raft.hasLaggingPeer ? half : .max
         guard scheduler.isCongested(by: load) else { return }
         var urgent: [QueuedProposal] = []
         var ordinary: [QueuedProposal] = []

@@ -304,7 +304,7 @@ public struct Replica: Sendable {
         // Whether queued writes still have to wait depends on the new commit index. They never wait beside a
         // membership change, whose quorum then decides what this turn commits.
         if nextConfiguration == nil { raft.advanceLeaderCommit(at: now, into: &raftEffects) }
-        if !raftEffects.isEmpty { performRaftEffects(at: now, into: &effects) }
+        performRaftEffects(at: now, into: &effects)
         batching.recordCommit(raft.commit, at: now)
         correctTime(at: now, wall: wall)
         submitWaiting(at: now, into: &effects)
@@ -394,6 +394,7 @@ public struct Replica: Sendable {
 
     /// Converts Raft's effects into the replica's.
     private mutating func performRaftEffects(at now: Instant, into effects: inout [ReplicaEffect]) {
+        guard !raftEffects.isEmpty else { return }
         // The indices stay valid, because performing an effect does not modify `raftEffects`.
         for position in raftEffects.indices {
             switch raftEffects[position] {

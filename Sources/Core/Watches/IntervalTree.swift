@@ -44,11 +44,11 @@ package struct IntervalTree: Sendable {
     package func forEach(containing key: [UInt8], _ body: (KeyRange) -> Void) { search(root, key, body) }
 
     private func search(_ index: Int?, _ key: [UInt8], _ body: (KeyRange) -> Void) {
-        guard let index else { return }
-        if let end = nodes[nodes[index].farthest].range.end, !key.lexicographicallyPrecedes(end) { return }
+        guard let index, nodes[nodes[index].farthest].range.ends(after: key) else { return }
         search(nodes[index].left, key, body)
-        guard !key.lexicographicallyPrecedes(nodes[index].range.start) else { return }
-        if nodes[index].range.contains(key) { body(nodes[index].range) }
+        let range: KeyRange = nodes[index].range
+        guard !range.starts(after: key) else { return }
+        if range.ends(after: key) { body(range) }
         search(nodes[index].right, key, body)
     }
 

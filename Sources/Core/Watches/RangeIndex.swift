@@ -13,7 +13,7 @@ package struct RangeIndex: Sendable {
         package init(group: UInt32, part: UInt16 = 0) { (self.group, self.part) = (group, part) }
     }
 
-    private var byKey: [[UInt8]: [Watch]] = [:]
+    private var byKey: [KeyRange: [Watch]] = [:]
     private var byRange: [KeyRange: [Watch]] = [:]
     private var ranges = IntervalTree()
 
@@ -23,15 +23,15 @@ package struct RangeIndex: Sendable {
     var count: Int { byKey.count + byRange.count }
 
     package mutating func insert(_ range: KeyRange, _ watch: Watch) {
-        if let key = range.onlyKey { return byKey[key, default: []].append(watch) }
+        if range.isSingleKey { return byKey[range, default: []].append(watch) }
         if byRange[range] == nil { ranges.insert(range) }
         byRange[range, default: []].append(watch)
     }
 
     package mutating func remove(_ range: KeyRange, _ watch: Watch) {
-        if let key = range.onlyKey {
-            byKey[key]?.removeAll { $0 == watch }
-            if byKey[key]?.isEmpty == true { byKey[key] = nil }
+        if range.isSingleKey {
+            byKey[range]?.removeAll { $0 == watch }
+            if byKey[range]?.isEmpty == true { byKey[range] = nil }
             return
         }
         byRange[range]?.removeAll { $0 == watch }
@@ -43,7 +43,7 @@ package struct RangeIndex: Sendable {
     /// Calls `body` with each watch whose range contains the key. The order is deterministic: it depends only
     /// on the sequence of insertions and removals.
     package func forEach(_ key: [UInt8], _ body: (Watch) -> Void) {
-        if let watches = byKey[key] { watches.forEach(body) }
+        if !byKey.isEmpty, let watches = byKey[.only(key)] { watches.forEach(body) }
         ranges.forEach(containing: key) { byRange[$0]?.forEach(body) }
     }
 }

@@ -21,12 +21,16 @@ struct Selection: Hashable, Sendable {
 }
 
 enum WatchEncoder {
+    /// The approximate size of a line without its changes.
+    private static let lineOverhead: Int = 100
+
     /// Encodes changes of one revision, one line per matching watched range. All lines of a revision except
     /// the last have `more` set, so that a client can tell when it has the whole revision.
     static func lines(
         _ selection: Selection, of revision: Revision, for filter: WatchFilter, in keyspace: Keyspace
     ) -> [UInt8] {
         var output: [UInt8] = []
+        output.reserveCapacity(lineOverhead + keyspace.cost(of: selection, for: filter))
         var rest = selection.hits[...]
         while let first = rest.first {
             let end = rest.firstIndex { $0.part != first.part } ?? rest.endIndex
@@ -37,7 +41,7 @@ enum WatchEncoder {
             let time = keyspace.change(at: first.changeIndex).time
             line("change", id: more ? nil : revision, filter.format, to: &output) { json in
                 head(revision, time, part.id, to: &json)
-                json.name("events")
+                json.name(plain: "events")
                 json.beginArray()
                 for hit in hits { event(at: hit.changeIndex, of: part, in: keyspace, to: &json) }
                 json.endArray()
@@ -53,7 +57,7 @@ enum WatchEncoder {
         var output: [UInt8] = []
         line("change", id: revision, filter.format, to: &output) { json in
             head(revision, nil, filter.parts[filter.parts.count - 1].id, to: &json)
-            json.name("events")
+            json.name(plain: "events")
             json.beginArray()
             json.endArray()
         }
@@ -66,13 +70,11 @@ enum WatchEncoder {
     ) {
         let change = keyspace.change(at: changeIndex)
         json.beginObject()
-        json.field("type", change.isDelete ? "delete" : "put")
-        json.bytesField("key", change.row.key)
+        json.name(plain: "type")
+        json.string(change.isDelete ? "delete" : "put")
+        contents(of: change.row, withValue: !change.isDelete && !part.isKeysOnly, to: &json)
         if !change.isDelete {
-            if !part.isKeysOnly { json.bytesField("value", change.row.value) }
-            json.field("create_revision", change.row.createRevision)
-            json.field("version", change.row.version)
-            if let lease = change.row.lease { json.field("lease", lease) }
+            metadata(of: change.row, to: &json)
         } else {
             json.field("cause", change.row.lease.map { "lease:\($0)" } ?? "user")
         }
@@ -101,13 +103,28 @@ enum WatchEncoder {
 
     private static func item(_ row: Row, withValue: Bool, to json: inout JSONWriter) {
         json.beginObject()
-        json.bytesField("key", row.key)
-        if withValue { json.bytesField("value", row.value) }
-        json.field("revision", row.modRevision)
-        json.field("create_revision", row.createRevision)
-        json.field("version", row.version)
-        if let lease = row.lease { json.field("lease", lease) }
+        contents(of: row, withValue: withValue, to: &json)
+        json.field("revision", row.modRevision.rawValue)
+        metadata(of: row, to: &json)
         json.endObject()
+    }
+
+    private static func contents(of row: Row, withValue: Bool, to json: inout JSONWriter) {
+        // Safe: the row keeps the bytes alive.
+        withExtendedLifetime(row) {
+            let key: UnsafeBufferPointer<UInt8> = unsafe row.fields.key
+            let value: UnsafeBufferPointer<UInt8> = unsafe row.fields.value
+            unsafe json.bytesField(plain: "key", key)
+            if withValue { unsafe json.bytesField(plain: "value", value) }
+        }
+    }
+
+    private static func metadata(of row: Row, to json: inout JSONWriter) {
+        json.name(plain: "create_revision")
+        json.number(row.createRevision.rawValue)
+        json.name(plain: "version")
+        json.number(row.version)
+        if let lease = row.lease { json.field("lease", lease) }
     }
 
     /// Encodes a bookmark: a progress notification that all changes up to `revision` have been sent.
@@ -151,8 +168,11 @@ enum WatchEncoder {
         _ revision: Revision, _ time: WallTime?, _ id: String?, to json: inout JSONWriter
     ) {
         if let id { json.field("watch", id) }
-        json.field("revision", revision)
-        if let time { json.field("time", time.rfc3339) }
+        json.name(plain: "revision")
+        json.number(revision.rawValue)
+        guard let time else { return }
+        json.name(plain: "time")
+        json.string(time.rfc3339)
     }
 
     private static func line(
@@ -163,8 +183,7 @@ enum WatchEncoder {
             if let id { output += "id: \(id)\n".utf8 }
             output += "event: \(event)\ndata: ".utf8
         }
-        var json = JSONWriter(continuing: output)
-        output = []
+        var json = JSONWriter(continuing: exchange(&output, with: []))
         format.write(to: &json, members)
         output = json.take()
     }

@@ -29,8 +29,11 @@ extension WatchTable {
             return unsyncAll(upTo: keyspace.revision)
         }
         var changeIndex = indices.lowerBound
-        var pass: SharedPass = SharedPass()
-        defer { deliverAll(&pass, at: now, into: &effects) }
+        var pass: SharedPass = SharedPass(batches: exchange(&spareBatches, with: [:]))
+        defer {
+            deliverAll(&pass, at: now, into: &effects)
+            spareBatches = pass.batches
+        }
         while changeIndex < indices.upperBound {
             guard changeIndex - indices.lowerBound < limits.sharedChanges else {
                 isLate = true
@@ -180,6 +183,7 @@ extension WatchTable {
     private mutating func deliverAll(
         _ pass: inout SharedPass, at now: Instant, into effects: inout [WatchEffect]
     ) {
+        guard !pass.batches.isEmpty else { return }
         for number in pass.batches.keys.sorted() {
             deliver(pass.batches.removeValue(forKey: number), to: number, at: now, into: &effects)
         }

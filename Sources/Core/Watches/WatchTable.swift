@@ -117,6 +117,9 @@ public struct WatchTable: Sendable {
     var chunkCache = ChunkCache()
     var wheel: TimerWheel
     var due: [(slot: UInt32, tick: Int64)] = []
+    /// Empty between steps, and kept for its memory.
+    var spareBatches: [UInt32: RevisionBatch] = [:]
+    private let addressOnly = AddressOnlyMarker()
 
     /// Creates an empty table.
     public init(limits: Limits = Limits(), at now: Instant) {
@@ -136,6 +139,11 @@ public struct WatchTable: Sendable {
         guard !isIdle else { return .never }
         if isLate || !queue.isEmpty || !reportRequests.isEmpty || !emptyGroups.isEmpty { return .zero }
         return wheel.deadline
+    }
+
+    /// Whether a step has anything to do, with the store at `revision`.
+    package func hasWork(upTo revision: Revision, at now: Instant) -> Bool {
+        count > 0 && frontier < revision || deadline <= now
     }
 
     /// The current limit on one stream's unsent bytes.

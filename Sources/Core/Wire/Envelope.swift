@@ -81,22 +81,26 @@ extension Envelope {
     static func version(of level: FormatLevel) -> UInt16 { level.rawValue + 1 }
     /// The media type of the binary encoding.
     public static let mediaType = "application/x-parley-frames"
+    /// Room for the fields before the messages.
+    private static let headerBytes: Int = 96
     private static let magic: UInt32 = 0x594c_5250  // The ASCII bytes "PRLY", little-endian.
 
     /// Returns the binary encoding.
     public func encode() -> [UInt8] {
-        var size = 96
+        var size = Self.headerBytes
         for message in messages { size += message.encodedSizeHint }
         var writer = ByteWriter(capacity: size)
-        writer.fixed(Self.magic)
-        writer.fixed(Self.version(of: level))
-        writer.fixed(cluster.rawValue)
-        writer.counter(group)
-        writer.counter(from)
-        writer.counter(to)
-        writer.fixed(incarnation)
-        writer.varint(batch)
-        writer.byte(clock == nil ? 0 : 1)
+        writer.write(atMost: Self.headerBytes) {
+            $0.fixed(Self.magic)
+            $0.fixed(Self.version(of: level))
+            $0.fixed(cluster.rawValue)
+            $0.varint(group.rawValue)
+            $0.varint(from.rawValue)
+            $0.varint(to.rawValue)
+            $0.fixed(incarnation)
+            $0.varint(batch)
+            $0.byte(clock == nil ? 0 : 1)
+        }
         clock?.encode(into: &writer)
         if level >= .historyIdentity {
             history.encode(into: &writer)

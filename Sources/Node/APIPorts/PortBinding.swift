@@ -93,13 +93,12 @@ final class PortBinding {
             context.notifyRoot { $0.services.doctor.recordRejection(denial, at: $0.now) }
         }
         let request: AuditedRequest = AuditedRequest(method, path: path, of: ticket)
-        let record: @Sendable (AuditRecorder) -> Void = { [client = ticket.client, user = ticket.principal] in
-            $0.record(request, from: client, by: user, status: status, problem: denial)
+        if let auditor = replica?.handle.auditor {
+            return auditor.record(
+                request, from: ticket.client, by: ticket.principal, status: status, problem: denial)
         }
-        if let replica {
-            record(replica.handle.auditor)
-        } else {
-            context.notifyRoot { record($0.handle.auditor) }
+        context.notifyRoot { [client = ticket.client, user = ticket.principal] in
+            $0.handle.auditor.record(request, from: client, by: user, status: status, problem: denial)
         }
     }
 }

@@ -150,7 +150,9 @@ package final class FinalBackupQueue: EnvironmentAccess {
         {
             do throws(SystemError) {
                 let result: Mailbox<String?> = try Mailbox(capacity: 1)
+                let servesClients: Bool = !environment.isStopping
                 _ = try startThread(named: "final backup", owning: job.backup) { backup in
+                    if servesClients { try? CurrentThread.lowerPriority() }
                     do {
                         try backup.run()
                         result.deliver(nil)

@@ -15,6 +15,18 @@ import Workers
 
 /// Opens and closes the namespace replicas that the catalogue assigns to this node.
 package final class NamespaceHost: EnvironmentAccess {
+    /// The replicas that are assigned to this node, and have failed or could not be opened.
+    struct Failures {
+        var reasons: [ReplicaDirectory: String] = [:]
+        fileprivate var retryTimes: [ReplicaDirectory: Instant] = [:]
+    }
+
+    /// Free memory is returned to the system after a replica has closed, or a new one has become quiescent.
+    private struct MemoryTrim {
+        var isDue: Bool = false
+        var awaitedGroups: Set<GroupID> = []
+    }
+
     /// The interval at which replicas adopt changed URLs, and failed ones are opened again.
     private static let reconcileInterval = Instant.TimeAmount.seconds(1)
     /// The interval at which the loader and the changes of directories are polled.
@@ -56,14 +68,11 @@ package final class NamespaceHost: EnvironmentAccess {
     private var descriptions: [String: StoreDescription] = [:]
     /// Whether a directory has become unused since the last reconciliation.
     private var hasClosed: Bool = false
-    /// Why replicas that are assigned to this node have failed or could not be opened.
-    private(set) var failures: [ReplicaDirectory: String] = [:]
-    private var retryTimes: [ReplicaDirectory: Instant] = [:]
-    @exclusivity(unchecked) private var nextReconcile = Instant.zero
-    @exclusivity(unchecked) private var isCatalogueStale = true
+    private(set) var failures: Failures = Failures()
+    private var nextReconcile = Instant.zero
+    private var isCatalogueStale = true
     private var isDraining: Bool = false
-    private var needsTrim = false
-    private var untrimmed: Set<GroupID> = []
+    private var trim: MemoryTrim = MemoryTrim()
     /// Called when the catalogue has been read again.
     var onCatalogueChanged: () -> Void = {}
     /// Called with the locks of a closed replica whose group is no longer in the catalogue.
@@ -154,13 +163,13 @@ package final class NamespaceHost: EnvironmentAccess {
 
     func recordStatus(_ status: ReplicaSummary, of group: GroupID) {
         // Opening a replica leaves freed buffers behind.
-        if status.isQuiescent, untrimmed.remove(group) != nil { needsTrim = true }
+        if status.isQuiescent, trim.awaitedGroups.remove(group) != nil { trim.isDue = true }
         // While the node shuts down, a drained replica stays open, because its peers need its vote.
         if status.isDrained, !environment.isStopping { nextReconcile = .zero }
     }
 
     func recordFailure(_ reason: String, of directory: ReplicaDirectory) {
-        if reason != NodeEnvironment.reloadReason { return failures[directory] = reason }
+        if reason != NodeEnvironment.reloadReason { return failures.reasons[directory] = reason }
         reloading.insert(directory)
     }
 
@@ -176,13 +185,13 @@ package final class NamespaceHost: EnvironmentAccess {
         let directory: ReplicaDirectory = replica.directory
         if byGroup[directory.group] == nil { onGroupEnded(replica.namespace, closed.locks) }
         hasClosed = true
-        needsTrim = true
+        trim.isDue = true
         nextReconcile = .zero
         if let source = closed.backupSource { finalBackups.replicaClosed(in: directory, source) }
         // A restore of the namespace needs the catalogue up to the same time.
         root.backups.flush()
         guard closed.hasFailed, !environment.isStopping, !reloading.contains(directory) else { return }
-        retryTimes[directory] = now + (closed.isJoining ? Self.rejoinDelay : Self.reopenDelay)
+        failures.retryTimes[directory] = now + (closed.isJoining ? Self.rejoinDelay : Self.reopenDelay)
         // An incomplete copy only takes space from the other replicas.
         guard closed.isJoining else { return }
         finalBackups.forget(directory)
@@ -246,7 +255,7 @@ package final class NamespaceHost: EnvironmentAccess {
         // The catalogue of a node that is out of service may be wrong, or belong to another cluster.
         let isTrusted = root.core.outOfService == nil && !root.core.isRemoved
         let isIdle =
-            loops.all.count == assigned.count && !needsTrim && !hasChanged
+            loops.all.count == assigned.count && !trim.isDue && !hasChanged
             && loops.isQuiescent
         if !assigned.isEmpty { nextReconcile = now + Self.reconcileInterval * (isIdle ? 10 : 1) }
         let assigned = isTrusted ? assigned : [:]
@@ -263,9 +272,9 @@ package final class NamespaceHost: EnvironmentAccess {
                 hasClosed = true
             }
         }
-        failures = failures.filter { assigned[$0.key] != nil }
+        failures.reasons = failures.reasons.filter { assigned[$0.key] != nil }
         reloading = reloading.filter { self.assigned[$0] != nil }
-        retryTimes = retryTimes.filter { now < $0.value }
+        failures.retryTimes = failures.retryTimes.filter { now < $0.value }
         if !isTrusted { backUpUnusedDirectories() }
         let hasBackedUp: Bool = finalBackups.advance(isDiskFull: account.ledger.diskLevel == .critical)
         if isTrusted, exchange(&hasClosed, with: false) || hasChanged || hasBackedUp {
@@ -273,8 +282,8 @@ package final class NamespaceHost: EnvironmentAccess {
         }
         nextReconcile = min(nextReconcile, finalBackups.deadline)
         // The closed replicas have been released by now.
-        if needsTrim { needsTrim = !root.process.shared.memory.trim() }
-        if needsTrim { nextReconcile = min(nextReconcile, now + Self.waitInterval) }
+        if trim.isDue { trim.isDue = !root.process.shared.memory.trim() }
+        if trim.isDue { nextReconcile = min(nextReconcile, now + Self.waitInterval) }
         openMissing(assigned, on: poller)
         // A new snapshot costs a visit to every replica.
         if exchange(&environment.replicaCount, with: 1 + loops.all.count) != 1 + loops.all.count {
@@ -308,7 +317,7 @@ package final class NamespaceHost: EnvironmentAccess {
                 replica.loop.send(.drain(replica.id, awaitsDownloads: entry != nil && !isReplaced))
             }
             guard replica.status.isDrained else { continue }
-            untrimmed.remove(replica.id.group)
+            trim.awaitedGroups.remove(replica.id.group)
             rebuilding.remove(replica.directory)
             root.process.shared.memory.postponeTrim()
             loops.close(replica)
@@ -396,8 +405,8 @@ package final class NamespaceHost: EnvironmentAccess {
         for (directory, namespace) in missing.sorted(by: { $0.key.group < $1.key.group }) {
             guard loader.hasRoom || isPreparing else { return }
             // The memory of a replica's old state must be free before it loads the new one.
-            guard retryTimes[directory] == nil, !isInUse(directory),
-                !needsTrim || !reloading.contains(directory)
+            guard failures.retryTimes[directory] == nil, !isInUse(directory),
+                !trim.isDue || !reloading.contains(directory)
             else { continue }
             // A sole replica has no peer that could reveal that the node's data is an old copy. The root
             // replica abstains until its own peers have ruled that out. It would also run its checks and
@@ -426,7 +435,7 @@ package final class NamespaceHost: EnvironmentAccess {
 
     /// The replicas that a restore replaces must free their memory first.
     private func hasReleasedPredecessors(of namespace: Namespace) -> Bool {
-        !needsTrim
+        !trim.isDue
             && restoreJobs.first { $0.name == namespace.baseName }?.replaced.contains(where: isRunning)
                 != true
     }
@@ -453,8 +462,8 @@ package final class NamespaceHost: EnvironmentAccess {
             try loops.start(try outcome.replica.get(), settings(of: namespace), on: poller)
             ownership.replicaOpened(in: directory)
             finalBackups.forget(directory)
-            untrimmed.insert(directory.group)
-            failures[directory] = nil
+            trim.awaitedGroups.insert(directory.group)
+            failures.reasons[directory] = nil
             if outcome.status?.hasDamagedCopy == true { rebuilding.insert(directory) }
             report(.notice("namespace \(namespace.name): this node has a replica in \(directory.path)"))
         } catch {
@@ -472,7 +481,7 @@ package final class NamespaceHost: EnvironmentAccess {
             if let failure {
                 return report(.warning("can't move the damaged \(directory.path) aside: \(failure)"))
             }
-            if !isRepeated { retryTimes[directory] = nil }
+            if !isRepeated { failures.retryTimes[directory] = nil }
             // The catalogue may have moved past the directory meanwhile.
             hasClosed = true
             report(
@@ -483,8 +492,8 @@ package final class NamespaceHost: EnvironmentAccess {
     }
 
     private func fail(_ directory: ReplicaDirectory, _ namespace: Namespace, _ reason: String) {
-        retryTimes[directory] = now + Self.reopenDelay
-        guard failures.updateValue(reason, forKey: directory) != reason else { return }
+        failures.retryTimes[directory] = now + Self.reopenDelay
+        guard failures.reasons.updateValue(reason, forKey: directory) != reason else { return }
         report(.warning("namespace \(namespace.name): can't open this node's replica: \(reason)"))
     }
 }

@@ -39,9 +39,9 @@ final class NamespaceMonitor: EnvironmentAccess {
     var counts: NamespaceMetrics.Counts {
         var counts: NamespaceMetrics.Counts = NamespaceMetrics.Counts()
         counts.namespaces = Set(host.catalogue.values.map(\.baseName)).count
-        counts.replicas = replicas.count + host.failures.count
+        counts.replicas = replicas.count + host.failures.reasons.count
         counts.unhealthy =
-            host.failures.count + replicas.count { $0.isLeaderless || $0.failure != nil }
+            host.failures.reasons.count + replicas.count { $0.isLeaderless || $0.failure != nil }
         counts.failedBackups = replicas.count(where: \.hasFailedBackup) + host.finalBackups.failures.count
         counts.backupLag = host.backupLag
         counts.quiescent = host.loops.all.count(where: \.status.isQuiescent)
@@ -146,7 +146,7 @@ final class NamespaceMonitor: EnvironmentAccess {
             ? now - (changes[namespace.group]?.since ?? now)
             : .milliseconds(Int(wall.milliseconds - namespace.createdAt.milliseconds))
         guard let directory = host.directory(of: namespace) else { return stats }
-        var reason = host.failures[directory]
+        var reason = host.failures.reasons[directory]
         if let replica = host.loops[namespace.group]?.statistics {
             reason = replica.failure
             stats.hasNoLeader =

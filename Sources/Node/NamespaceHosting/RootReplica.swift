@@ -31,7 +31,7 @@ package final class RootReplica: EnvironmentAccess {
     private let writes: WriteHandler
     let peerConnections: PeerConnections
     /// Whether the root replica has input that only its next turn will process.
-    @exclusivity(unchecked) package var needsTurn = false
+    package var needsTurn = false
     /// Whether namespaces may be served with this node's copy of the catalogue and the permissions.
     var freshness: CatalogueFreshness = CatalogueFreshness(at: .zero) {
         didSet { cachedSnapshot = nil }

@@ -73,6 +73,7 @@ final class NodeLoop: EnvironmentAccess {
     }
 
     func turn() {
+        let sources: [any EventSource] = sources
         waitForEvents()
         readEvents()
         scheduler.run(.wake)

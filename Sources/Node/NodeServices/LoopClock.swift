@@ -10,13 +10,12 @@ package final class LoopClock {
     /// The node is short of CPU time if it waits for a CPU for more than one part in this many.
     private static let starvationDivisor: Int = 4
 
-    /// A plain number that is only read or assigned whole, so it needs no exclusivity checks.
-    @exclusivity(unchecked) package private(set) var now: Instant = Clock.now()
+    package private(set) var now: Instant = Clock.now()
 
     /// Until when latencies are distorted by a long turn or a lack of CPU time.
-    @exclusivity(unchecked) package private(set) var busyUntil: Instant = .zero
+    package private(set) var busyUntil: Instant = .zero
 
-    @exclusivity(unchecked) private var sampledAt: Instant = .zero
+    private var sampledAt: Instant = .zero
     private var cpuWait: Instant.TimeAmount?
 
     package init() {}

@@ -135,7 +135,9 @@ package import WAL
         return moved
     }
 
-    package func member(_ id: NodeID) -> Member? { members.first { $0.id == id } }
+    package func member(_ id: NodeID) -> Member? { position(of: id).map { members[$0] } }
+    package func peerURL(of id: NodeID) -> String? { position(of: id).map { members[$0].url } }
+    private func position(of id: NodeID) -> Int? { members.indices.first { members[$0].id == id } }
     package func member(named name: String) -> Member? { members.first { $0.name == name } }
     /// This node, or a placeholder after it has been removed.
     package var localMember: Member { member(localID) ?? Member(id: localID, name: "\(localID)", url: "") }

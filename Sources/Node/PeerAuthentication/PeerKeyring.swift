@@ -262,7 +262,7 @@ package final class PeerKeyring: Sendable {
             return false
         }
         let proof = state.withLock { $0.secret?.proof }
-        if Crypto.constantTimeEquals(field[(space + 1)...], Array((proof ?? "none").utf8)) {
+        if Crypto.constantTimeEquals(field[(space + 1)...], proof ?? "none") {
             return proof != nil
         }
         let sender: String = String(decoding: field[..<space], as: UTF8.self)

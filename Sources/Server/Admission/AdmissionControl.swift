@@ -128,23 +128,41 @@ package final class AdmissionControl {
         let flow: Flow = scheduler.flow(of: ticket, in: call.relayedNamespace)
         let relay: Requirement? = call.relayRequirement
         ticket.requestBytes = call.size
-        if scheduler.isUncontended, relay?.isMet() != false {
+        if ticket.earlierRejections > 0 {
+            flow.current.requests += ticket.earlierRejections
+            scheduler.node.monitor.recordRejection(of: flow, .sustained, count: ticket.earlierRejections)
+        }
+        let now: Instant = scheduler.node.now
+        if scheduler.isUncontended, relay?.isMet() != false,
+            call.socketWait == .zero || now < call.startDeadline(at: now)
+        {
             return scheduler.begin(ticket) { frontend.serve(call) }
         }
         let priority: Priority = CallScheduler.priority(of: call, host: host)
         let isLocalWrite: Bool = call.mayWrite && relay == nil
+        let delaysRejection: Bool =
+            !priority.isVital && call.occupiesConnection && scheduler.node.delayed.hasRoom
         // Rejecting must cost much less than serving, so it comes before anything is allocated.
-        if relay == nil, scheduler.sheds(flow, priority, isWrite: isLocalWrite) {
+        if relay == nil, !delaysRejection, scheduler.sheds(flow, priority, isWrite: isLocalWrite) {
+            ticket.isExcess = priority == .ordinary
             return frontend.refuse(call, .overloaded(.sustained))
         }
         let waiting: AnyQueueableCall = AnyQueueableCall(
-            ticket, isOpen: { frontend.isOpen(call) }, refuse: { frontend.refuse(call, $0) })
+            ticket, isOpen: { frontend.isOpen(call) },
+            refuse: {
+                if case .overloaded(.sustained) = $0 { ticket.isExcess = priority == .ordinary }
+                frontend.refuse(call, $0)
+            })
         // The permissions may change while the call waits.
         let job: Job = Job(waiting, priority, owner: scheduler) { [self] in
             ticket.isSuspended = false
             decide(call, frontend, progress)
         }
-        job.deadline = min(job.deadline, job.queuedAt + max(CallScheduler.minTimeout, call.queueTimeout))
+        // A late renewal or probe is still of use.
+        let unread: Instant.TimeAmount = call.socketWait
+        job.deadline = call.startDeadline(at: priority.isVital ? now + unread : now)
+        if !priority.isVital { job.queuedAt = now.earlier(by: unread) }
+        job.delaysRejection = delaysRejection
         if isLocalWrite {
             job.requirement = scheduler.writeRequirement(of: flow, priority)
         } else if !priority.isVital {

@@ -73,7 +73,6 @@ package enum AuditedAccess: Sendable {
 extension AuditDetails {
     /// Adds what only the result of a change to access control shows.
     package mutating func record(_ change: AccessChange) {
-        isUnchanged = change.isUnchanged
         guard !change.user.isEmpty else { return }
         if access.isEmpty { access = [.text("user", change.user), .text("token", change.name)] }
         if change.isNew { access.append(.expiry(change.expiresAt)) }

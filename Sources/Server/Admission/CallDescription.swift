@@ -67,6 +67,10 @@ package protocol CallDescription {
     var mayWrite: Bool { get }
     /// How long the call may wait for its turn, besides the deadline of its ticket.
     var queueTimeout: Instant.TimeAmount { get }
+    /// How long the call lay unread in its socket, which counts as time in the queue.
+    var socketWait: Instant.TimeAmount { get }
+    /// Whether the connection can carry no other call until this one has ended, as with HTTP/1.1.
+    var occupiesConnection: Bool { get }
     /// The namespace to which the call is relayed.
     var relayedNamespace: String? { get }
     /// What the call waits for before it is relayed.
@@ -80,6 +84,8 @@ extension CallDescription {
     package var isDiagnostic: Bool { false }
     package var mayWrite: Bool { false }
     package var queueTimeout: Instant.TimeAmount { FairQueue.defaultMaxWait }
+    package var socketWait: Instant.TimeAmount { .zero }
+    package var occupiesConnection: Bool { false }
     package var relayedNamespace: String? { nil }
     package var relayRequirement: Requirement? { nil }
     package var readinessTimeout: Instant.TimeAmount { .seconds(2) }
@@ -89,6 +95,11 @@ extension CallDescription {
         let declared: CallClass = declaredClass
         if declared.isRateLimitExempt { return declared }
         return CallClass.isRenewal(operation, size: size, in: state()) ? .renewal : declared
+    }
+
+    /// Returns the time by which a call that was read at `now` must have started.
+    func startDeadline(at now: Instant) -> Instant {
+        min(ticket.deadline, now + (max(CallScheduler.minTimeout, queueTimeout) - socketWait))
     }
 
     /// Whether there is a state in which the call's operation is a renewal.

@@ -50,6 +50,11 @@ open class Ticket {
     package final var startedAt: Instant = .zero
     /// The key, or the start of the range, that the call reads or imports.
     package final var readKey: [UInt8]?
+    /// Whether the call was an ordinary one that sustained overload has shed. Its transport may then reject
+    /// similar calls itself.
+    package internal(set) final var isExcess: Bool = false
+    /// How many similar calls the transport has rejected since it last passed one on.
+    package final var earlierRejections: Int = 0
     /// Nil until the call has been scheduled.
     final var flow: Flow?
     final var requestBytes: Int = 0

@@ -49,6 +49,11 @@ public enum Crypto {
         a.count == b.count && a.withUnsafeBytes { CRYPTO_memcmp($0.baseAddress, b, b.count) == 0 }
     }
 
+    package static func constantTimeEquals(_ a: ArraySlice<UInt8>, _ b: String) -> Bool {
+        a.count == b.utf8.count
+            && a.withUnsafeBytes { a in b.withCString { CRYPTO_memcmp(a.baseAddress, $0, a.count) == 0 } }
+    }
+
     /// Hashes a password with scrypt (RFC 7914). `cost` is log2 of N. Returns nil on failure, for example if
     /// memory is short.
     public static func scrypt(

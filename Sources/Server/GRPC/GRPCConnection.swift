@@ -42,6 +42,8 @@ public final class GRPCConnection {
     private let budget: GRPCBudget
     private let keptHeaders: [StaticString]
     private var streams: [Int32: GRPCStream] = [:]
+    /// The stream that was used last. The frames of a call mostly follow each other.
+    private var recent: GRPCStream?
     /// The stream whose request headers are arriving.
     private var opening: GRPCStream?
     private var headers: HeaderBlock = HeaderBlock()
@@ -50,9 +52,14 @@ public final class GRPCConnection {
     private var events: [Event] = []
     private var partialBytes = 0
     private var isBroken = false
+    private let callerHeaders: Int
+    private var limits: [CallLimit] = []
+    private var lastInput: Instant = .zero
 
-    /// Creates a connection that keeps the request headers with these lowercase names.
-    public init(budget: GRPCBudget, keptHeaders: [StaticString]) {
+    /// Creates a connection that keeps the request headers with these lowercase names. The first
+    /// `callerHeaders` of them identify the caller.
+    public init(budget: GRPCBudget, keptHeaders: [StaticString], callerHeaders: Int) {
+        self.callerHeaders = callerHeaders
         (self.budget, self.keptHeaders) = (budget, keptHeaders)
         session = SessionCallbacks.makeSession(for: self)
         isBroken = session == nil
@@ -70,8 +77,10 @@ public final class GRPCConnection {
     // MARK: Driving the connection
 
     /// Handles bytes from the socket.
-    public func receive(_ bytes: [UInt8]) {
+    public func receive(_ bytes: [UInt8], at now: Instant) {
         guard !isBroken else { return }
+        lastInput = now
+        if !limits.isEmpty { limits.removeAll { $0.expiry <= now } }
         // A unary call has three events.
         events.reserveCapacity(3)
         isBroken =
@@ -158,6 +167,12 @@ public final class GRPCConnection {
         headers.reset()
         opening = GRPCStream(id: id, connection: self)
         streams[id] = opening
+        recent = opening
+    }
+
+    private func findStream(_ id: Int32) -> GRPCStream? {
+        if recent?.id != id { recent = streams[id] }
+        return recent
     }
 
     func receiveHeader(_ name: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>) {
@@ -180,12 +195,13 @@ public final class GRPCConnection {
     func endHeaders() {
         guard let stream = opening.take() else { return }
         guard stream.isGRPC else { return beginPlain(stream) }
+        if limits.first(where: { $0.covers(stream) })?.admits(stream) == false { return rejectExcess(stream) }
         events.append(.opened(stream))
     }
 
     func receiveData(_ data: UnsafeBufferPointer<UInt8>, on id: Int32) {
         nghttp2_session_consume_connection(session, data.count)
-        guard let stream = streams[id] else { return }
+        guard let stream = findStream(id) else { return }
         guard stream.status == nil else {
             if !stream.isGRPC { nghttp2_session_consume_stream(session, id, data.count) }
             return
@@ -254,7 +270,7 @@ public final class GRPCConnection {
     }
 
     func endRequest(on id: Int32) {
-        guard let stream = streams[id], stream.status == nil else { return }
+        guard let stream = findStream(id), stream.status == nil else { return }
         guard stream.isGRPC else { return endPlain(stream) }
         guard stream.partial.isEmpty else {
             return reject(stream, GRPCStatus(code: 13, message: "grpc: the request ends inside a message"))
@@ -278,15 +294,36 @@ public final class GRPCConnection {
 
     func closeStream(_ id: Int32) {
         guard let stream = streams.removeValue(forKey: id) else { return }
+        recent = nil
         cancel(stream)
         countPartial(-stream.partial.count)
         budget.removeStream()
+        stream.limit?.remove(stream)
         if !stream.isPost { probes.remove(id) }
         budget.addUnsent(-stream.unsentBytes)
         countPartial(-(stream.withheldBytes ?? 0) * Self.queuedMessageFactor)
         stream.partial = []
         stream.output = OutputQueue()
         stream.connection = nil
+    }
+
+    // MARK: Overload
+
+    private func limitCalls(like stream: GRPCStream) {
+        if let limit = limits.first(where: { $0.covers(stream) }) { return limit.extend(at: lastInput) }
+        guard limits.count < CallLimit.maxPerConnection else { return }
+        let limit: CallLimit = CallLimit(like: stream, callerHeaders: callerHeaders)
+        limit.extend(at: lastInput)
+        for other in streams.values where other !== opening && limit.covers(other) { limit.add(other) }
+        limits.append(limit)
+    }
+
+    private func rejectExcess(_ stream: GRPCStream) {
+        let reason: StaticString = "the node is overloaded, and this client has too many calls in progress"
+        let fields: [nghttp2_nv] =
+            Self.responseHeaders + [nghttp2_nv("grpc-status", "14"), nghttp2_nv("grpc-message", reason)]
+        nghttp2_submit_response(session, stream.id, fields, fields.count, nil)
+        closeStream(stream.id)
     }
 
     // MARK: Plain requests
@@ -354,9 +391,12 @@ public final class GRPCConnection {
 
     // MARK: Responses
 
-    private static var responseHeaders: [nghttp2_nv] {
-        [nghttp2_nv(":status", "200"), nghttp2_nv("content-type", "application/grpc")]
-    }
+    /// Sharing these is safe, because they point only to literals.
+    nonisolated(unsafe) private static let responseHeaders: [nghttp2_nv] = [
+        nghttp2_nv(":status", "200"), nghttp2_nv("content-type", "application/grpc"),
+    ]
+    /// Safe for the same reason.
+    nonisolated(unsafe) private static let successTrailers: [nghttp2_nv] = [nghttp2_nv("grpc-status", "0")]
 
     func send(_ message: [UInt8], on stream: GRPCStream) {
         let before: Int = stream.unsentBytes
@@ -371,6 +411,7 @@ public final class GRPCConnection {
     }
 
     func finish(_ stream: GRPCStream, _ status: GRPCStatus) {
+        if status.isExcess { limitCalls(like: stream) }
         countPartial(-stream.partial.count)
         (stream.status, stream.partial, stream.stalledSince) = (status, [], nil)
         if !stream.hasSentHeaders {
@@ -391,7 +432,7 @@ public final class GRPCConnection {
     /// Copies queued output into a DATA frame. Returns nil if there is none yet.
     func readOutput(of id: Int32, into buffer: UnsafeMutableRawBufferPointer) -> (count: Int, flags: UInt32)?
     {
-        guard let stream = streams[id] else { return nil }
+        guard let stream = findStream(id) else { return nil }
         let count: Int = stream.output.read(into: buffer)
         guard count > 0 || stream.status != nil else {
             stream.isDeferred = true
@@ -406,7 +447,7 @@ public final class GRPCConnection {
     }
 
     private func withTrailers(_ status: GRPCStatus, _ body: ([nghttp2_nv]) -> Void) {
-        guard status.code != 0 else { return body([nghttp2_nv("grpc-status", "0")]) }
+        guard status.code != 0 else { return body(Self.successTrailers) }
         Array("\(status.code)".utf8).withUnsafeBufferPointer { code in
             status.percentEncodedMessage.withUnsafeBufferPointer { message in
                 body([nghttp2_nv("grpc-status", code), nghttp2_nv("grpc-message", message)])

@@ -6,6 +6,8 @@ public struct GRPCStatus: Sendable, Equatable {
     public let code: Int
     /// The error text.
     public let message: String
+    /// Whether overload has shed the call, so that the connection limits similar ones.
+    public var isExcess: Bool = false
 
     /// Creates a status.
     public init(code: Int = 0, message: String = "") { (self.code, self.message) = (code, message) }
@@ -33,7 +35,11 @@ public final class GRPCStream {
     /// Whether the stream is reset if no message arrives in time.
     public var expectsMessage = false
 
+    /// How many similar calls the connection has rejected since it last passed one on.
+    public internal(set) var earlierRejections: Int = 0
+
     let id: Int32
+    var limit: CallLimit?
     /// Nil once the stream has closed.
     var connection: GRPCConnection?
     var isPost = false, isGRPC = false

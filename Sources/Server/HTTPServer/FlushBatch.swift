@@ -23,7 +23,6 @@ struct FlushBatch {
         guard deadline <= now else { return [] }
         let delay: Instant.TimeAmount = min(Self.delayPerStream * streams.count, Self.maxDelay)
         nextFlush = streams.count < Self.minDelayingCount ? .zero : now + delay
-        defer { streams = [] }
-        return streams
+        return streams.takeBatch()
     }
 }

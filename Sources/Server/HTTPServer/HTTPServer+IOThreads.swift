@@ -189,7 +189,7 @@ extension HTTPServer {
             remove(index)
             return id
         }
-        if table[index].isTunnel { tunnelInput.append((id, table[index].http.takeTunnelInput())) }
+        if table[index].isTunnel { tunnelInput.append(table[index].takeTunnelInput(as: id, at: Clock.now())) }
         if table[index].bodyBytes > Self.smallBody { largeBodies.insert(index) }
         touch(index)
         return id

@@ -72,7 +72,12 @@ extension HTTPServer {
         // A half-close discards a stream's output, which may have arrived from another thread in this turn.
         if table[index].isTouched, table[index].isStreaming, table[index].wantsWrite { writeOutput(index) }
         switch table[index].receive(into: buffer.bytes, at: tickContext) {
-        case .bytes(let count): counters.bytesReceived += UInt64(count)
+        case .bytes(let count):
+            counters.bytesReceived += UInt64(count)
+            // The other tunnels are those of peers.
+            if limits.tunnelsHTTP2 || !table[index].isTunnel {
+                table[index].dateInput(count, at: tickContext.now)
+            }
         case .end: break
         case .nothing: return
         case .broken: return drop(index, into: &inbox)
@@ -86,7 +91,8 @@ extension HTTPServer {
             }
             // The input moves with the connection.
             guard table[index].placement == .stays else { return }
-            return tunnelInput.append((table.id(at: index), table[index].http.takeTunnelInput()))
+            let id: ConnectionID = table.id(at: index)
+            return tunnelInput.append(table[index].takeTunnelInput(as: id, at: tickContext.now))
         }
         if table[index].bodyBytes != table[index].arrivingBytes { countBody(of: index) }
         dispatchNextRequest(index, into: &inbox)

@@ -45,6 +45,7 @@ extension HTTPServer {
     /// `inbox`. Call it after the last ``handle(_:at:on:into:)``; otherwise the requests are delayed until
     /// the next flush.
     public mutating func decrypt(into inbox: inout [Inbound]) {
+        guard !pendingDecryption.isEmpty else { return }
         for position in pendingDecryption.indices {
             if let index = table.index(of: pendingDecryption[position]) { receive(index, into: &inbox) }
         }

@@ -4,6 +4,9 @@
 import HTTP
 public import Primitives
 
+/// The bytes of one read, and when the last of them arrived in the socket.
+public typealias TunnelInput = (connection: ConnectionID, bytes: [UInt8], arrivedAt: Instant)
+
 extension HTTPServer {
     /// Responds to the current request by switching protocols. Returns false if that is not possible.
     public mutating func upgrade(_ id: ConnectionID, to name: String, at now: Instant) -> Bool {
@@ -20,11 +23,15 @@ extension HTTPServer {
     /// Returns a slot number that no connection will ever get, for a request within a tunnel.
     public mutating func reserveSlot() -> UInt32 { UInt32(table.addSlot()) }
 
+    /// Whether tunnels have received bytes on this thread, or have reports from another.
+    public var hasTunnelInput: Bool { !tunnelInput.isEmpty || remote?.tunnelReports.isEmpty == false }
+
     /// Returns the bytes that open tunnels have received since the last call, in order.
-    public mutating func takeTunnelInput() -> [(connection: ConnectionID, bytes: [UInt8])] {
+    public mutating func takeTunnelInput() -> [TunnelInput] {
         guard !tunnelInput.isEmpty else { return [] }
-        defer { tunnelInput = [] }
-        return tunnelInput.filter { table.index(of: $0.connection) != nil }
+        var input: [TunnelInput] = exchange(&tunnelInput, with: [])
+        input.removeAll { table.index(of: $0.connection) == nil }
+        return input
     }
 
     /// Queues bytes for a tunnel's client. The caller must limit ``outputCount(of:)``. With `isLast`, the

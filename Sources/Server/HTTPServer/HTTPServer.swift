@@ -93,7 +93,7 @@ public struct HTTPServer: ~Copyable {
     /// last call of ``takeLargeBodies()``.
     var largeBodies: Set<Int> = []
     /// The bytes that tunnels have received since the last call of ``takeTunnelInput()``.
-    var tunnelInput: [(connection: ConnectionID, bytes: [UInt8])] = []
+    var tunnelInput: [TunnelInput] = []
     /// The memory of the output that waits for clients, on all threads. Several servers can share it.
     public let responseBytes: SharedCounter
     /// The connections on I/O threads; nil without such threads.

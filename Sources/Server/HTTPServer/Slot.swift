@@ -34,6 +34,11 @@ struct Slot: ~Copyable {
     /// special requests.
     var reserved: Reserved?
 
+    private var arrivals: ArrivalTimes = ArrivalTimes()
+    private var receivedBytes: Int = 0
+    /// How long the input of the last read had waited.
+    private var socketWait: Instant.TimeAmount = .zero
+
     var placement: Placement = .undecided
     /// Set once another thread may respond on the connection.
     var handle: ConnectionHandle?
@@ -113,6 +118,25 @@ extension Slot {
         }
     }
 
+    /// Finds how long the `count` bytes that were just read have waited.
+    mutating func dateInput(_ count: Int, at now: Instant) {
+        receivedBytes += count
+        socketWait = .zero
+        guard arrivals.nextSample <= now || arrivals.hasSamples else { return }
+        let offset: Int = encryption?.receivedBytes ?? receivedBytes
+        if arrivals.nextSample <= now {
+            // In this order, bytes that arrive between the calls do not look older than they are.
+            let unread: Int = isTunnel ? socket.unreadBytes : 0
+            let arrival: Instant = socket.newestInputAge.map { Clock.now().earlier(by: $0) } ?? now
+            arrivals.record(unread: unread, after: offset, arrivedAt: arrival, at: now)
+        }
+        socketWait = arrivals.wait(upTo: offset, at: now)
+    }
+
+    mutating func takeTunnelInput(as id: ConnectionID, at now: Instant) -> TunnelInput {
+        (id, http.takeTunnelInput(), now.earlier(by: socketWait))
+    }
+
     /// Routes all further reads and writes through this TLS session.
     mutating func encrypt(by session: consuming TLSSession, _ certificate: ClientCertificate?) {
         encryption = session.reference
@@ -130,7 +154,8 @@ extension Slot {
     /// Returns the connection's next request, or nil if there is none or an earlier one is still in flight.
     /// The application must respond to the returned request.
     mutating func nextRequest() -> Request? {
-        guard !awaitsResponse, let request = http.nextRequest() else { return nil }
+        guard !awaitsResponse, var request = http.nextRequest() else { return nil }
+        request.socketWait = socketWait
         awaitsResponse = true
         return request
     }

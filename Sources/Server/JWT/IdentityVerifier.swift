@@ -25,13 +25,11 @@ package struct IdentityVerifier: Sendable {
         let issuers: [Issuer] = try candidates(for: token, in: settings)
         try token.requireValid(at: time)
         let signers: Set<String> = try Self.signers(of: token, among: issuers, settings)
-        let matcher: BindingMatcher = try BindingMatcher(token)
+        let matcher: BindingMatcher = try BindingMatcher(token, epoch: settings.epoch)
         var wanted: String?
         if case .exchange(let binding) = purpose { wanted = binding }
-        var login: LogInIdentity = try matcher.login(
+        return try matcher.login(
             among: settings.bindings.values.filter { signers.contains($0.issuer) }, named: wanted)
-        login.epoch = settings.epoch
-        return login
     }
 
     /// Several issuers may share a URL, as the clusters of Kubernetes do.
@@ -72,7 +70,8 @@ package struct IdentityVerifier: Sendable {
             let keys: KeySet? = try? KeySet(issuer.keys ?? settings.metadata[issuer.name]?.keys ?? "")
             if keys?.verifies(token) == true {
                 signers.insert(issuer.name)
-            } else if issuer.keys == nil, token.keyID.flatMap({ keys?.contains(id: $0) }) != true {
+            } else if issuer.keys == nil {
+                if token.keyID.flatMap({ keys?.contains(id: $0) }) == true { error.isKeyKnown = true }
                 error.staleIssuers.append(issuer.name)
             }
         }

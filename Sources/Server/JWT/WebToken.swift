@@ -1,12 +1,17 @@
 import Cryptography
 import JSON
 import Primitives
+package import Store
 
 /// Why a token or an issuer's document was refused.
 package struct IdentityError: Error {
     package let reason: String
     /// The issuers whose newest keys might verify the token.
     package var staleIssuers: [String] = []
+    /// Whether an issuer has a key with the token's id, so that a newer key is unlikely to help.
+    package var isKeyKnown: Bool = false
+    /// The login that takes away the roles of the token's user.
+    package var withdrawal: LogInIdentity?
 
     package init(_ reason: String) { self.reason = reason }
 }

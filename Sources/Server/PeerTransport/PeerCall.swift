@@ -81,7 +81,7 @@ package final class PeerCall {
 
 /// The reports that wait until handlers can run without interrupting the transport.
 final class ReportQueue {
-    @exclusivity(unchecked) var reports: [(call: PeerCall, report: CallReport)] = []
+    var reports: [(call: PeerCall, report: CallReport)] = []
 
     func fail(_ call: PeerCall, _ reason: String) {
         reports.append((call, CallReport(end: .failure(.init(reason: reason, reached: call.isSent)))))

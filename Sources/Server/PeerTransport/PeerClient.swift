@@ -32,11 +32,11 @@ package final class PeerClient {
     private var channels: [Int32: ClientChannel] = [:]
     private var attempts: [UInt64: ChannelSlot] = [:]
     private var transfers: [UInt64: (call: PeerCall, slot: ChannelSlot, thread: CurlThread)] = [:]
-    @exclusivity(unchecked) private var unflushed: [ChannelSlot] = []
+    private var unflushed: [ChannelSlot] = []
     /// The sockets whose TLS sessions may hold more input.
-    @exclusivity(unchecked) private var unread: [Int32] = []
-    @exclusivity(unchecked) private var nextCheck: Instant = .never
-    @exclusivity(unchecked) private var now: Instant = Clock.now()
+    private var unread: [Int32] = []
+    private var nextCheck: Instant = .never
+    private var now: Instant = Clock.now()
     private var lastNumber: UInt64 = 0
     /// Nil while libcurl has no pooled connections.
     private var lastTransferAt: Instant?

@@ -194,10 +194,25 @@ extension Descriptor {
     /// The time since the last data or acknowledgement from the peer's host, whether or not its process is
     /// reading. Zero if the kernel does not report it, or the number is no longer that of a socket.
     public static func silence(of number: Int32) -> Instant.TimeAmount {
+        guard let info = statistics(of: number) else { return .zero }
+        return .milliseconds(Int(min(info.tcpi_last_data_recv, info.tcpi_last_ack_recv)))
+    }
+
+    /// The time since data last arrived, in steps of up to 10 ms. Nil if the kernel does not report it.
+    public var newestInputAge: Instant.TimeAmount? {
+        Self.statistics(of: number).map { .milliseconds(Int($0.tcpi_last_data_recv)) }
+    }
+
+    /// The bytes that have arrived and were not read yet.
+    public var unreadBytes: Int {
+        var count: Int32 = 0
+        return ioctl(number, UInt(FIONREAD), &count) == 0 ? Int(count) : 0
+    }
+
+    private static func statistics(of number: Int32) -> tcp_info? {
         var info = tcp_info()
         var size = socklen_t(MemoryLayout<tcp_info>.size)
-        guard getsockopt(number, Int32(IPPROTO_TCP), TCP_INFO, &info, &size) == 0 else { return .zero }
-        return .milliseconds(Int(min(info.tcpi_last_data_recv, info.tcpi_last_ack_recv)))
+        return getsockopt(number, Int32(IPPROTO_TCP), TCP_INFO, &info, &size) == 0 ? info : nil
     }
 
     private static func failure(_ code: Int32) -> IOResult {

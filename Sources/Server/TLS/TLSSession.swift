@@ -178,6 +178,9 @@ extension TLSSession.Reference {
     /// longer trusted.
     public var isWithdrawn: Bool { records.pointee.accepted?.isWithdrawn.load(ordering: .acquiring) == true }
 
+    /// The total bytes of ciphertext that were decrypted.
+    public var receivedBytes: Int { Int(BIO_number_read(SSL_get_rbio(pointer))) }
+
     /// Whether the client has sent close_notify.
     public var hasEnded: Bool { SSL_get_shutdown(pointer) & SSL_RECEIVED_SHUTDOWN != 0 }
 

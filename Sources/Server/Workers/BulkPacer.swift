@@ -3,7 +3,7 @@ package import Primitives
 import Synchronization
 
 /// Limits the total rate of a node's restores and full backups, and lowers it while the event loop has to
-/// wait for a CPU.
+/// wait for a CPU. It also limits the total CPU time of the digests of all replicas.
 ///
 /// A low thread priority is not enough: the transfers also use the event loop, the threads of the peer
 /// transport, and the CPU quota.
@@ -16,10 +16,15 @@ package final class BulkPacer: Sendable {
     /// Enough doublings to cross all of ``rates``.
     private static let maxSteps: Int = 6
     private static let cancellationInterval: Instant.TimeAmount = .milliseconds(100)
+    /// The pause after a computation, in multiples of its duration.
+    private static let pauseFactor: (usual: Int, besideSlowedTransfer: Int) = (3, 15)
+    /// A longer step was slow only because its thread was preempted.
+    private static let maxStep: Instant.TimeAmount = .milliseconds(10)
 
     private struct State {
         var rate: Int = BulkPacer.rates.upperBound
         var reservedUntil: Instant = .zero
+        var pausedUntil: Instant = .zero
         var sampledAt: Instant
         var cpuWait: Instant.TimeAmount?
 
@@ -55,6 +60,19 @@ package final class BulkPacer: Sendable {
             let duration: Instant.TimeAmount = .microseconds(bytes * 1_000_000 / state.rate)
             state.reservedUntil = max(state.reservedUntil, now) + duration
             return state.reservedUntil
+        }
+    }
+
+    /// Accounts for a step of a computation, and returns when that may continue. All of them together get a
+    /// quarter of a core, or less while transfers are at their lowest rate.
+    package func pause(afterStepFrom start: Instant, to now: Instant) -> Instant {
+        state.withLock { state in
+            let isSlowed: Bool =
+                state.rate == Self.rates.lowerBound && now < state.reservedUntil + Self.sampleInterval
+            let factor: Int = isSlowed ? Self.pauseFactor.besideSlowedTransfer : Self.pauseFactor.usual
+            let step: Instant.TimeAmount = min(now - start, Self.maxStep)
+            state.pausedUntil = max(state.pausedUntil + step, now) + step * factor
+            return state.pausedUntil
         }
     }
 

@@ -28,9 +28,9 @@ public final class WorkerHandle: Sendable {
     private static let joinInterval: Instant.TimeAmount = .milliseconds(1)
 
     /// Guarded by the dispatcher's lock.
-    @exclusivity(unchecked) nonisolated(unsafe) var phase: Phase = .idle
+    nonisolated(unsafe) var phase: Phase = .idle
     /// Owned by the thread that has taken the worker from the run queue.
-    @exclusivity(unchecked) nonisolated(unsafe) private var body: (() -> Instant?)?
+    nonisolated(unsafe) private var body: (() -> Instant?)?
     let tenant: String?
     private let dispatcher: Dispatcher
     private let isReleased: Atomic<Bool> = Atomic(false)

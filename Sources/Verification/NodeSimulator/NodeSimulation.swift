@@ -7,7 +7,7 @@ package import Simulator
 /// The profiles that run unmodified `parley` processes in virtual time.
 package enum NodeSimulation {
     package enum Profile: String {
-        case node, lifecycle, placement, fleet
+        case node, lifecycle, placement, fleet, identity
     }
 
     private enum LifecycleScenario: CaseIterable {
@@ -74,6 +74,7 @@ package enum NodeSimulation {
             try await PlacementScenarios(cluster).perform(select(PlacementScenarios.Kind.allCases))
         case .fleet:
             try await FleetScenarios(cluster, procedures).perform(select(FleetScenarios.Kind.all))
+        case .identity: try await runLogins(on: cluster)
         case .lifecycle:
             switch select(LifecycleScenario.allCases) {
             case .recovery: try await procedures.perform(.recovery)
@@ -82,6 +83,18 @@ package enum NodeSimulation {
             }
         }
         try await procedures.awaitHealth()
+    }
+
+    private static func runLogins(on cluster: Cluster) async throws {
+        let workload: IdentityWorkload = IdentityWorkload(cluster)
+        try await workload.addIssuer()
+        workload.start()
+        for _ in 0..<cluster.scheduler.plan.number(in: 2...3) {
+            try await cluster.scheduler.sleep(upTo: .seconds(5))
+            try await Faults(cluster).injectOne()
+        }
+        workload.requestStop()
+        try await workload.finish()
     }
 
     private static func runWorkloads(on cluster: Cluster, procedures: Procedures) async throws {

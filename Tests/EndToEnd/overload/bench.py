@@ -1,9 +1,11 @@
 """Measures overloaded clusters, and prints one JSON object for each measurement.
 
 usage: bench.py floods|open-loop|stalls|reconnect [PART-OF-NAME], with PARLEY_BIN and PORT. With ETCD, it measures that program.
+TLS=1 encrypts the gRPC floods of open-loop.
 """
 
 import json
+import os
 import resource
 import subprocess
 import sys
@@ -128,19 +130,24 @@ def open_loop():
     for name, (api, request) in requests.items():
         if FILTER not in name or (ETCD and api != "etcd"):
             continue
-        with Cluster() as cluster:
+        with Cluster(has_tls=api == "etcd" and os.environ.get("TLS") == "1") as cluster:
             cluster.start()
+            load.GRPC.tls = cluster.tls
             time.sleep(2)
             cluster.cap(CPU_PERCENT)
             ports = getattr(cluster, api)
             capacity = load.start(5, load.closed_loop, ports, 256, lambda _, request=request: request)()["ok"] / 5
             for factor in 2, 5:
                 term = cluster.term()
-                counts = load.start(6 * SECONDS, load.open_loop, ports, capacity * factor, request, SECONDS)()
+                wait = load.start(6 * SECONDS, load.open_loop, ports, capacity * factor, request, SECONDS)
+                quiet = quiet_client(cluster, cluster.etcd[0], SECONDS)
+                counts = wait()
                 time.sleep(2)
                 report(
                     f"{name}, {factor} times", capacity=capacity, offered=round(counts["sent"] / SECONDS / capacity, 1),
                     goodput=round(counts["ok"] / SECONDS / capacity, 2),
+                    renewals_lost=counts["renewals"] - counts["renewed"], quiet_failed=sum(status != 200 for status, _ in quiet),
+                    quiet_max=max(milliseconds for _, milliseconds in quiet),
                     after_ms=max(quiet_client(cluster, port, 0.1)[0][1] for port in cluster.etcd),
                     elections=cluster.term() - term, mib=cluster.peak_mib(),
                 )

@@ -10,6 +10,7 @@ import time
 
 DATA, HEADERS, RESET, SETTINGS, PING, WINDOW = 0, 1, 3, 4, 6, 8
 BACKOFF = 0.2
+RENEWALS_PER_SECOND = 5
 MAX_CONNECTIONS = 15_000
 # More would saturate this process instead of the nodes.
 MAX_CONNECTING = 64
@@ -44,9 +45,11 @@ def http(method, target, body=b""):
 class Connection(asyncio.Protocol):
     """send(request, done) calls done(is_success), and returns a function that cancels the request."""
 
+    tls: ssl.SSLContext | None = None
+
     @classmethod
     async def open(cls, port):
-        return (await asyncio.get_running_loop().create_connection(cls, "127.0.0.1", port))[1]
+        return (await asyncio.get_running_loop().create_connection(cls, "127.0.0.1", port, ssl=cls.tls))[1]
 
     def connection_made(self, transport):
         self.transport = transport
@@ -173,7 +176,11 @@ async def closed_loop(counts, ports, concurrency, make):
 
 
 async def open_loop(counts, ports, rate, request, seconds):
-    """Sends `rate` requests per second, and cancels each after 1 s, which closes an HTTP/1.1 connection."""
+    """Sends `rate` requests per second, and cancels each after 1 s, which closes an HTTP/1.1 connection.
+
+    The gRPC connections also carry a few renewals, each on a new stream.
+    """
+    renewal = grpc("Lease/LeaseKeepAlive", protobuf((1, 1)))
     is_grpc = isinstance(request, tuple)
     per_port = 8 if is_grpc else min(int(rate), MAX_CONNECTIONS) // len(ports)
     idle = [await (GRPC if is_grpc else HTTP).open(port) for port in ports * per_port]
@@ -206,6 +213,9 @@ async def open_loop(counts, ports, rate, request, seconds):
                 task = asyncio.create_task(connect(number))
                 connecting.add(task)
                 task.add_done_callback(connecting.discard)
+        if is_grpc and counts["renewals"] < min(time.monotonic() - start, seconds - 2) * RENEWALS_PER_SECOND:
+            counts["renewals"] += 1
+            idle[counts["renewals"] % len(idle)].send(renewal, lambda is_success: counts.update(renewed=int(is_success)))
         while pending and next(iter(pending.values()))[0] < time.monotonic():
             pending.popitem(last=False)[1][1]()
         await asyncio.sleep(0.01)

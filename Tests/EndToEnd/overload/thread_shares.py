@@ -1,6 +1,6 @@
 """Prints the CPU time per request of a single node's main thread and of all its threads, for each API. Needs h2load.
 
-usage: thread_shares.py [WORKLOAD...]
+usage: thread_shares.py [--tls] [WORKLOAD...]
 """
 
 import json
@@ -66,13 +66,14 @@ def load(cluster, workload):
 
 
 os.environ.setdefault("PARLEY_THREADS", "4")
-with Cluster(size=1, memory_mib=4096) as cluster:
+names = [argument for argument in sys.argv[1:] if argument != "--tls"]
+with Cluster(size=1, memory_mib=4096, has_tls="--tls" in sys.argv) as cluster:
     cluster.start()
     cluster.fill("k", 50)
     cluster.client.require("POST", "/leases?id=l&ttl=1h")
     # The work of the node's first second must not count.
     load(cluster, "get")
-    for workload in sys.argv[1:] or WORKLOADS:
+    for workload in names or WORKLOADS:
         before = cpu_microseconds(cluster.nodes[0].pid)
         count = load(cluster, workload)
         after = cpu_microseconds(cluster.nodes[0].pid)

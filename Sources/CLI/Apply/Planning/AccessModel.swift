@@ -36,7 +36,7 @@ struct AccessModel {
         }
     }
 
-    private static func references(of id: ResourceID, _ settings: Tree) -> [(
+    static func references(of id: ResourceID, _ settings: Tree) -> [(
         field: String, target: ResourceID
     )] {
         var found: [(field: String, target: ResourceID)] = []
@@ -54,9 +54,18 @@ struct AccessModel {
 
     private var binding: ResourceID { ResourceID(.binding, caller["token"]?["binding"]?.text ?? "") }
 
-    /// The binding and issuer through which the caller has logged in, if any.
+    private var user: Tree? { resources[ResourceID(.user, caller["user"]?.text ?? "")] }
+
+    /// The issuer through which the caller has logged in, if any, and the bindings that may have admitted it.
     private var loginResources: [ResourceID] {
-        [binding, ResourceID(.issuer, resources[binding]?["issuer"]?.text ?? "")]
+        let issuer: String = resources[binding]?["issuer"]?.text ?? ""
+        let roles: Set<String> = user?.isFromIssuer == true ? Set(user?["roles"]?.texts ?? []) : []
+        var found: [ResourceID] = [binding, ResourceID(.issuer, issuer)]
+        for (id, settings) in resources where id.kind == .binding && settings["issuer"]?.text == issuer {
+            let groups: [Tree.Member] = settings["groups"]?.members ?? []
+            if !roles.isDisjoint(with: groups.flatMap(\.value.texts)) { found.append(id) }
+        }
+        return found
     }
 
     private func keepsLogins(of id: ResourceID, _ settings: Tree?) -> Bool {
@@ -64,12 +73,13 @@ struct AccessModel {
         let new: (any Action)? = settings.flatMap { ServerRules.operation(id, $0)?.action }
         if let old = old as? PutIssuer, let new = new as? PutIssuer { return new.issuer.covers(old.issuer) }
         guard let old = old as? PutBinding, let new = new as? PutBinding else { return false }
-        return new.binding.covers(old.binding)
+        return new.binding.withdrawnRoles(since: old.binding)?.isDisjoint(with: user?["roles"]?.texts ?? [])
+            == true
     }
 
     /// Whether the caller may administer users, and so undo any other loss.
     private var isAdministrator: Bool {
-        let roles: [String] = resources[ResourceID(.user, caller["user"]?.text ?? "")]?["roles"]?.texts ?? []
+        let roles: [String] = user?["roles"]?.texts ?? []
         let grants: [Tree] = roles.flatMap { resources[ResourceID(.role, $0)]?["grants"]?.elements ?? [] }
             .filter { (grant: Tree) in Grant([], to: grant["resource"]?.text ?? "")?.covers(.auth) == true }
         if grants.contains(where: { $0["deny"]?.text == "true" }) { return false }

@@ -30,6 +30,7 @@ struct KeyPlanner {
         var owners: Set<String> = prunedOwners
         for document in manifest.documents where document.namespace == layout.name {
             let keys: [Resource] = document.resources.filter { $0.id.kind == .key }
+            if !keys.isEmpty { try checkRecordsAreVisible(to: document) }
             for (store, keys) in Dictionary(grouping: keys, by: { layout.store(of: $0.id.bytes) }) {
                 let writes: [Write] = try writes(of: keys, in: store, document)
                 guard !writes.isEmpty else { continue }
@@ -67,6 +68,17 @@ struct KeyPlanner {
             }
         }
         return found
+    }
+
+    /// A listing omits what the caller may not read, which would look as if there were nothing to prune.
+    private func checkRecordsAreVisible(to document: Document) throws {
+        guard let owner = document.owner, prunedOwners.contains(owner), !layout.isNew else { return }
+        let resource: String = "kv:\(KeyRecord.prefix(of: owner))"
+        let answer = try cluster.get(
+            "/auth/check", query: [("action", "read"), ("resource", resource)], from: layout.name,
+            tolerating: [Status.unauthorized])
+        guard answer?.body["allowed"]?.text == "false" else { return }
+        throw document.location.failure("permission_denied: pruning keys needs read=\(resource)*")
     }
 
     private func records(below prefix: String) throws -> [KeyRecord] {

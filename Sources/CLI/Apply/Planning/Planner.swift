@@ -22,8 +22,20 @@ struct Planner {
             for resource in resources where resource.id.kind == kind { try plan(resource) }
         }
         let namespaces: [Layout] = layouts.values.sorted { $0.name < $1.name }
-        if prunes { for layout in namespaces where !layout.isNew { try prune(layout) } }
-        for layout in namespaces {
+        var skipped: Set<String> = []
+        for layout in namespaces where prunes && !layout.isNew {
+            do {
+                try prune(layout)
+            } catch let failure as CommandFailure where failure.code == .unavailable {
+                guard layout.name != Namespace.defaultName,
+                    !manifest.documents.contains(where: { $0.namespace == layout.name })
+                else { throw failure }
+                skipped.insert(layout.name)
+                warnings.append("the namespace '\(layout.name)' is not pruned: \(failure.message)")
+            }
+        }
+        steps.removeAll { skipped.contains($0.changes.first?.id.namespace ?? "") }
+        for layout in namespaces where !skipped.contains(layout.name) {
             let keys: KeyPlanner = KeyPlanner(
                 cluster: cluster, manifest: manifest, layout: layout, prunedOwners: prunedOwners)
             steps += try keys.steps()
@@ -32,7 +44,8 @@ struct Planner {
         let access: [Change] = changes.filter { Kind.access.contains($0.id.kind) }
         if !access.isEmpty {
             var model: AccessModel = try AccessModel(of: cluster)
-            try model.check(access, of: manifest)
+            let ordered: [Change] = order(access, from: model.resources)
+            try model.check(ordered, of: manifest)
         }
         try collectWarnings()
     }
@@ -41,6 +54,24 @@ struct Planner {
     var changes: [Change] {
         var seen: Set<Change> = []
         return steps.flatMap(\.changes).filter { seen.insert($0).inserted }
+    }
+
+    /// Rearranges the steps of access control among their own positions.
+    private mutating func order(_ access: [Change], from current: [ResourceID: Tree]) -> [Change] {
+        guard let ordered = AccessOrder(access, from: current, to: manifest)?.changes else {
+            warnings.append(
+                "roles change together with their users, which briefly have a mix of the old and the new "
+                    + "permissions; to avoid that, first apply only the removal of roles from users")
+            return access
+        }
+        var positions: [Change: Int] = [:]
+        for (index, step) in steps.enumerated() {
+            if let change = step.changes.first { positions[change] = index }
+        }
+        let sources: [Int] = ordered.compactMap { positions[$0] }
+        let planned: [Step] = steps
+        for (position, source) in zip(sources.sorted(), sources) { steps[position] = planned[source] }
+        return ordered
     }
 
     // MARK: Namespaces
@@ -70,7 +101,9 @@ struct Planner {
             old = old.setting("nodes", to: new["nodes"])
         }
         guard let change = Change(id, from: old, to: new) else { return }
-        if change.fields.contains(where: ["replicas", "nodes"].contains) { try checkPlacement(of: resource) }
+        if change.fields.contains(where: ["replicas", "nodes", "leader_zone"].contains) {
+            try checkPlacement(of: resource)
+        }
         let patch: Tree = Tree(.mapping(change.fields.map { Tree.Member(name: $0, value: new[$0] ?? .null) }))
         try add(
             ParleyRequest("PATCH", id.path, json: patch.json), ifMatch: current.etag, change, in: id.namespace
@@ -84,6 +117,11 @@ struct Planner {
         let names: [String] = nodes.elements.compactMap { $0["name"]?.text }
         if let unknown = resource.settings["nodes"]?.texts.first(where: { !names.contains($0) }) {
             throw resource.failure("there is no member '\(unknown)'", field: "nodes")
+        }
+        if let zone = resource.settings["leader_zone"], !zone.isNull, let name = zone.text, !name.isEmpty,
+            !nodes.elements.contains(where: { $0["zone"]?.text == name })
+        {
+            throw resource.failure("no node is in the zone '\(name)'", field: "leader_zone")
         }
         if resource.settings["replicas"]?.integer ?? 0 > names.count {
             throw resource.failure(
@@ -104,6 +142,15 @@ struct Planner {
             guard let settings = try namespace(name) else {
                 throw document.location.failure(
                     "there is no namespace '\(name)'; to create it, write namespace: {name: \(name)}")
+            }
+            let hasKeys: Bool = manifest.resources.contains { $0.id.namespace == name && $0.id.kind == .key }
+            if settings.isNull, hasKeys,
+                try cluster.get(
+                    "/auth/whoami", from: "\(name).1", tolerating: [Status.notFound, Status.badRequest])
+                    != nil
+            {
+                throw document.location.failure(
+                    "permission_denied: finding the shards of the keys needs read=\(name)/cluster")
             }
             layouts[name] = Layout(name, settings: settings)
         }
@@ -135,6 +182,12 @@ struct Planner {
             guard let change = Change(id, from: old, to: resource.settings) ?? repair else { continue }
             var request: ParleyRequest = id.put(resource.settings)
             if let current {
+                if change.fields.contains("order"),
+                    ["ready", "in_flight", "delayed"].contains(where: { (current.body[$0]?.integer ?? 0) > 0 }
+                    )
+                {
+                    throw resource.failure("the order can change only while it is empty", field: "order")
+                }
                 try add(request, ifMatch: current.etag, change, in: store)
                 continue
             }
@@ -228,6 +281,14 @@ struct Planner {
             changes.contains(where: { $0.id.kind == .quota || Kind.access.contains($0.id.kind) })
         {
             throw CommandFailure(.failure, "there is no administrator yet: run parley auth bootstrap")
+        }
+        if let change = changes.first(where: { $0.id.kind == .issuer && $0.action != .delete }),
+            try cluster.get("/auth/whoami")?.body["token"]?["binding"] != nil
+        {
+            throw CommandFailure(
+                .failure,
+                "permission_denied: a login through an issuer cannot write the \(change.id): "
+                    + "use a local administrator")
         }
         let isEnforced: Bool = auth?["enabled"]?.text == "true"
         var checked: Set<[String]> = []

@@ -62,6 +62,11 @@ public struct AccessRole: Sendable, Equatable {
 
 /// The access control state: users, roles, tokens and rate limits.
 public struct Access: Sendable {
+    static let maxChangedUsers: Int = 256
+
+    /// The user of each of the latest versions, back to the last one that changed more than a single user.
+    /// It is not replicated, and only saves ``MirrorAccess`` from comparing all users.
+    var changedUsers: [String] = []
     /// Whether access control is enforced.
     public internal(set) var isEnabled = false
     /// A counter that is incremented on every change that can affect a namespace or an open request.
@@ -88,12 +93,12 @@ public struct Access: Sendable {
     /// ``EditAccess`` created the users and authentication is disabled.
     public var isBootstrapped: Bool { !users.isEmpty }
 
-    /// Returns whether `name` is a valid user or role name: 1 to 64 letters, digits and `-_.@`.
+    /// Returns whether `name` is a valid user or role name: 1 to 64 letters, digits and `-_.@+'`.
     public static func isValidName(_ name: String) -> Bool {
         (1...64).contains(name.utf8.count)
             && name.utf8.allSatisfy { byte in
                 switch byte {
-                case 48...57, 64...90, 97...122, 45, 46, 95: true
+                case 48...57, 64...90, 97...122, 39, 43, 45, 46, 95: true
                 default: false
                 }
             }
@@ -166,6 +171,7 @@ public struct Permissions: Sendable, Equatable {
     public func allows(_ permission: Permission, _ kind: ResourceKind, _ resources: ResourceScope) -> Bool {
         switch resources {
         case .name(let name): unsafe name.withUnsafeBytes { unsafe allows(permission, kind, $0) }
+        case .all(let range) where range.isSingleKey: allows(permission, kind, .name(range.start))
         case .all(let range): readableRanges(permission, kind).containsAll(of: range)
         case .some: !readableRanges(permission, kind).isEmpty || kind == .leases && includesLeases(permission)
         }
@@ -349,6 +355,7 @@ extension Keyspace {
     mutating func recordAccessChange(isEnabled: Bool? = nil) {
         access.isEnabled = isEnabled ?? access.isEnabled
         access.version += 1
+        access.changedUsers = []
         var settings = AccessSettings()
         (settings.isEnabled, settings.version) = (access.isEnabled, access.version)
         coordination.set(RowKey(.access), settings)

@@ -37,12 +37,10 @@ package struct AccessChange: ActionResult, FieldCodable {
     package var name = "", isNew = false
     /// If the resource is a token, the user that owns it and its expiry time.
     package var user = "", expiresAt: WallTime?
-    /// Whether the resource already had these settings.
-    package var isUnchanged: Bool = false
     package init() {}
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
-        try f.hidden(&isNew, extendedBy: &isUnchanged, unless: false)
+        try f.hidden(&isNew)
         try f.hidden(&user)
         try f.hidden(&expiresAt)
     }
@@ -82,6 +80,7 @@ package struct SetAccessEnabled: AccessAction, AuthorizedAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
+        if state.access.isEnabled, !isEnabled { try state.checkSenderMayChangeTrust() }
         if isEnabled != state.access.isEnabled { state.recordAccessChange(isEnabled: isEnabled) }
         return AccessChange()
     }
@@ -178,10 +177,10 @@ package struct PutRole: AccessAction, AuthorizedAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
-        guard role != AccessRole.administrator else { throw .access(.builtInRole) }
-        if let result = state.unchanged(role, if: state.access.roles[role]?.grants == grants) {
+        if let result = state.unchanged(role, if: state.access.role(role)?.grants == grants) {
             return result
         }
+        guard role != AccessRole.administrator else { throw .access(.builtInRole) }
         let isNew = state.access.roles[role] == nil
         guard grants.count <= Limits.roles, !isNew || state.access.roles.count < Limits.roles else {
             throw .access(.tooMany(Limits.roles))
@@ -226,10 +225,7 @@ extension Keyspace {
     /// Returns the result of a write that repeats the stored settings, and so need not reach the namespaces.
     func unchanged(_ name: String, if isSame: Bool) -> AccessChange? {
         guard isSame, agreedLevel >= .conditionalSettings else { return nil }
-        return AccessChange {
-            $0.name = name
-            $0.isUnchanged = true
-        }
+        return AccessChange { $0.name = name }
     }
 
     mutating func setUser(_ name: String, _ change: (inout AccessUser) -> Void) {
@@ -242,7 +238,10 @@ extension Keyspace {
     }
 
     /// Applies a change, unless it would lock out all administrators.
-    mutating func changeWithoutLockout(_ change: (inout Keyspace) -> Void) throws(Rejection) {
+    /// `user` promises that it concerns nothing but that user and its tokens.
+    mutating func changeWithoutLockout(only user: String? = nil, _ change: (inout Keyspace) -> Void)
+        throws(Rejection)
+    {
         let before = (access, coordination)
         change(&self)
         guard access.hasPermanentAdministrator else {
@@ -250,5 +249,8 @@ extension Keyspace {
             throw .access(.lastAdministrator)
         }
         recordAccessChange()
+        if let user {
+            access.changedUsers = Array(before.0.changedUsers.suffix(Access.maxChangedUsers - 1)) + [user]
+        }
     }
 }

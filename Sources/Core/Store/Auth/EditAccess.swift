@@ -52,6 +52,7 @@ package struct EditAccess: Action {
             throw .access(.denied(user: state.sender?.principal.user ?? "", .admin, .auth, name: []))
         }
         if password != nil { try state.checkSenderMaySetPassword(of: user) }
+        if state.access.isEnabled, kind == .disable { try state.checkSenderMayChangeTrust() }
         let before = (state.access, state.coordination)
         let status = try edit(&state)
         guard status == .done else { return status }

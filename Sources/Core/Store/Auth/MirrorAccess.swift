@@ -60,7 +60,8 @@ private struct Projection {
         limits = root.limits
     }
 
-    init(ofUsersIn namespace: String, _ root: Access, copied: [String: AccessToken]) {
+    init(ofUsersIn namespace: String, _ root: Access, only names: Set<String>?, copied: [String: AccessToken])
+    {
         let own: [String: AccessRole] = root.roles.mapValues { $0.projected(to: namespace) }
             .filter { !$0.value.grants.isEmpty }
         let applies: (String) -> Bool = { $0 == AccessRole.administrator || own[$0] != nil }
@@ -68,7 +69,7 @@ private struct Projection {
         limits[RateLimits.defaultUser] = root.limits[RateLimits.defaultUser]
         // Logins that were copied at level 4 stay, because commands in flight name them.
         var ids: [String] = copied.values.filter(\.isPlainLogin).map(\.id)
-        for (name, user) in root.users where user.roles.contains(where: applies) {
+        for (name, user) in root.users.only(names) where user.roles.contains(where: applies) {
             users[name] = user.withoutPassword
             users[name]?.roles = user.roles.filter(applies)
             limits[name] = root.limits[name]
@@ -86,9 +87,23 @@ private struct Projection {
     }
 }
 
+extension Dictionary {
+    /// Nil selects all entries.
+    fileprivate func only(_ selected: Set<Key>?) -> [Key: Value] {
+        guard let selected else { return self }
+        var entries: [Key: Value] = [:]
+        for key in selected { entries[key] = self[key] }
+        return entries
+    }
+}
+
+private func tokensByID(_ tokens: [AccessToken]) -> [String: AccessToken] {
+    Dictionary(tokens.map { ($0.id, $0) }) { first, _ in first }
+}
+
 extension TokenTable {
     fileprivate var byID: [String: AccessToken] {
-        loginCount == 0 ? explicit : Dictionary(values.map { ($0.id, $0) }) { first, _ in first }
+        loginCount == 0 ? explicit : tokensByID(Array(values))
     }
 }
 
@@ -117,15 +132,21 @@ package struct MirrorAccess: AccessAction {
             removals += current.keys.filter { wanted[$0] == nil }.map { .removal(kind, $0) }
             changes += wanted.filter { current[$0.key] != $0.value }.map { update($0.key, $0.value) }
         }
-        let copied: [String: AccessToken] = copy.tokens.byID
+        let changed: Set<String>? =
+            level >= .rootLogins ? root.usersChanged(since: copy.mirroredVersion) : nil
+        let owned: [AccessToken]? = changed?.flatMap { copy.tokens.owned(by: $0) }
+        let copied: [String: AccessToken] = owned.map(tokensByID) ?? copy.tokens.byID
         let wanted: Projection =
             level >= .rootLogins
-            ? Projection(ofUsersIn: namespace, root, copied: copied) : Projection(ofAll: root, to: namespace)
+            ? Projection(ofUsersIn: namespace, root, only: changed, copied: copied)
+            : Projection(ofAll: root, to: namespace)
         compare(.role, wanted.roles, copy.roles) { .role($1) }
-        compare(.user, wanted.users, copy.users) { .user($1) }
-        compare(.revokedLogins, wanted.revokedLogins, copy.revokedLogins) { .revokedLogins($0, $1) }
+        compare(.user, wanted.users, copy.users.only(changed)) { .user($1) }
+        compare(.revokedLogins, wanted.revokedLogins, copy.revokedLogins.only(changed)) {
+            .revokedLogins($0, $1)
+        }
         compare(.token, wanted.tokens, copied) { .token($1) }
-        compare(.rateLimits, wanted.limits, copy.limits) { .limits($1) }
+        compare(.rateLimits, wanted.limits.only(changed), copy.limits.only(changed)) { .limits($1) }
         var bytes = 0
         for update in removals + changes {
             bytes += update.byteCount
@@ -160,6 +181,12 @@ package struct MirrorAccess: AccessAction {
 }
 
 extension Access {
+    /// Returns nil if more than single users may have changed.
+    fileprivate func usersChanged(since old: UInt64?) -> Set<String>? {
+        guard let old, old < version, version - old <= UInt64(changedUsers.count) else { return nil }
+        return Set(changedUsers.suffix(Int(version - old)))
+    }
+
     /// Returns whether this copy includes every change to the root group's state up to `rootVersion`.
     package func mirrors(_ version: UInt64) -> Bool { rootVersion.map { $0 >= version } ?? false }
 

@@ -33,12 +33,12 @@ public struct ReadableRanges: Hashable, Sendable {
 
     /// Returns whether every name in the range is readable.
     func containsAll(of range: KeyRange) -> Bool {
-        range.isEmpty || parts.contains { $0.intersection(with: range) == range }
+        range.isEmpty || parts.contains { $0.overlaps(range) && $0.intersection(with: range) == range }
     }
 
     /// Returns the readable parts of a range.
     func parts(of range: KeyRange) -> [KeyRange] {
-        parts.map { $0.intersection(with: range) }.filter { !$0.isEmpty }
+        parts.compactMap { $0.overlaps(range) ? $0.intersection(with: range) : nil }
     }
 
     /// Returns the intersection with a range.

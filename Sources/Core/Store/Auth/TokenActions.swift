@@ -103,7 +103,9 @@ package struct RevokeToken: AccessAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard let token = state.access.tokens[id] else { throw .access(.tokenNotFound(id)) }
-        try state.changeWithoutLockout { state in state.revokeTokens([id]) }
+        // A derived token may belong to another user.
+        let user: String? = state.access.tokens.children(of: id).isEmpty ? token.user : nil
+        try state.changeWithoutLockout(only: user) { state in state.revokeTokens([id]) }
         return AccessChange { ($0.name, $0.user) = (id, token.user) }
     }
 }

@@ -29,7 +29,16 @@ extension Keyspace {
         guard boundUser(user) == nil else { throw .access(.identity(.boundUserPassword, name: user)) }
         guard let principal = sender?.principal else { return }
         let isBounded: Bool = principal.user == user && access.maxTokenLifetime(of: user) != nil
-        let hasIdentity: Bool = principal.token.flatMap { access.tokens[$0]?.identity } != nil
-        if isBounded || hasIdentity { throw .access(.passwordNotAllowed) }
+        if isBounded || senderHasIdentity { throw .access(.passwordNotAllowed) }
+    }
+
+    /// An issuer of the sender's choice, or no authentication at all, would admit it after its login ends.
+    func checkSenderMayChangeTrust() throws(Rejection) {
+        guard senderHasIdentity else { return }
+        throw .access(.identity(.needsLocalCredential, name: sender?.principal.user ?? ""))
+    }
+
+    private var senderHasIdentity: Bool {
+        sender?.principal.token.flatMap { access.tokens[$0]?.identity } != nil
     }
 }

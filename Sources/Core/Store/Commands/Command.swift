@@ -155,6 +155,7 @@ extension Operation {
         case .deleteRange(let range): range.start.count + (range.end?.count ?? 0)
         case .compact: 0
         case .transaction(let transaction): transaction.payloadSize
+        case .coordinate(.act(let action)): action.value.payloadSize
         case .coordinate: 64
         case .fenced(let fences, let operation):
             fences.reduce(operation.payloadSize) { $0 + $1.lock.name.utf8.count + 16 }

@@ -160,10 +160,7 @@ extension Transaction.Step {
 extension KeyRange {
     /// Returns whether the ranges intersect.
     func overlaps(_ other: KeyRange) -> Bool {
-        if isEmpty || other.isEmpty { return false }
-        let begins = end.map { other.start.lexicographicallyPrecedes($0) } ?? true
-        let ends = other.end.map { start.lexicographicallyPrecedes($0) } ?? true
-        return begins && ends
+        !isEmpty && !other.isEmpty && ends(after: other.start) && other.ends(after: start)
     }
 }
 

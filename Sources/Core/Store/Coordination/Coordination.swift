@@ -56,6 +56,8 @@ public struct Coordination: Sendable {
     var taskKinds = TaskKindIndex()
     /// The notifications since they were last drained.
     public internal(set) var notifications: [Notification] = []
+    /// The latest writes that left their setting as it was. They are not part of the replicated state.
+    var unchangedRequests: [RequestID] = []
 
     init(leafCapacity: Int = 64, innerCapacity: Int = 64) {
         rows = SortedMap(leafCapacity: leafCapacity, innerCapacity: innerCapacity)

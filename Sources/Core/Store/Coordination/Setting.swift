@@ -1,4 +1,4 @@
-import Primitives
+package import Primitives
 
 /// A resource that is configured as a whole, such as a role or a queue.
 package struct Setting: FieldCodable, Equatable {
@@ -51,11 +51,35 @@ extension Keyspace {
     /// Returns a hash of a resource's settings, or nil if it does not exist. Conditions in the log are
     /// compared with it, so hashing the same settings differently needs a format level.
     package func tag(of setting: Setting) -> UInt64? {
+        encoded(setting).map { fnv1a($0) >> 1 }  // Like a revision, it fits a signed integer.
+    }
+
+    private func encoded(_ setting: Setting) -> [UInt8]? {
         guard let values = values(of: setting) else { return nil }
         var writer: ByteWriter = ByteWriter()
         setting.encode(into: &writer)
         for value in values { value.encode(into: &writer) }
-        return fnv1a(writer.take()) >> 1  // Like a revision, it fits a signed integer.
+        return writer.take()
+    }
+
+    /// Everything that a write to a setting can change, which is more than its tag covers.
+    private struct SettingState: Equatable {
+        let settings: [UInt8]?
+        let accessVersion: UInt64
+        let schedule: Schedule?
+        let shards: [[UInt8]]
+    }
+
+    private func settingState(_ setting: Setting) -> SettingState {
+        SettingState(
+            settings: encoded(setting), accessVersion: access.version,
+            schedule: setting.kind == .schedule ? schedule(setting.name) : nil,
+            shards: setting.kind == .namespace ? shards(of: setting.name).map { $0.encoded } : [])
+    }
+
+    /// Whether a conditional command that was just applied left its setting as it was.
+    package func leftSettingUnchanged(_ request: RequestID) -> Bool {
+        coordination.unchangedRequests.contains(request)
     }
 
     private func values(of setting: Setting) -> [any BinaryCodable]? {
@@ -99,14 +123,28 @@ extension Keyspace {
         if matches, let expected = condition.owner, expected != owner(of: condition.setting) {
             return .rejected(.preconditionFailed(current: nil))
         }
-        if matches, case .act(let action) = command, let put = action.value as? PutNamespace {
-            return apply(put.updating(shards(of: put.name)), for: id)
+        var command: CoordinationCommand = command
+        if matches, let put = command.action as? PutNamespace {
+            command = .act(AnyAction(put.updating(shards(of: put.name))))
         }
+        let before: SettingState = settingState(condition.setting)
         let outcome: Outcome = apply(command, id: id, term: term)
+        if outcome.isCoordination, settingState(condition.setting) == before {
+            coordination.recordUnchanged(id)
+        }
         if !matches, let owner = condition.owner, tag(of: condition.setting) != nil {
             setOwner(owner, of: condition.setting)
         }
         return outcome
+    }
+}
+
+extension Coordination {
+    private static let maxUnchangedRequests: Int = 512
+
+    fileprivate mutating func recordUnchanged(_ request: RequestID) {
+        if unchangedRequests.count == Self.maxUnchangedRequests { unchangedRequests.removeFirst() }
+        unchangedRequests.append(request)
     }
 }
 
@@ -123,6 +161,17 @@ extension CoordinationCommand {
 extension Operation {
     package var settingCondition: SettingCondition? {
         if case .coordinate(.conditional(let condition, _)) = self { condition } else { nil }
+    }
+
+    /// Names the setting that a command writes, so that the store notices if nothing changes. A command
+    /// without a condition gets one that always holds.
+    package func naming(_ setting: Setting) -> Operation {
+        guard settingCondition == nil else { return self }
+        var condition: SettingCondition = SettingCondition()
+        condition.setting = setting
+        condition.tags = []
+        condition.mustMatch = false
+        return requiring(condition)
     }
 
     /// Returns a coordination command under a condition, if there is one.

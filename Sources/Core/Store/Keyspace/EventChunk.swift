@@ -104,7 +104,7 @@ final class EventChunk: ManagedBuffer<EventChunk.Header, UInt64> {
         }
     }
 
-    /// A pointer to `header`, which avoids the exclusivity checks of a class property.
+    /// A pointer to `header`, which spares debug builds the exclusivity checks of a class property.
     private var state: UnsafeMutablePointer<Header> { unsafe withUnsafeMutablePointerToHeader { unsafe $0 } }
 
     // Safe: a chunk's storage is only ever accessed as one of these two types.

@@ -56,15 +56,40 @@ public struct Item: Sendable, Equatable {
 
 /// A half-open range of keys in lexicographic byte order.
 public struct KeyRange: Sendable, Hashable {
+    private enum End: Equatable {
+        case unbounded
+        /// The range has one key. Most do, so their upper bound is not stored.
+        case afterStart
+        case before([UInt8])
+    }
+
     /// The inclusive lower bound.
     public let start: [UInt8]
-    /// The exclusive upper bound, or nil if the range is unbounded.
-    public let end: [UInt8]?
+    private let bound: End
 
     /// Creates a range. It is empty unless `end` is above `start`.
     public init(start: [UInt8], end: [UInt8]?) {
         self.start = start
-        self.end = end
+        if let end {
+            let isSingle: Bool = end.count == start.count + 1 && end.last == 0 && end.starts(with: start)
+            bound = isSingle ? .afterStart : .before(end)
+        } else {
+            bound = .unbounded
+        }
+    }
+
+    private init(only key: [UInt8]) {
+        start = key
+        bound = .afterStart
+    }
+
+    /// The exclusive upper bound, or nil if the range is unbounded.
+    public var end: [UInt8]? {
+        switch bound {
+        case .unbounded: nil
+        case .afterStart: start + [0]
+        case .before(let end): end
+        }
     }
 
     /// Every key.
@@ -76,27 +101,52 @@ public struct KeyRange: Sendable, Hashable {
     }
 
     /// The range that contains only `key`.
-    public static func only(_ key: [UInt8]) -> KeyRange { KeyRange(start: key, end: key + [0]) }
+    public static func only(_ key: [UInt8]) -> KeyRange { KeyRange(only: key) }
+
+    package var isSingleKey: Bool { if case .afterStart = bound { true } else { false } }
 
     /// The range's key if it contains exactly one, and otherwise nil.
-    public var onlyKey: [UInt8]? {
-        guard let end, end.count == start.count + 1, end.last == 0, end.starts(with: start) else {
-            return nil
-        }
-        return start
-    }
+    public var onlyKey: [UInt8]? { isSingleKey ? start : nil }
+
+    /// The size of both bounds.
+    var byteCount: Int { start.count + (isSingleKey ? start.count + 1 : end?.count ?? 0) }
 
     /// Whether no key can be in the range.
-    public var isEmpty: Bool {
-        guard let end else { return false }
-        return !start.lexicographicallyPrecedes(end)
-    }
+    public var isEmpty: Bool { !isSingleKey && !ends(after: start) }
 
     /// Whether `key` is in the range.
     public func contains(_ key: some Sequence<UInt8>) -> Bool {
-        if key.lexicographicallyPrecedes(start) { return false }
-        guard let end else { return true }
-        return key.lexicographicallyPrecedes(end)
+        switch bound {
+        case .unbounded: !key.lexicographicallyPrecedes(start)
+        case .afterStart: key.elementsEqual(start)
+        case .before(let end): !key.lexicographicallyPrecedes(start) && key.lexicographicallyPrecedes(end)
+        }
+    }
+
+    /// Whether `key` is below the lower bound.
+    package func starts(after key: [UInt8]) -> Bool { Self.precedes(key, start) }
+
+    /// Whether `key` is below the upper bound.
+    package func ends(after key: [UInt8]) -> Bool {
+        switch bound {
+        case .unbounded: true
+        case .afterStart: !Self.precedes(start, key)
+        case .before(let end): Self.precedes(key, end)
+        }
+    }
+
+    /// Hashes the bounds. An array would hash its bytes one by one.
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(start.count)
+        unsafe start.withUnsafeBytes { unsafe hasher.combine(bytes: $0) }
+        if case .before(let end) = bound { unsafe end.withUnsafeBytes { unsafe hasher.combine(bytes: $0) } }
+    }
+
+    private static func precedes(_ key: [UInt8], _ other: [UInt8]) -> Bool {
+        // Safe: the pointers do not escape.
+        unsafe key.withUnsafeBytes { key in
+            unsafe other.withUnsafeBytes { unsafe SearchKey.compare(key, $0) < 0 }
+        }
     }
 
     /// Returns the first key above all keys with this prefix, or nil if every byte of the prefix is 255.

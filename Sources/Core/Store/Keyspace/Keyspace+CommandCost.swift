@@ -15,7 +15,7 @@ extension Keyspace {
             unsafe countKeys(KeyRange(start: [UInt8](start), end: end.map { unsafe [UInt8]($0) })) > limit
         case .transaction(let transaction): countKeys(transaction, upTo: limit) > limit
         case .coordinate(.conditional(_, let command)): unsafe changesMore(than: limit, .coordinate(command))
-        case .coordinate(.act(let action)) where countKeys(action.value, upTo: limit) > limit: true
+        case .coordinate(.act(let action)) where action.value.scannedKeys(in: self, upTo: limit) > limit: true
         case .coordinate(let command): mayEndLeases(command) && coordination.count(RowKey(.leasedKey)) > limit
         // The cost of these operations is bounded by the size of the command.
         default: false
@@ -27,24 +27,10 @@ extension Keyspace {
         switch operation {
         case .deleteRange(let range): countKeys(in: range, upTo: limit)
         case .transaction(let transaction): countKeys(transaction, upTo: limit)
-        case .coordinate(let command): command.action.map { countKeys($0, upTo: limit) } ?? 0
+        case .coordinate(let command): command.action?.scannedKeys(in: self, upTo: limit) ?? 0
         case .typed(_, let inner), .fenced(_, let inner): scannedKeys(of: inner, upTo: limit)
         default: 0
         }
-    }
-
-    private func countKeys(_ action: any Action, upTo limit: Int) -> Int {
-        // Comparing the type is much cheaper than a failed cast.
-        func cast<A>(to _: A.Type) -> A? { type(of: action) == A.self ? action as? A : nil }
-        if let apply = cast(to: ApplyRangeTransaction.self) {
-            return countKeys(apply.transaction, upTo: limit)
-        }
-        if let put = cast(to: PutQuota.self) {
-            return countKeys(in: .prefix(Array(put.quota.prefix.utf8)), upTo: limit)
-        }
-        return cast(to: ApplyKeyOperations.self)?.operations.reduce(0) {
-            $1.verb.isTree && $0 <= limit ? $0 + countKeys(in: .prefix($1.key), upTo: limit) : $0
-        } ?? 0
     }
 
     private func mayEndLeases(_ command: CoordinationCommand) -> Bool {
@@ -74,7 +60,7 @@ extension Keyspace {
         return count
     }
 
-    private func countKeys(_ transaction: RangeTransaction, upTo limit: Int) -> Int {
+    func countKeys(_ transaction: RangeTransaction, upTo limit: Int) -> Int {
         var count = 0
         func add(_ range: KeyRange) {
             if count <= limit, range.onlyKey == nil { count += countKeys(in: range, upTo: limit) }
@@ -92,4 +78,20 @@ extension Keyspace {
     }
 
     private func countKeys(_ range: KeyRange) -> Int { (try? countKeys(in: range).get()) ?? 0 }
+}
+
+extension PutQuota {
+    package func scannedKeys(in state: Keyspace, upTo limit: Int) -> Int {
+        state.countKeys(in: .prefix(Array(quota.prefix.utf8)), upTo: limit)
+    }
+}
+
+extension ApplyKeyOperations {
+    package func scannedKeys(in state: Keyspace, upTo limit: Int) -> Int {
+        var count: Int = 0
+        for operation in operations where operation.verb.isTree && count <= limit {
+            count += state.countKeys(in: .prefix(operation.key), upTo: limit)
+        }
+        return count
+    }
 }

@@ -208,22 +208,29 @@ extension Keyspace {
 
     /// Executes the write steps in key order, because the event log requires the changes of a revision to be
     /// sorted by key.
-    mutating func write(
-        _ steps: [Transaction.Step], into results: inout [TransactionOutcome.Result?]
-    ) {
+    mutating func writeKeys(_ steps: [Transaction.Step], report: (_ index: Int, Outcome) -> Void) {
         let base = revision
         var isChanged = false
-        let writes = steps.indices.compactMap { index in steps[index].written.map { (index, $0.start) } }
-        for (index, _) in writes.sorted(by: { $0.1.lexicographicallyPrecedes($1.1) }) {
-            if isPlanted(.losesLastStep), writes.count > 1, index == writes[writes.count - 1].0 {
+        var writes: [Int] = steps.indices.filter { steps[$0].written != nil }
+        if writes.count > 1 {
+            let ranges: [KeyRange] = steps.map { $0.written ?? .all }
+            writes.sort { ranges[$1].starts(after: ranges[$0].start) }
+        }
+        for index in writes {
+            if isPlanted(.losesLastStep), writes.count > 1, index == writes.max() {
                 var lost = self
-                results[index] = .wrote(lost.apply(steps[index], base: base, &isChanged))
+                report(index, lost.apply(steps[index], base: base, &isChanged))
                 continue
             }
             var base = base
             if isPlanted(.splitsTransaction) { base = revision }
-            results[index] = .wrote(apply(steps[index], base: base, &isChanged))
+            report(index, apply(steps[index], base: base, &isChanged))
         }
+    }
+
+    /// Executes the steps that change keys or queues.
+    mutating func write(_ steps: [Transaction.Step], into results: inout [TransactionOutcome.Result?]) {
+        writeKeys(steps) { results[$0] = .wrote($1) }
         applyQueueSteps(steps, into: &results)
         // A deletion that matched no key must report the same revision as the transaction's other writes.
         for index in steps.indices {

@@ -69,6 +69,7 @@ public struct Keyspace: Sendable {
     var requests = RequestLog()
     /// The replicated state other than keys and values.
     public internal(set) var coordination: Coordination
+    private let addressOnly = AddressOnlyMarker()
 
     /// Creates an empty store.
     public init(limits: Limits = Limits()) {

@@ -27,6 +27,10 @@ package protocol Action: FieldCodable {
     func usesReserve(in state: Keyspace) -> Bool
     /// An estimate of the bytes that the action adds to the state.
     var storedBytes: Int { get }
+    /// An estimate of the encoded size, for the capacity of a buffer.
+    var payloadSize: Int { get }
+    /// Estimates how many keys the action visits in ranges. The result is inexact beyond `limit`.
+    func scannedKeys(in state: Keyspace, upTo limit: Int) -> Int
     /// The existing lease to which the action attaches a resource, if any. The calling user must be allowed
     /// to use that lease.
     var attachedLease: String? { get }
@@ -46,6 +50,8 @@ extension Action {
     package var requiredLevel: FormatLevel { Self.minLevel }
     package func usesReserve(in _: Keyspace) -> Bool { false }
     package var storedBytes: Int { CoordinationCommand.act(AnyAction(self)).estimatedRowBytes }
+    package var payloadSize: Int { 64 }
+    package func scannedKeys(in _: Keyspace, upTo _: Int) -> Int { 0 }
     package var attachedLease: String? { nil }
     package var administeredNamespaces: [String] { [] }
     package static var emptyOutput: Output? { nil }

@@ -91,8 +91,9 @@ extension Array: FieldValue where Element == UInt8 {
 
 extension Optional: BinaryCodable where Wrapped: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.bool(self != nil)
-        self?.encode(into: &writer)
+        guard let self else { return writer.bool(false) }
+        writer.bool(true)
+        self.encode(into: &writer)
     }
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         self = try reader.bool() ? try Wrapped(reading: &reader) : nil

@@ -159,6 +159,18 @@ extension Keyspace {
 
 // MARK: - Binary encoding
 
+extension ByteReader {
+    /// Reads a key, and shares the memory of `last` if it is the same. Transactions tend to repeat keys.
+    mutating func key(after last: inout [UInt8]) throws(ByteReaderError) -> [UInt8] {
+        let bytes: ArraySlice<UInt8> = try sized()
+        let isRepeated: Bool = unsafe bytes.withUnsafeBytes { new in
+            unsafe last.withUnsafeBytes { unsafe $0.count == new.count && SearchKey.compare($0, new) == 0 }
+        }
+        if !isRepeated { last = [UInt8](bytes) }
+        return last
+    }
+}
+
 extension KeyRange: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         if let key = onlyKey {
@@ -171,7 +183,13 @@ extension KeyRange: BinaryCodable {
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let (tag, start) = (try reader.byte(), [UInt8](try reader.sized()))
+        var lastKey: [UInt8] = []
+        try self.init(&reader, &lastKey)
+    }
+
+    init(_ reader: inout ByteReader, _ lastKey: inout [UInt8]) throws(ByteReaderError) {
+        let tag: UInt8 = try reader.byte()
+        let start: [UInt8] = try reader.key(after: &lastKey)
         switch tag {
         case 0: self = .only(start)
         case 1: self.init(start: start, end: nil)
@@ -183,12 +201,27 @@ extension KeyRange: BinaryCodable {
 
 extension RangeRead: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.values(range, revision, limit.map(Int64.init), sortTarget, isDescending, omitsValues)
-        writer.values(countsOnly, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision)
+        range.encode(into: &writer)
+        revision.encode(into: &writer)
+        limit.map { Int64($0) }.encode(into: &writer)
+        writer.byte(sortTarget.rawValue)
+        writer.bool(isDescending)
+        writer.bool(omitsValues)
+        writer.bool(countsOnly)
+        writer.signed(minModRevision)
+        writer.signed(maxModRevision)
+        writer.signed(minCreateRevision)
+        writer.signed(maxCreateRevision)
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        (range, revision) = (try reader.next(), try reader.next())
+        var lastKey: [UInt8] = []
+        try self.init(&reader, &lastKey)
+    }
+
+    init(_ reader: inout ByteReader, _ lastKey: inout [UInt8]) throws(ByteReaderError) {
+        range = try KeyRange(&reader, &lastKey)
+        revision = try reader.next()
         limit = try Int64?(reading: &reader).map { Int($0) }
         guard limit ?? 1 > 0 else { throw .malformed }
         (sortTarget, isDescending) = (try reader.next(), try reader.bool())

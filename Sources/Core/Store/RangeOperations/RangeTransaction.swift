@@ -43,12 +43,55 @@ package struct RangeTransaction: Sendable, Equatable {
         case transaction(RangeTransaction)
     }
 
-    package var comparisons: [Comparison]
-    package var success: [Step]
-    package var failure: [Step]
+    /// Totals over all branches, including nested ones. Each layer that a write passes asks for some.
+    package struct Summary: Sendable, Equatable {
+        private(set) var steps: Int = 0
+        private(set) var comparisons: Int = 0
+        fileprivate private(set) var putBytes: Int = 0
+        /// The size of the ranges that ``RangeTransaction/forEachRange(_:)`` visits.
+        package private(set) var rangeBytes: Int = 0
+        /// Whether each of those ranges is a single key.
+        package private(set) var hasOnlySingleKeys: Bool = true
+        fileprivate private(set) var isReadOnly: Bool = true
+
+        fileprivate mutating func add(_ tests: [Comparison], _ success: [Step], _ failure: [Step]) {
+            comparisons += tests.count
+            for index in tests.indices { add(range: tests[index].range) }
+            for step in success { add(step: step) }
+            for step in failure { add(step: step) }
+        }
+
+        private mutating func add(step: Step) {
+            steps += 1
+            switch step {
+            case .read(let read): add(range: read.range)
+            case .put(let put):
+                isReadOnly = false
+                putBytes += put.key.count + (put.value?.count ?? 0)
+                add(range: .only(put.key), times: put.returnsPrevious ? 2 : 1)
+            case .delete(let range, let returnsPrevious):
+                isReadOnly = false
+                add(range: range, times: returnsPrevious ? 2 : 1)
+            case .transaction(let nested): add(nested.comparisons, nested.success, nested.failure)
+            }
+        }
+
+        private mutating func add(range: KeyRange, times: Int = 1) {
+            rangeBytes += range.byteCount * times
+            if !range.isSingleKey { hasOnlySingleKeys = false }
+        }
+    }
+
+    package let comparisons: [Comparison]
+    package let success: [Step]
+    package let failure: [Step]
+    package private(set) var summary: Summary = Summary()
 
     package init(if comparisons: [Comparison] = [], then success: [Step], else failure: [Step] = []) {
-        (self.comparisons, self.success, self.failure) = (comparisons, success, failure)
+        self.comparisons = comparisons
+        self.success = success
+        self.failure = failure
+        summary.add(comparisons, success, failure)
     }
 
     /// The maximum number of steps, and of comparisons, over all branches. Fixed by the binary format.
@@ -92,37 +135,19 @@ package struct RangeTransaction: Sendable, Equatable {
     /// The permissions on keys that all branches together need.
     package var keyPermissions: [RequiredPermission] {
         var required: [RequiredPermission] = []
+        required.reserveCapacity(summary.comparisons + summary.steps)
         forEachRange { required.append(RequiredPermission($1, .kv, .all($0))) }
         return required
     }
 
-    package var isReadOnly: Bool {
-        var isReadOnly = true
-        forEachStep { step in
-            switch step {
-            case .put, .delete: isReadOnly = false
-            case .read, .transaction: break
-            }
-        }
-        return isReadOnly
-    }
+    package var isReadOnly: Bool { summary.isReadOnly }
 
     package var requiredLevel: FormatLevel {
-        var stepCount: Int = 0
-        var comparisonCount: Int = comparisons.count
-        forEachStep { step in
-            stepCount += 1
-            if case .transaction(let nested) = step { comparisonCount += nested.comparisons.count }
-        }
-        return max(stepCount, comparisonCount) > Self.legacyMaxSteps ? .largeTransactions : .etcdAPI
+        max(summary.steps, summary.comparisons) > Self.legacyMaxSteps ? .largeTransactions : .etcdAPI
     }
 
     /// The size of the keys and values of all puts.
-    package var putBytes: Int {
-        var bytes = 0
-        forEachStep { if case .put(let put) = $0 { bytes += put.key.count + (put.value?.count ?? 0) } }
-        return bytes
-    }
+    package var putBytes: Int { summary.putBytes }
 }
 
 /// The result of a ``RangeTransaction``.
@@ -157,6 +182,11 @@ package struct ApplyRangeTransaction: Action {
     package var requiredLevel: FormatLevel { transaction.requiredLevel }
     package var consumesSpace: Bool { transaction.putBytes > 0 }
     package var storedBytes: Int { transaction.putBytes }
+    package var payloadSize: Int { transaction.putBytes + transaction.summary.rangeBytes }
+
+    package func scannedKeys(in state: Keyspace, upTo limit: Int) -> Int {
+        transaction.summary.hasOnlySingleKeys ? 0 : state.countKeys(transaction, upTo: limit)
+    }
 
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         var required = transaction.keyPermissions
@@ -173,9 +203,8 @@ package struct ApplyRangeTransaction: Action {
         var (result, writes) = try RangeTransactionPlanner.plan(
             transaction, in: state, isLimited: true, maxBytes: RangeTransaction.maxReturnedBytes)
         if state.hasStorageLimits, let rejection = state.quotaRejection(of: writes) { throw rejection }
-        var outcomes = [TransactionOutcome.Result?](repeating: nil, count: writes.count)
         let before = state.revision
-        state.write(state.resolveLeases(of: writes), into: &outcomes)
+        state.writeKeys(state.resolveLeases(of: writes)) { _, _ in }
         if writes.count > 1, state.revision > before { state.recordWriteOrder(writes.compactMap(\.written)) }
         state.endDelays(after: transaction)
         result.revision = state.revision

@@ -14,7 +14,9 @@ extension RangeTransaction: BinaryCodable {
         writer.varint(UInt64(steps.count))
         for step in steps {
             switch step {
-            case .read(let read): writer.tagged(1, read)
+            case .read(let read):
+                writer.byte(1)
+                read.encode(into: &writer)
             case .put(let put):
                 writer.byte(2)
                 put.encode(into: &writer)
@@ -24,39 +26,44 @@ extension RangeTransaction: BinaryCodable {
         }
     }
 
-    /// How many further comparisons and steps may be decoded.
-    private struct Budget {
+    private struct DecodingState {
+        /// How many further comparisons and steps may be decoded.
         var comparisons = maxSteps, steps = maxSteps
+        var lastKey: [UInt8] = []
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        var budget = Budget()
-        try self.init(&reader, depth: 1, &budget)
+        var state = DecodingState()
+        try self.init(&reader, depth: 1, &state)
     }
 
-    private init(_ reader: inout ByteReader, depth: Int, _ budget: inout Budget) throws(ByteReaderError) {
+    private init(_ reader: inout ByteReader, depth: Int, _ state: inout DecodingState) throws(ByteReaderError)
+    {
         let count = try reader.count()
-        guard depth <= Self.maxDepth, count <= budget.comparisons else { throw .malformed }
-        budget.comparisons -= count
-        comparisons = []
-        for _ in 0..<count { comparisons.append(try Comparison(reading: &reader)) }
-        success = try Self.steps(&reader, depth: depth, &budget)
-        failure = try Self.steps(&reader, depth: depth, &budget)
+        guard depth <= Self.maxDepth, count <= state.comparisons else { throw .malformed }
+        state.comparisons -= count
+        var comparisons: [Comparison] = []
+        for _ in 0..<count { comparisons.append(try Comparison(&reader, &state.lastKey)) }
+        let success: [Step] = try Self.steps(&reader, depth: depth, &state)
+        let failure: [Step] = try Self.steps(&reader, depth: depth, &state)
+        self.init(if: comparisons, then: success, else: failure)
     }
 
     private static func steps(
-        _ reader: inout ByteReader, depth: Int, _ budget: inout Budget
+        _ reader: inout ByteReader, depth: Int, _ state: inout DecodingState
     ) throws(ByteReaderError) -> [Step] {
         let count = try reader.count()
-        guard count <= budget.steps else { throw .malformed }
-        budget.steps -= count
+        guard count <= state.steps else { throw .malformed }
+        state.steps -= count
         var steps: [Step] = []
         for _ in 0..<count {
             switch try reader.byte() {
-            case 1: steps.append(.read(try reader.next()))
-            case 2: steps.append(.put(try Put(reading: &reader)))
-            case 3: steps.append(.delete(try reader.next(), returnsPrevious: try reader.bool()))
-            case 4: steps.append(.transaction(try RangeTransaction(&reader, depth: depth + 1, &budget)))
+            case 1: steps.append(.read(try RangeRead(&reader, &state.lastKey)))
+            case 2: steps.append(.put(try Put(&reader, &state.lastKey)))
+            case 3:
+                steps.append(
+                    .delete(try KeyRange(&reader, &state.lastKey), returnsPrevious: try reader.bool()))
+            case 4: steps.append(.transaction(try RangeTransaction(&reader, depth: depth + 1, &state)))
             default: throw .malformed
             }
         }
@@ -77,8 +84,8 @@ extension RangeTransaction.Comparison {
         }
     }
 
-    fileprivate init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        range = try KeyRange(reading: &reader)
+    fileprivate init(_ reader: inout ByteReader, _ lastKey: inout [UInt8]) throws(ByteReaderError) {
+        range = try KeyRange(&reader, &lastKey)
         guard let relation = Transaction.Comparison(rawValue: try reader.byte()) else { throw .malformed }
         self.relation = relation
         switch try reader.byte() {
@@ -97,11 +104,12 @@ extension RangeTransaction.Put {
         writer.sized(key)
         writer.bool(value != nil)
         if let value { writer.sized(value) }
-        writer.values(lease, returnsPrevious)
+        lease.encode(into: &writer)
+        writer.bool(returnsPrevious)
     }
 
-    fileprivate init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        key = [UInt8](try reader.sized())
+    fileprivate init(_ reader: inout ByteReader, _ lastKey: inout [UInt8]) throws(ByteReaderError) {
+        key = try reader.key(after: &lastKey)
         value = try reader.bool() ? [UInt8](try reader.sized()) : nil
         (lease, returnsPrevious) = (try reader.next(), try reader.bool())
         if case .dedicated? = lease { throw .malformed }

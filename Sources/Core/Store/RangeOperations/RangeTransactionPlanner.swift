@@ -2,15 +2,23 @@ import Primitives
 
 /// Computes the result and the writes of a ``RangeTransaction`` without changing the store, so that a
 /// rejected transaction has no effect.
+///
+/// `base` is the state before the transaction. It is passed along, because storing it would copy it.
 struct RangeTransactionPlanner {
-    /// The state before the transaction.
-    private let base: Keyspace
-    /// A copy with the first `appliedWrites` writes. It exists only if a step depends on an earlier write.
-    private var scratch: Keyspace?
-    private var appliedWrites = 0
+    /// A copy of the state with the first `appliedWrites` writes.
+    private final class Scratch {
+        var state: Keyspace
+        var appliedWrites: Int = 0
+
+        init(_ state: Keyspace) { self.state = state }
+    }
+
+    /// It exists only if a step depends on an earlier write.
+    private var scratch: Scratch?
     private var writes: [Transaction.Step] = []
-    /// The keys of all writes, and of the puts among them.
+    /// The keys of the first `indexedWrites` writes, and of the puts among them.
     private var writtenKeys = KeyRangeSet(), putKeys = KeyRangeSet()
+    private var indexedWrites: Int = 0
     private var revision: Revision
     /// An invalid revision, which is reported only if no put is invalid.
     private var readError: ReadError?
@@ -23,8 +31,8 @@ struct RangeTransactionPlanner {
     static func plan(
         _ transaction: RangeTransaction, in state: Keyspace, isLimited: Bool, maxBytes: Int
     ) throws(Rejection) -> (result: RangeTransactionResult, writes: [Transaction.Step]) {
-        var planner = RangeTransactionPlanner(base: state, isLimited: isLimited, maxBytes: maxBytes)
-        var result = try planner.plan(transaction)
+        var planner = RangeTransactionPlanner(at: state.revision, isLimited: isLimited, maxBytes: maxBytes)
+        var result = try planner.plan(transaction, state)
         switch planner.readError {
         case .compacted(let compact, let current)?: throw .compacted(compact: compact, current: current)
         case .future(let current)?: throw .futureRevision(current: current)
@@ -34,23 +42,28 @@ struct RangeTransactionPlanner {
         return (result, planner.writes)
     }
 
-    private init(base: Keyspace, isLimited: Bool, maxBytes: Int) {
-        (self.base, self.isLimited, self.maxBytes, revision) = (base, isLimited, maxBytes, base.revision)
+    private init(at revision: Revision, isLimited: Bool, maxBytes: Int) {
+        self.revision = revision
+        self.isLimited = isLimited
+        self.maxBytes = maxBytes
     }
 
-    private mutating func plan(_ transaction: RangeTransaction) throws(Rejection) -> RangeTransactionResult {
+    private mutating func plan(_ transaction: RangeTransaction, _ base: Keyspace) throws(Rejection)
+        -> RangeTransactionResult
+    {
         var result = RangeTransactionResult()
         for comparison in transaction.comparisons where result.succeeded {
-            result.succeeded = try holds(comparison)
+            result.succeeded = try holds(comparison, base)
         }
         for step in result.succeeded ? transaction.success : transaction.failure {
+            indexWrites()
             switch step {
-            case .read(let read): result.steps.append(.read(try self.read(read), revision))
-            case .put(let put): result.steps.append(.put(previous: try self.put(put), revision))
+            case .read(let read): result.steps.append(.read(try self.read(read, base), revision))
+            case .put(let put): result.steps.append(.put(previous: try self.put(put, base), revision))
             case .delete(let range, let returnsPrevious):
-                let deleted = try delete(range, returnsPrevious: returnsPrevious)
+                let deleted = try delete(range, returnsPrevious: returnsPrevious, base)
                 result.steps.append(.deleted(count: deleted.count, previous: deleted.rows, revision))
-            case .transaction(let nested): result.steps.append(.transaction(try plan(nested)))
+            case .transaction(let nested): result.steps.append(.transaction(try plan(nested, base)))
             }
         }
         return result
@@ -65,7 +78,9 @@ struct RangeTransactionPlanner {
 
     // MARK: Comparisons
 
-    private mutating func holds(_ comparison: RangeTransaction.Comparison) throws(Rejection) -> Bool {
+    private mutating func holds(_ comparison: RangeTransaction.Comparison, _ base: Keyspace) throws(Rejection)
+        -> Bool
+    {
         if let key = comparison.range.onlyKey { return comparison.holds(for: try? base.row(key).get()) }
         if isLimited { try charge(keys: base.countKeys(in: comparison.range, upTo: .max)) }
         var holds: Bool?
@@ -78,18 +93,33 @@ struct RangeTransactionPlanner {
 
     // MARK: Steps
 
-    /// Returns a state in which `range` reflects the writes so far.
-    private mutating func state(for range: KeyRange) -> Keyspace {
-        guard writtenKeys.overlaps(range) else { return base }
-        var state = scratch.take() ?? base
-        var isChanged = state.revision > base.revision
-        for write in writes[appliedWrites...] { _ = state.apply(write, base: base.revision, &isChanged) }
-        (scratch, appliedWrites) = (state, writes.count)
-        return state
+    /// Runs before each step, because only a later step needs the keys of a write.
+    private mutating func indexWrites() {
+        while indexedWrites < writes.count, let range = writes[indexedWrites].written {
+            writtenKeys.insert(range)
+            switch writes[indexedWrites] {
+            case .put, .leasedPut: putKeys.insert(range)
+            default: break
+            }
+            indexedWrites += 1
+        }
     }
 
-    private mutating func read(_ read: RangeRead) throws(Rejection) -> RangeResult {
-        let state = read.revision == nil ? state(for: read.range) : base
+    private mutating func read(_ read: RangeRead, _ base: Keyspace) throws(Rejection) -> RangeResult {
+        guard read.revision == nil, writtenKeys.overlaps(read.range) else {
+            return try perform(read, in: base)
+        }
+        let copy: Scratch = scratch ?? Scratch(base)
+        var isChanged: Bool = copy.state.revision > base.revision
+        for write in writes[copy.appliedWrites...] {
+            _ = copy.state.apply(write, base: base.revision, &isChanged)
+        }
+        copy.appliedWrites = writes.count
+        scratch = copy
+        return try perform(read, in: copy.state)
+    }
+
+    private mutating func perform(_ read: RangeRead, in state: Keyspace) throws(Rejection) -> RangeResult {
         if isLimited, read.range.onlyKey == nil {
             // Counting the current keys visits only the leaves of the tree.
             let count = state.countKeys(in: read.range, upTo: .max)
@@ -97,7 +127,7 @@ struct RangeTransactionPlanner {
             try charge(keys: min(count, limit ?? count) + count / 32)
             // A read of the past also visits deleted keys. Their number differs between replicas, but the
             // size of the history does not.
-            if read.revision != nil { try charge(keys: base.changeCount / 4) }
+            if read.revision != nil { try charge(keys: state.changeCount / 4) }
         }
         switch state.read(read) {
         case .success(let result):
@@ -109,11 +139,8 @@ struct RangeTransactionPlanner {
         }
     }
 
-    private mutating func put(_ put: RangeTransaction.Put) throws(Rejection) -> Row? {
-        let range: KeyRange = .only(put.key)
-        if writtenKeys.overlaps(range) { throw .transaction(.overlap(key: put.key)) }
-        writtenKeys.insert(range)
-        putKeys.insert(range)
+    private mutating func put(_ put: RangeTransaction.Put, _ base: Keyspace) throws(Rejection) -> Row? {
+        if writtenKeys.overlaps(.only(put.key)) { throw .transaction(.overlap(key: put.key)) }
         let needsKey = put.value == nil || put.lease == .current
         let previous = needsKey || put.returnsPrevious ? try? base.row(put.key).get() : nil
         if needsKey, previous == nil { throw .keyNotFound }
@@ -135,7 +162,9 @@ struct RangeTransactionPlanner {
         return previous
     }
 
-    private mutating func delete(_ range: KeyRange, returnsPrevious: Bool) throws(Rejection) -> RangeResult {
+    private mutating func delete(_ range: KeyRange, returnsPrevious: Bool, _ base: Keyspace) throws(Rejection)
+        -> RangeResult
+    {
         for write in putKeys.overlaps(range) ? writes : [] {
             switch write {
             case .put(let key, _, _), .leasedPut(let key, _, _, _):
@@ -145,9 +174,8 @@ struct RangeTransactionPlanner {
         }
         var deleted = RangeRead(range)
         deleted.countsOnly = !returnsPrevious
-        let result = try read(deleted)
+        let result = try read(deleted, base)
         guard result.count > 0 else { return result }
-        writtenKeys.insert(range)
         writes.append(range.onlyKey.map { .delete(key: $0, returnPrevious: false) } ?? .deleteRange(range))
         revision = base.revision.next
         return result

@@ -85,7 +85,7 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
             modRevision: modRevision, version: 0, lease: cause)
     }
 
-    /// The record's `header`, read without the exclusivity checks of a class property. That is safe because
+    /// The record's `header`, read without the exclusivity checks of debug builds. That is safe because
     /// the header is immutable.
     @inline(__always) private var uncheckedHeader: Header {
         unsafe withUnsafeMutablePointerToHeader { unsafe $0.pointee }
@@ -200,6 +200,9 @@ public struct Row: Sendable {
                 hasMetadata: $0.leaseCount > 0 || $0.typeCount > 0)
         }
     }
+
+    /// Whether both rows refer to one stored version. Unlike `==`, it does not read their contents.
+    package func isIdentical(to other: Row) -> Bool { unsafe record === other.record }
 
     /// Starts loading the row into the CPU cache.
     package func prefetch() {

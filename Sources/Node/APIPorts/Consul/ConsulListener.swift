@@ -41,8 +41,7 @@ final class ConsulListener: EventSource {
         port = PortBinding(socket, apiName: "Consul", minLevel: .consulAPI, in: context)
         datacenter = context.configuration.consulDatacenter
         proxies = context.configuration.consulProxies
-        context.onShortage = { [weak self] in
-            guard let self else { return }
+        context.onShortage = { [self] in
             socket.server.dropReaders(stalledFor: ResponseMemory.stallTimeout, at: now, into: &inbound)
         }
         if socket.settings.namespace == nil, let root = context.root { bind(root.handle, namespace: nil) }
@@ -105,7 +104,7 @@ final class ConsulListener: EventSource {
             }
             position += 1
         }
-        inbound.removeAll(keepingCapacity: true)
+        if position > 0 { inbound.removeAll(keepingCapacity: true) }
         binding?.replica.needsTurn = false
     }
 

@@ -28,6 +28,12 @@ final class GRPCChannel: CallChannel {
     }
     func setReceiving(_ isReceiving: Bool) { stream.setReceiving(isReceiving) }
 
+    func shed(_ error: EtcdError) {
+        var status: GRPCStatus = GRPCStatus(code: error.code.rawValue, message: error.message)
+        status.isExcess = true
+        stream.finish(status)
+    }
+
     func finish(_ error: EtcdError?) {
         stream.finish(GRPCStatus(code: error?.code.rawValue ?? 0, message: error?.message ?? ""))
     }

@@ -39,9 +39,11 @@ struct EtcdGateway {
             exchange, isStream: method.streamsResponses, allowedOrigin: origin)
         let call: EtcdCall = EtcdCall(method, .json, from: exchange.client, on: channel)
         exchange.attach(call, channel)
+        call.socketWait = request.socketWait
+        call.occupiesConnection = exchange is HTTP1Exchange
         call.token = request.field("authorization").map(Array.init)
         if let timeout = request.field("grpc-timeout") {
-            call.deadline = Instant(grpcTimeout: Array(timeout), after: now)
+            call.deadline = Instant(grpcTimeout: Array(timeout), after: now.earlier(by: request.socketWait))
         }
         call.requiresLeader = request.fieldText("grpc-metadata-hasleader") == "true"
         do throws(EtcdError) {

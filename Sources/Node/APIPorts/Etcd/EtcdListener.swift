@@ -18,8 +18,14 @@ import Store
 final class EtcdListener: EventSource {
     private static let tickInterval = Instant.TimeAmount.seconds(1)
 
-    private struct Binding {
-        let replica: EtcdReplicaAdapter, server: EtcdServer
+    private final class Binding {
+        let replica: EtcdReplicaAdapter
+        let server: EtcdServer
+
+        init(replica: EtcdReplicaAdapter, server: EtcdServer) {
+            self.replica = replica
+            self.server = server
+        }
     }
 
     let transport: EtcdTransport
@@ -42,7 +48,7 @@ final class EtcdListener: EventSource {
         logins = EtcdLogins(tokens: tokens, in: context)
         transport = EtcdTransport(
             context.configuration, socket: socket, api: api, clock: context.shared.clock)
-        context.onShortage = { [weak transport] in transport?.dropStalledReaders() }
+        context.onShortage = { [transport] in transport.dropStalledReaders() }
         if isDefault, let root = context.root { bind(root.handle, namespace: nil) }
     }
 
@@ -87,8 +93,7 @@ final class EtcdListener: EventSource {
         guard let binding else { return min(transport.deadline, nextTick) }
         let core = binding.replica.core
         let hasWork =
-            core.keyspace.isHistoryComplete
-            && binding.server.hasWork(at: core.keyspace.revision)
+            binding.server.hasWork(at: core.keyspace.revision) && core.keyspace.isHistoryComplete
         return binding.replica.needsTurn || hasWork
             ? .zero : min(transport.deadline, nextTick, port.deadline, binding.server.deadline)
     }
@@ -106,6 +111,7 @@ final class EtcdListener: EventSource {
 
     /// Runs after the turns of all replicas.
     func finishTurn(on poller: borrowing Poller) {
+        let now: Instant = self.now
         if context.status.isStopping, !hasBegunShutdown {
             hasBegunShutdown = true
             transport.beginShutdown()
@@ -175,7 +181,7 @@ final class EtcdListener: EventSource {
     private func audit(_ call: EtcdCall, _ error: EtcdError?) {
         let status: Int = error?.denial?.status ?? error?.code.http.status ?? 200
         port.audit(
-            call, .post, path: Array("/v3\(call.method.route.path)".utf8),
+            call, .post, path: call.method.gatewayPath,
             status: error?.code == .canceled ? nil : status, denial: error?.denial)
     }
 }
@@ -226,8 +232,9 @@ extension EtcdListener: EtcdTransportDelegate {
     var acceptsConnections: Bool { binding != nil && !context.status.isStopping }
 
     func begin(_ call: EtcdCall) {
-        call.onFinish = { [weak self] in self?.record($0, $1) }
-        if call.method.isLongLived { call.onDenial = { [weak self] in self?.audit($0, $1) } }
+        // A call releases these when it ends, which is at the latest in `close`.
+        call.onFinish = { [self] in record($0, $1) }
+        if call.method.isLongLived { call.onDenial = { [self] in audit($0, $1) } }
         port.admit(call, from: self)
     }
 

@@ -20,7 +20,7 @@ struct EtcdMetrics {
         "parley_store_revision": "etcd_debugging_mvcc_current_revision",
     ]
 
-    private struct Key: Hashable {
+    private struct Key: Equatable {
         let method: EtcdMethod, code: EtcdError.Code?
     }
 
@@ -32,7 +32,8 @@ struct EtcdMetrics {
     private let peerFailures: Metrics.Family
     private let peerRoundTrips: Metrics.Family
     private let proposalFailures: Metrics.Counter
-    private var series: [Key: Series] = [:]
+    /// The frequent keys come first, so searching is cheaper than hashing.
+    private var series: [(key: Key, value: Series)] = []
     private let watchers, compactRevision, size, sizeInUse, quota: Metrics.Gauge
 
     init() {
@@ -65,7 +66,7 @@ struct EtcdMetrics {
 
     mutating func record(_ method: EtcdMethod, _ code: EtcdError.Code?, duration: Instant.TimeAmount) {
         let key = Key(method: method, code: code)
-        let known: Series = series[key] ?? register(key)
+        let known: Series = series.first { $0.key == key }?.value ?? register(key)
         metrics.increment(known.count)
         metrics.observe(duration.seconds, in: known.duration)
     }
@@ -79,7 +80,7 @@ struct EtcdMetrics {
             metrics.counter(in: handled, labels + [key.code?.name ?? "OK"]),
             metrics.histogram(in: durations, labels)
         )
-        series[key] = new
+        series.append((key, new))
         return new
     }
 

@@ -6,13 +6,20 @@ import NodeCore
 import NodeSettings
 import Primitives
 import ReplicaRuntime
+import Replication
 import Store
 
 /// Gives the etcd services access to the root replica, or to a namespace's.
 final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
-    private var transfers: [(target: NodeID, deadline: Instant, completion: (EtcdError?) -> Void)] = []
-    private(set) var failedProposals: UInt64 = 0
+    /// Pending proposals must not retain the replica, and a weak reference would slow down all others.
+    private final class Failures {
+        var count: UInt64 = 0
+    }
 
+    private var transfers: [(target: NodeID, deadline: Instant, completion: (EtcdError?) -> Void)] = []
+    private let failures: Failures = Failures()
+
+    var failedProposals: UInt64 { failures.count }
     var isNamespace: Bool { namespace != nil }
 
     var header: ResponseHeader {
@@ -35,20 +42,26 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
         return status
     }
 
+    func withKeyspace(_ body: (Keyspace) -> Void) {
+        // `inout`, because reading the property would copy the store.
+        func read(_ node: inout Node) { body(node.replica.keyspace) }
+        read(&core.node)
+    }
+
     func propose(
         _ operation: Operation, by caller: ResolvedPrincipal?,
         then: @escaping (Result<Outcome, EtcdError>) -> Void
     ) {
         var operation = operation
-        if !isNamespace, operation.action is ChangeMembers {
+        if !isNamespace, let action = operation.action, type(of: action) == ChangeMembers.self {
             handle.quorum.addUnreachableMembers(to: &operation)
             guard handle.quorum.quorumRisk(in: operation) == nil else {
                 return then(.failure(.unhealthy))
             }
         }
         wake()
-        handle.submitter.submit(operation, by: caller, deadline: now + Self.timeout) { [weak self] result in
-            if case .failure = result { self?.failedProposals += 1 }
+        handle.submitter.submit(operation, by: caller, deadline: now + Self.timeout) { [failures] result in
+            if case .failure = result { failures.count += 1 }
             then(result.mapError { EtcdError($0.code) })
         }
     }

@@ -74,9 +74,11 @@ final class EtcdTransport {
     }
 
     func dispatch(to delegate: some EtcdTransportDelegate, on poller: borrowing Poller) {
+        let now: Instant = self.now
         socket.server.decrypt(into: &inbound)
         if socket.server.deadline <= now { socket.server.expire(at: now, on: poller, into: &inbound) }
         setAcceptsCalls(delegate.acceptsConnections)
+        guard socket.server.hasTunnelInput || !inbound.isEmpty || sessions.deadline <= now else { return }
         let dispatcher: StreamDispatcher = StreamDispatcher(gateway: gateway, delegate: delegate, now: now)
         sessions.receive(from: &socket.server, at: now)
         sessions.deliverEvents(to: dispatcher, at: now)
@@ -106,11 +108,11 @@ final class EtcdTransport {
                 if blocked.remove(id) != nil { gatewayCalls[id]?.channel.writeBacklog() }
             }
         }
-        inbound.removeAll(keepingCapacity: true)
+        if index > 0 { inbound.removeAll(keepingCapacity: true) }
     }
 
     func flush(on poller: borrowing Poller) {
-        sessions.flush(to: &socket.server, at: now)
+        if sessions.hasOutput { sessions.flush(to: &socket.server, at: now) }
         for (thread, streams) in remoteStreams.enumerated() where streams.hasCommands {
             socket.server.sendToTunnelHandler(streams.takeCommands(), on: thread)
         }

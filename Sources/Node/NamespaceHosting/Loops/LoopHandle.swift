@@ -15,7 +15,7 @@ final class LoopHandle {
     /// Nil for the replicas of the main event loop.
     private let thread: LoopThread?
     private let http: HTTPTransport
-    @exclusivity(unchecked) private var commands: [LoopCommand] = []
+    private var commands: [LoopCommand] = []
     /// The most bytes of request bodies that may wait for the thread.
     private let maxBacklogBytes: Int
     private var bodyBytes: Int = 0

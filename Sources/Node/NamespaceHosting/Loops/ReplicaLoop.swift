@@ -53,15 +53,14 @@ final class ReplicaLoop {
     private let configuration: NodeConfiguration
     private let log: @Sendable (NodeLogEvent) -> Void
     private let requests: InFlightRequests.Storage = InFlightRequests.Storage()
-    // No access to these tables calls out of this class, so they need no exclusivity checks.
-    @exclusivity(unchecked) private var entries: [Entry] = []
+    private var entries: [Entry] = []
     /// When each replica is due, or zero if it must be asked. A turn visits no other replica.
-    @exclusivity(unchecked) private var sleepsUntil: [Instant] = []
-    @exclusivity(unchecked) private var indexes: [GroupID: Int] = [:]
+    private var sleepsUntil: [Instant] = []
+    private var indexes: [GroupID: Int] = [:]
     /// The replicas whose mailboxes the poller does not know yet, and those whose workers have yet to end.
-    @exclusivity(unchecked) private var starting: [Entry] = []
-    @exclusivity(unchecked) private var closing: [Entry] = []
-    @exclusivity(unchecked) private var reports: [LoopReport] = []
+    private var starting: [Entry] = []
+    private var closing: [Entry] = []
+    private var reports: [LoopReport] = []
     private var pacer: BatchPacer = BatchPacer()
     private var review: (number: Int, activeGroups: Int) = (1, 0)
     private var snapshot: RootSnapshot?

@@ -26,7 +26,7 @@ final class LeaderBalancer: EnvironmentAccess {
     private var attempts: [GroupID: Int] = [:]
     private var round: [GroupID] = []
     private var roundCount: Int = 0
-    @exclusivity(unchecked) private(set) var deadline: Instant = .never
+    private(set) var deadline: Instant = .never
 
     init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
         environment = root.environment

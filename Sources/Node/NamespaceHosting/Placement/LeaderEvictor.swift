@@ -22,7 +22,7 @@ final class LeaderEvictor: EnvironmentAccess {
     private let health: MemberHealth
     private var attempts: [GroupID: (count: Int, retryAt: Instant)] = [:]
     private var wasDegraded: Bool = false
-    @exclusivity(unchecked) private var nextRound: Instant = .zero
+    private var nextRound: Instant = .zero
     var onRecovery: () -> Void = {}
 
     init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {

@@ -31,7 +31,7 @@ final class PlacementController: EnvironmentAccess {
     private var eligibleAt: [NodeID: Instant] = [:]
     private var joiningSince: [Joiner: Instant] = [:]
     private var excludedUntil: [NodeID: Instant] = [:]
-    @exclusivity(unchecked) private var nextCheck = Instant.zero
+    private var nextCheck = Instant.zero
     /// The applied index of the last plan that had no move and could not change with time.
     private var settledIndex: LogIndex?
     /// The next plan waits for the moves of the last one, which it must count.

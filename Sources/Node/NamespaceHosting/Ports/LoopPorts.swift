@@ -7,8 +7,8 @@ final class LoopPorts: EventSource {
     var onFailure: (String) -> Void = { _ in }
     private var contexts: [Int: PortContext] = [:]
     /// The ports that the poller does not know yet.
-    @exclusivity(unchecked) private var starting: [(context: PortContext, start: PortFactory)] = []
-    @exclusivity(unchecked) private var sources: [any EventSource] = []
+    private var starting: [(context: PortContext, start: PortFactory)] = []
+    private var sources: [any EventSource] = []
 
     func add(_ context: PortContext, at index: Int, start: @escaping PortFactory) {
         contexts[index] = context

@@ -83,6 +83,9 @@ package final class PortContext {
         }
     }
 
-    /// Drops the completions, which retain the port.
-    func close() { completions = [:] }
+    /// Drops the closures, which retain the port.
+    func close() {
+        completions = [:]
+        onShortage = {}
+    }
 }

@@ -18,7 +18,7 @@ final class HostFailureMonitor: EnvironmentAccess {
     private let root: RootReplica
     private let host: NamespaceHost
     private var failures: HostFailures = HostFailures()
-    @exclusivity(unchecked) private var nextCheck: Instant = .zero
+    private var nextCheck: Instant = .zero
 
     init(root: RootReplica, host: NamespaceHost) {
         environment = root.environment

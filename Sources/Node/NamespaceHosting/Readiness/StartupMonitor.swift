@@ -31,7 +31,7 @@ final class StartupMonitor: EnvironmentAccess {
     /// The time of the first check. Opening the replicas before it can take long.
     private var startedAt: Instant?
     private var nextLog: Instant = .never
-    @exclusivity(unchecked) private(set) var deadline: Instant = .zero
+    private(set) var deadline: Instant = .zero
     var onReady: () -> Void = {}
 
     init(root: RootReplica, survey: ReplicaSurvey, connections: PeerConnections) {

@@ -21,7 +21,7 @@ final class StopCheckHandler: EnvironmentAccess {
     private let root: RootReplica
     private let survey: ReplicaSurvey
     private var pending: [Pending] = []
-    @exclusivity(unchecked) private(set) var deadline: Instant = .never
+    private(set) var deadline: Instant = .never
 
     init(root: RootReplica, survey: ReplicaSurvey) {
         environment = root.environment

@@ -23,6 +23,8 @@ struct UnroutedCall: CallDescription {
     var exposure: Exposure { .nothing }
     var mayWrite: Bool { !request.method.isSafe }
     var queueTimeout: Instant.TimeAmount { api.timeout(of: request) }
+    var socketWait: Instant.TimeAmount { request.socketWait }
+    var occupiesConnection: Bool { true }
     var size: Int { request.body.count }
     var declaredClass: CallClass { api.declaredClass(of: request) }
     var operation: Store.Operation? { api.operation(of: request) }

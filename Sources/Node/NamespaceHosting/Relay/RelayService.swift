@@ -30,7 +30,7 @@ final class RelayService: EnvironmentAccess {
     /// The requests to resume in the next turn.
     private var paused: Set<RequestHandle> = []
     private var queued: Set<RequestHandle> = []
-    @exclusivity(unchecked) private var nextCheck = Instant.never
+    private var nextCheck = Instant.never
 
     init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
         (environment, client) = (root.environment, RelayClient(root: root, host: host, health: health))

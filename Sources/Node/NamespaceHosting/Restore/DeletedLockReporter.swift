@@ -18,7 +18,7 @@ final class DeletedLockReporter: EnvironmentAccess {
     private var retryTimes: [GroupID: Instant] = [:]
     /// Reads a replica that was not open at its deletion. Each needs its memory, so they take turns.
     private var load: (record: DeletedLocks, task: BackgroundTask<Result<ReplicaLocks, any Error>>)?
-    @exclusivity(unchecked) private(set) var deadline: Instant = .zero
+    private(set) var deadline: Instant = .zero
 
     init(root: RootReplica, host: NamespaceHost) {
         environment = root.environment

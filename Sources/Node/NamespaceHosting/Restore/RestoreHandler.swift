@@ -52,7 +52,7 @@ final class RestoreHandler: EnvironmentAccess {
     private var pending: [Pending] = []
     /// The search of the backup location. It continues after its client has gone.
     private var search: (request: Pending, task: BackgroundTask<SearchResult>)?
-    @exclusivity(unchecked) private(set) var deadline: Instant = .never
+    private(set) var deadline: Instant = .never
 
     init(
         root: RootReplica, survey: ReplicaSurvey, relay: RelayService, builder: SeedBuilder,

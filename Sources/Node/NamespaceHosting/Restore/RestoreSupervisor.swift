@@ -22,7 +22,7 @@ final class RestoreSupervisor: EnvironmentAccess {
     private var lockWaits: [GroupID: (since: Instant, retryAt: Instant)] = [:]
     private var unreachableSince: [NodeID: Instant] = [:]
     private var knownStates: [GroupID: RestoreJob.State] = [:]
-    @exclusivity(unchecked) private(set) var deadline: Instant = .never
+    private(set) var deadline: Instant = .never
 
     init(root: RootReplica, host: NamespaceHost) {
         environment = root.environment

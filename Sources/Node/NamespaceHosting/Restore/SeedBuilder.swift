@@ -34,7 +34,7 @@ final class SeedBuilder: EnvironmentAccess {
     /// The groups whose seeds an earlier process has left, or this one has written.
     private var seeds: Set<GroupID>
     private var needsCleanup: Bool = true
-    @exclusivity(unchecked) private(set) var deadline: Instant = .zero
+    private(set) var deadline: Instant = .zero
 
     init(root: RootReplica, host: NamespaceHost) {
         environment = root.environment
@@ -97,7 +97,7 @@ final class SeedBuilder: EnvironmentAccess {
             assignments[group] ?? Assignment(existed: seeds.contains(group), lastProgress: now)
         defer { assignments[group] = assignment }
         if job.state == .copying {
-            assignment.outcome = host.directory(of: shard.entry).flatMap { host.failures[$0] }.map {
+            assignment.outcome = host.directory(of: shard.entry).flatMap { host.failures.reasons[$0] }.map {
                 .failure(
                     RestoreJob.Failure(.namespaceUnavailable, "\(configuration.name) can't open it: \($0)"))
             }

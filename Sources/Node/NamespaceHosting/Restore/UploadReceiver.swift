@@ -37,7 +37,7 @@ final class UploadReceiver: EnvironmentAccess {
     private let builder: SeedBuilder
     private var uploads: [GroupID: Upload] = [:]
     private var running: Part?
-    @exclusivity(unchecked) private(set) var deadline: Instant = .never
+    private(set) var deadline: Instant = .never
 
     init(root: RootReplica, host: NamespaceHost, builder: SeedBuilder) {
         environment = root.environment

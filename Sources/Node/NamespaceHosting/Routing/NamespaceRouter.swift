@@ -246,7 +246,7 @@ final class NamespaceRouter: EnvironmentAccess {
 
     /// Returns why this node's replica of a namespace does not work; nil if it does, or there is none.
     private func failure(of namespace: Namespace) -> String? {
-        host.directory(of: namespace).flatMap { host.failures[$0] }
+        host.directory(of: namespace).flatMap { host.failures.reasons[$0] }
             ?? host.loops[namespace.group]?.status.outOfServiceReason
     }
 

@@ -26,11 +26,10 @@ package final class HTTPTransport {
     private let channels: ChannelServer
     /// The connections of peers, including their channels.
     private var peerConnections: Set<ConnectionID> = []
-    @exclusivity(unchecked) private var closedPeers: [ConnectionID] = []
-    // No access to these tables calls back into the transport, so they need no exclusivity checks.
-    @exclusivity(unchecked) private var handles = RequestHandleTable()
-    @exclusivity(unchecked) private var origins = RelayOrigins()
-    @exclusivity(unchecked) private var holders: TicketHolders = TicketHolders()
+    private var closedPeers: [ConnectionID] = []
+    private var handles = RequestHandleTable()
+    private var origins = RelayOrigins()
+    private var holders: TicketHolders = TicketHolders()
     let heartbeats: RelayHeartbeats = RelayHeartbeats()
 
     /// `inbound` holds the requests that arrived before the event loop started.
@@ -107,7 +106,7 @@ package final class HTTPTransport {
                 if let handle = handles.latestHandle(on: connection) { body(.drained(handle)) }
             }
         }
-        inbound.removeAll(keepingCapacity: true)
+        if index > 0 { inbound.removeAll(keepingCapacity: true) }
         guard !closedPeers.isEmpty else { return }
         forEachStreamEvent(body)
         for peer in exchange(&closedPeers, with: []) { body(.peerClosed(peer)) }
@@ -157,9 +156,9 @@ package final class HTTPTransport {
 
     private func readChannels(on poller: borrowing Poller) {
         for round in 0...Self.maxChannelReads {
-            let input: [(connection: ConnectionID, bytes: [UInt8])] = server.takeTunnelInput()
+            let input: [TunnelInput] = server.takeTunnelInput()
             guard !input.isEmpty else { return }
-            for (connection, bytes) in input where server.isOpen(connection) {
+            for (connection, bytes, _) in input where server.isOpen(connection) {
                 guard let channel = channels.byConnection[connection] else { continue }
                 do {
                     try channels.receive(bytes, on: channel) { server.reserveSlot() }

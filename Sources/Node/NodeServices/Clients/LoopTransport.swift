@@ -33,12 +33,12 @@ package final class LoopTransport {
     private let heartbeats: RelayHeartbeats
     private let writer: ConnectionWriter
     private let wakeup: Wakeup
-    // No access calls out of this class, so these need no exclusivity checks. The arrays are indexed by slot.
-    @exclusivity(unchecked) private var requests: [SharedRequest?] = []
+    // The arrays are indexed by slot.
+    private var requests: [SharedRequest?] = []
     /// The generation of the request whose response is not complete.
-    @exclusivity(unchecked) private var unfinished: [UInt32?] = []
-    @exclusivity(unchecked) private var holders: TicketHolders = TicketHolders()
-    @exclusivity(unchecked) package var mainLoopCalls: [MainLoopCall] = []
+    private var unfinished: [UInt32?] = []
+    private var holders: TicketHolders = TicketHolders()
+    package var mainLoopCalls: [MainLoopCall] = []
 
     /// `wakeup` is signalled when a client has read a part of its backlog.
     package init(for http: HTTPTransport, node: PublishedProcessView, wakeup: Wakeup) {

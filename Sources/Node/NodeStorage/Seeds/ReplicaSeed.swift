@@ -28,7 +28,10 @@ package struct ReplicaSeed: Sendable {
         UInt64(name.prefix { $0 != "-" }).map { GroupID($0) }
     }
 
-    func write(_ keyspace: Keyspace, of name: String, node: NodeConfiguration, cluster: ClusterID) throws {
+    func write(
+        _ keyspace: Keyspace, of name: String, node: NodeConfiguration, cluster: ClusterID,
+        written: (Int) -> Void
+    ) throws {
         let parent: String = ReplicaDirectory.parent(in: node.dataDirectory)
         let unfinished: String = directory.path + Self.unfinishedSuffix
         var settings: RestoreSettings = RestoreSettings(
@@ -43,7 +46,7 @@ package struct ReplicaSeed: Sendable {
             settings, with: keyspace,
             at: LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm),
             members: Configuration(voters: settings.voters), diskNumber: Entropy.seed(),
-            salt: UInt32(truncatingIfNeeded: Entropy.seed()), on: PosixDisk())
+            salt: UInt32(truncatingIfNeeded: Entropy.seed()), on: PosixDisk(), written: written)
         try Files.rename(unfinished, to: path)
         try Files.syncDirectory(parent)
     }

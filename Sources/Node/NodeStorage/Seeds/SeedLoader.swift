@@ -12,6 +12,9 @@ package struct SeedLoader: Sendable {
     /// A job, and for each of its shards the size of the files to read.
     package typealias Plan = (job: RestoreJob, backupBytes: [Int])
 
+    /// Writing a byte costs this much less than downloading it.
+    private static let writeCostDivisor: Int = 8
+
     private let node: NodeConfiguration
     private let cluster: ClusterID
     private let level: FormatLevel
@@ -129,13 +132,17 @@ package struct SeedLoader: Sendable {
             }
         } catch { throw error.kind == .cancelled ? memoryFailure : Failure(error) }
         let warnings: [String] = backup.summary.warnings
-        var contents: RestoreJob.Contents = try write((consume backup).keyspace, as: shard)
+        var writtenBytes: Int = 0
+        var contents: RestoreJob.Contents = try write((consume backup).keyspace, as: shard) { total in
+            let bytes: Int = total - exchange(&writtenBytes, with: total)
+            pacer.wait(after: bytes / Self.writeCostDivisor, isCancelled: isCancelled)
+        }
         contents.warnings = warnings
         return contents
     }
 
-    func write(_ keyspace: consuming Keyspace, as shard: RestoreJob.Shard) throws(Failure)
-        -> RestoreJob.Contents
+    func write(_ keyspace: consuming Keyspace, as shard: RestoreJob.Shard, written: (Int) -> Void = { _ in })
+        throws(Failure) -> RestoreJob.Contents
     {
         if shard.survivor == nil, let mismatch = keyspace.mismatch(with: shard) {
             throw Failure(.backupInvalid, "the backup is not that of this namespace: \(mismatch)")
@@ -144,7 +151,10 @@ package struct SeedLoader: Sendable {
             throw Failure(.upgradeUnfinished, "the backup has a later format level than the cluster")
         }
         keyspace.becomeRestoredNamespace(maxLevel: level)
-        do { try seed(of: shard).write(keyspace, of: shard.entry.name, node: node, cluster: cluster) } catch {
+        do {
+            try seed(of: shard).write(
+                keyspace, of: shard.entry.name, node: node, cluster: cluster, written: written)
+        } catch {
             throw Failure(.backupUnavailable, "\(node.name) can't write the restored data: \(error)")
         }
         return RestoreJob.Contents(of: keyspace)

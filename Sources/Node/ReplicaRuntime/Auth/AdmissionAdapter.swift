@@ -6,6 +6,7 @@ import NodeServices
 import NodeSettings
 import NodeStorage
 package import Primitives
+import Replication
 package import Store
 
 /// The source of a replica's users and permissions.
@@ -42,7 +43,11 @@ package final class AdmissionAdapter: AdmissionHost {
     package var now: Instant { environment.now }
     package var wall: WallTime { environment.wall }
     package var authTime: WallTime { max(core.keyspace.lastTime, environment.wall) }
-    package var access: AccessSummary { AccessSummary(core.keyspace.access) }
+    package var access: AccessSummary {
+        // Passed `inout`, because reading the property would copy the users and tokens.
+        func summary(of node: inout Node) -> AccessSummary { AccessSummary(node.replica.keyspace.access) }
+        return summary(of: &core.node)
+    }
     package var accessState: Access { core.keyspace.access }
     package var rootAccess: Access? { authority.rootAccess }
     package var keyspace: Keyspace { core.keyspace }

@@ -118,8 +118,8 @@ final class Reauthorizer: LoopComponent {
             let canReturn = inFlight.caller(on: handle).map {
                 permissions.authorizer(Principal(user: $0.principal.user)).rejection(of: required) == nil
             }
-            if case .completion(let request, _, _) = waiter.cause, canReturn != true {
-                submitter.abandon(request)
+            if case .completion(let request, let plan, _) = waiter.cause {
+                if canReturn != true || plan.idempotencyKey == nil { submitter.abandon(request) }
             } else {
                 longPolls.cancel(waiter)
             }

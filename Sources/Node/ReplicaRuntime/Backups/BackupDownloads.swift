@@ -47,7 +47,7 @@ package final class BackupDownloads: LoopComponent {
 
     package func register(with scheduler: TurnScheduler) {
         scheduler.addDeadline { [self] in hasReadyDownload ? .zero : .never }
-        scheduler.on(.deliver) { [self] in readNextPieces() }
+        scheduler.on(.deliver) { [self] in if !active.isEmpty { readNextPieces() } }
         scheduler.onRequestClosed { [self] in remove($0) }
     }
 

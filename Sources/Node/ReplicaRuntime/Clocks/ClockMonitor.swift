@@ -97,4 +97,6 @@ package final class ClockMonitor {
     package func takeWarnings() -> [String] {
         exchange(&warnings, with: [])
     }
+
+    package var hasChanges: Bool { !causes.isEmpty || !warnings.isEmpty }
 }

@@ -19,6 +19,7 @@ package final class ConsistencyChecker: LoopComponent {
     private let formatLevels: FormatLevelManager
     private let serviceState: OutOfServiceHandler
     private let pool: WorkerPool
+    private let pacer: BulkPacer
     /// The maximum number of waiting `/verify` requests. Further ones are rejected.
     private static let maxRequests = 64
     /// How long a `/verify` request waits while the node has not caught up with a leader.
@@ -48,6 +49,7 @@ package final class ConsistencyChecker: LoopComponent {
         self.formatLevels = formatLevels
         self.serviceState = serviceState
         pool = services.shared.workers.maintenance
+        pacer = services.shared.workers.bulkPacer
     }
 
     package func register(with scheduler: TurnScheduler) {
@@ -60,7 +62,8 @@ package final class ConsistencyChecker: LoopComponent {
         switch effect {
         case .hash(let keyspace, let round):
             job = DigestJob(
-                keyspace, round: round, budget: environment.memoryBudget, reports: mailbox, on: pool)
+                keyspace, round: round, budget: environment.memoryBudget, reports: mailbox, on: pool,
+                pacer: pacer)
         case .cancel: break
         case .compared(let comparison): finish(comparison)
         }

@@ -14,8 +14,7 @@ final class DigestJob: Sendable {
     /// Starts the job. It reports ``ReplicaInput/hashed(_:_:)`` unless it is cancelled.
     init(
         _ keyspace: consuming Keyspace, round: DigestRound, budget: MemoryBudget,
-        reports: Mailbox<ReplicaInput>,
-        on pool: WorkerPool
+        reports: Mailbox<ReplicaInput>, on pool: WorkerPool, pacer: BulkPacer
     ) {
         // Limit memory growth while hashing. The keyspace copy is copy-on-write, so it retains every value
         // that is overwritten or deleted meanwhile.
@@ -23,22 +22,20 @@ final class DigestJob: Sendable {
         pool.start(
             DigestWorker(
                 job: self, hasher: KeyspaceHasher(keyspace), round: round, maxMemory: ceiling,
-                reports: reports))
+                reports: reports, pacer: pacer))
     }
 
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
 }
 
-/// Pauses between steps so as to use about 25% of one core, and gives up if memory runs low.
+/// Pauses between steps, and gives up if memory runs low.
 private struct DigestWorker: PoolWorker {
-    /// Avoids a long pause after a step that was slow only because the thread was preempted.
-    private static let maxPause: Instant.TimeAmount = .milliseconds(30)
-
     let job: DigestJob
     var hasher: KeyspaceHasher
     let round: DigestRound
     let maxMemory: Int
     let reports: Mailbox<ReplicaInput>
+    let pacer: BulkPacer
 
     private var isCancelled: Bool { job.isCancelled.load(ordering: .relaxed) }
 
@@ -47,8 +44,7 @@ private struct DigestWorker: PoolWorker {
         if !isCancelled, Memory.used() <= maxMemory {
             let start: Instant = Clock.now()
             digest = hasher.step()
-            let end: Instant = Clock.now()
-            if digest == nil { return end + min((end - start) * 3, Self.maxPause) }
+            if digest == nil { return pacer.pause(afterStepFrom: start, to: Clock.now()) }
         }
         if !isCancelled { reports.deliver(.hashed(round, digest)) }
         return nil

@@ -91,7 +91,7 @@ package final class Waiters {
     private var ineligible: (index: LogIndex, lastID: UInt64, rows: Set<RowKey>) = (.zero, 0, [])
 
     /// Set to recheck the requests that wait for a global snapshot, a backup or a leadership transfer.
-    @exclusivity(unchecked) package var needsRecheck = false
+    package var needsRecheck = false
     var isEmpty: Bool { byID.isEmpty }
     var isFull: Bool { byID.count >= Self.limit }
     var count: Int { byID.count }

@@ -1,7 +1,9 @@
 import API
 import HTTP
+import NodeCore
 package import NodeServices
 import Primitives
+import Replication
 import Store
 import WatchProtocol
 package import Watches
@@ -74,9 +76,16 @@ package final class WatchManager: LoopComponent {
     /// Sends new events to the watches. The events come from the revision history, so nothing is sent while
     /// it is incomplete.
     private func sendDue() {
-        guard !table.isIdle, core.keyspace.isHistoryComplete else { return }
+        // `inout`, because reading the properties would copy the table and the store.
+        func isDue(_ table: inout WatchTable) -> Bool {
+            !table.isIdle && table.hasWork(upTo: core.keyspace.revision, at: now)
+        }
+        func step(_ node: inout Node, wall: WallTime) {
+            table.step(node.replica.keyspace, at: now, wall: wall, into: &effects)
+        }
+        guard isDue(&table), core.keyspace.isHistoryComplete else { return }
         for token in table.takeReportRequests() { reportUnsent(on: RequestHandle(rawValue: token)) }
-        table.step(core.keyspace, at: now, wall: staleness.bookmarkTime, into: &effects)
+        step(&core.node, wall: staleness.bookmarkTime)
         performEffects()
     }
 

@@ -76,7 +76,7 @@ package final class FormatLevelManager: LoopComponent {
     /// The format levels that the members support.
     package private(set) var levels: MemberLevels
     /// The format level recorded in the data directory.
-    @exclusivity(unchecked) package private(set) var persistedLevel: FormatLevel
+    package private(set) var persistedLevel: FormatLevel
     /// The earliest time to check again whether the cluster's format level can be raised.
     private var nextAttempt = Instant.zero
     private var pendingWrite: PendingWrite?
@@ -84,7 +84,7 @@ package final class FormatLevelManager: LoopComponent {
     private var nextWriteCheck: Instant = .zero
     /// Whether a peer may run a release without peer authentication (format level 1). A node that started
     /// empty is at level 1 whatever its peers run, so it sets this only after seeing such a peer.
-    @exclusivity(unchecked) package private(set) var mayHaveUnprovenPeers: Bool
+    package private(set) var mayHaveUnprovenPeers: Bool
     /// In a namespace, returns the level of the root group.
     package var rootLevel: (() -> FormatLevel)?
 

@@ -2,6 +2,7 @@ import API
 import HTTP
 import NodeServices
 import PeerTransport
+import Primitives
 
 /// Routes requests under `/peer/`, and the replies to this node's own peer requests.
 package final class PeerRouter: EnvironmentAccess {

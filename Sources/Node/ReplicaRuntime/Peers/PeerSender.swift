@@ -24,6 +24,8 @@ package final class PeerSender: EnvironmentAccess {
     /// This node's status (lagging nodes and resource shortages), which is sent in the query string of each
     /// peer request.
     private var statusQuery = ""
+    /// The URL of the last request to each peer, and the peer URL that it was made from.
+    private var urls: [NodeID: (base: String, messages: String)] = [:]
     private var nextStatusAt = Instant.zero
 
     init(services: RequestServices, injector: FaultInjector?) {
@@ -55,11 +57,18 @@ package final class PeerSender: EnvironmentAccess {
         envelope.clock = clocks.departure()
         let body = envelope.encode()
         metrics.recordPeerBytes(body.count)
-        guard let member = memberList.member(envelope.to) else { return }
-        let url = member.url + "/peer/messages" + (statusQuery.isEmpty ? "" : "?" + statusQuery)
-        if !peerChannel.post(.send(peer: member.id, batch: envelope.batch, url: url, body: body)) {
-            core.step(.peerFailed(member.id, batch: envelope.batch, reached: false))
+        guard let url = messagesURL(of: envelope.to) else { return }
+        if !peerChannel.post(.send(peer: envelope.to, batch: envelope.batch, url: url, body: body)) {
+            core.step(.peerFailed(envelope.to, batch: envelope.batch, reached: false))
         }
+    }
+
+    private func messagesURL(of peer: NodeID) -> String? {
+        guard let base = memberList.peerURL(of: peer) else { return nil }
+        if let last = urls[peer], last.base == base { return last.messages }
+        let url: String = base + "/peer/messages" + (statusQuery.isEmpty ? "" : "?" + statusQuery)
+        urls[peer] = (base, url)
+        return url
     }
 
     private func recordForwards(_ envelope: Envelope) {
@@ -100,19 +109,19 @@ package final class PeerSender: EnvironmentAccess {
     /// Updates the status (lagging nodes and resource shortages) that is sent to peers. Only requests carry
     /// it, but many peer messages travel in responses, so this also sends extra requests.
     func publishStatus(clusterShortage: ResourcePressure?, ownShortage: ResourcePressure?) {
-        let raft = core.raft
-        let isLeader = raft.role == .leader
+        let isLeader = core.isLeader
         // The leader reports why it rejects writes. Other nodes report their own resource pressure.
         let shortage = isLeader ? clusterShortage : ownShortage
         let hasVote = core.eligibility.bootstrap == nil
         let previous = statusQuery
         statusQuery = ([shortage?.query].compactMap { $0 } + lagTracker.status()).joined(separator: "&")
+        if statusQuery != previous || urls.count > memberList.members.count { urls = [:] }
         // When there is no longer anything to report, the empty status is sent once.
         guard statusQuery.isEmpty ? !previous.isEmpty : previous.isEmpty || now >= nextStatusAt else {
             return
         }
         nextStatusAt = now + .milliseconds(500)
-        announce(to: memberList.peers.map(\.id).filter { isLeader || !hasVote || $0 == raft.leader })
+        announce(to: memberList.peers.map(\.id).filter { isLeader || !hasVote || $0 == core.raft.leader })
     }
 
     /// Greets those of the peers that depend on this node.

@@ -74,11 +74,10 @@ package final class CommandSubmitter: EnvironmentAccess {
             isEnforced: hasLeader && !environment.isDraining)
     }
 
-    /// A commit takes about two syncs, so all voters together fill a third of a follower's pipeline.
-    /// A follower that has fallen behind needs the rest, because its entries are first read from disk.
+    /// More than a follower's pipeline holds would only wait at the leader, where it can't be shed.
     private static func maxBytes(of node: inout Node) -> Int {
         let voters: Int = node.replica.raft.configuration.voters.count
-        let share: Int = voters > 1 ? node.replica.raft.options.maxBytesInFlight * 2 / 3 / voters : .max
+        let share: Int = voters > 1 ? node.replica.raft.options.maxBytesInFlight : .max
         return min(share, node.replica.limits.pendingBytes)
     }
 

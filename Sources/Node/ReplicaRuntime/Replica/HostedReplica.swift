@@ -107,7 +107,7 @@ package final class HostedReplica: LoopComponent {
     /// delay no request to a peer.
     func performEffects(delegate: some HostedReplicaDelegate) {
         for index in effects.indices { perform(effects[index], delegate) }
-        effects.removeAll(keepingCapacity: true)
+        if !effects.isEmpty { effects.removeAll(keepingCapacity: true) }
         submitter.finishTurn()
         guard !readableTokens.isEmpty else { return }
         for token in readableTokens { finishRead(token, delegate) }

@@ -20,11 +20,11 @@ import TLS
     /// Whether this node may vote yet, and the state of the startup checks that decide this.
     package var eligibility: VoteEligibility
     package var pending = RequestTable()
-    @exclusivity(unchecked) package var leaderHint: ResponseContext.Leader?
+    package var leaderHint: ResponseContext.Leader?
     package var leaderSince: WallTime?
     /// Why client requests are rejected; nil while the node is in service. Updated from `node.outOfService`
     /// at the end of each event loop iteration.
-    @exclusivity(unchecked) package var outOfService: OutOfService?
+    package var outOfService: OutOfService?
     /// The members that the notice of their removal did not reach, until `HostFailureMonitor` takes them.
     package var silentLeavers: [(name: String, address: String)] = []
     /// Nil for the root replica, which has an allowance of its own.

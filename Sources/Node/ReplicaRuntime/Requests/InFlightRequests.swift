@@ -60,7 +60,7 @@ package final class InFlightRequest: Ticket {
 package final class InFlightRequests {
     /// The replicas of an event loop share one, or each would keep a request for every slot.
     package final class Storage {
-        @exclusivity(unchecked) fileprivate var bySlot: [InFlightRequest?] = []
+        fileprivate var bySlot: [InFlightRequest?] = []
         fileprivate var lastOwner: Int = 0
 
         package init() {}

@@ -25,6 +25,9 @@ struct NativeCall: CallDescription {
     var operation: Store.Operation? { api.operation(of: request) }
     var mayWrite: Bool { !request.method.isSafe }
     var queueTimeout: Instant.TimeAmount { api.timeout(of: request) }
+    var socketWait: Instant.TimeAmount { request.socketWait }
+    /// A relayed call, which is unmetered, shares its channel.
+    var occupiesConnection: Bool { record.metering != .unmetered }
     var isDiagnostic: Bool { plan.isDiagnostic }
     var credentials: Credentials { route.map { api.credentials(of: request, on: $0) } ?? .none }
     var readinessTimeout: Instant.TimeAmount { route.map { api.timeout(of: request, on: $0) } ?? .zero }

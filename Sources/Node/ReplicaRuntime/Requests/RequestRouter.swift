@@ -3,6 +3,7 @@ import Admission
 package import HTTP
 import HTTPServer
 package import NodeServices
+import Primitives
 
 /// The native API's frontend: routes each request, describes it to admission, and passes it on.
 package final class RequestRouter: EnvironmentAccess {
@@ -47,7 +48,10 @@ package final class RequestRouter: EnvironmentAccess {
             return responder.send(handle, rejection)
         }
         if request.hasPathPrefix("/peer/") { return peers(request, handle) }
-        let isAdmitted: Bool = request.body.count <= SizeLimits.eagerBodyBytes && admission.admitsEveryCall
+        let isLate: Bool =
+            request.socketWait > .zero && request.socketWait >= responder.api.timeout(of: request)
+        let isAdmitted: Bool =
+            !isLate && request.body.count <= SizeLimits.eagerBodyBytes && admission.admitsEveryCall
         let planned: PlannedRequest? = transport.takeParsedRequest(of: handle)
         let (plan, route) =
             planned.map { (isAdmitted ? $0.bodyPlan ?? $0.plan : $0.plan, $0.route) }

@@ -58,6 +58,9 @@ package final class WriteHandler: LoopComponent {
 
     func finish(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle) {
         audit(outcome, of: plan, on: handle)
+        if plan.setting != nil, core.keyspace.leftSettingUnchanged(id) {
+            inFlight[handle]?.audited.details.isUnchanged = true
+        }
         if outcome.isCoordination || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.retry != nil {
             if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
             return coordination.finish(plan, id, outcome, on: handle)
@@ -108,7 +111,7 @@ package final class WriteHandler: LoopComponent {
 
     package func write(_ plan: WritePlan, on handle: RequestHandle, mustLog: Bool = false) {
         guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
-        var operation = plan.operation(in: core.keyspace)
+        var operation = plan.operation(at: core.keyspace.revision, level: core.keyspace.agreedLevel)
         if case .coordinate = operation {
             if let warning = plan.warningOfTakeover(in: core.keyspace) { return write(warning, on: handle) }
             quorum.addUnreachableMembers(to: &operation)
@@ -117,6 +120,9 @@ package final class WriteHandler: LoopComponent {
                 if type(of: action).code.family == AccessChange.code.family {
                     inFlight[handle]?.audited.details.access = AuditedAccess.fields(of: action)
                 }
+            }
+            if let setting = plan.setting, core.keyspace.agreedLevel >= .conditionalSettings {
+                operation = operation.naming(setting)
             }
         }
         if let risk = quorum.quorumRisk(in: operation) {

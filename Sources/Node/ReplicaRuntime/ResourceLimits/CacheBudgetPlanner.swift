@@ -28,7 +28,7 @@ struct CacheBudgetPlanner {
 
     /// Returns the cache budget to propose now, or nil if no proposal is needed.
     mutating func proposal(
-        for state: borrowing Keyspace, peers: [NodeID], isMemoryFull: Bool, areDisksFull: Bool = false,
+        for state: Keyspace, peers: [NodeID], isMemoryFull: Bool, areDisksFull: Bool = false,
         divisor: Int = 1, at now: Instant
     ) -> CacheBudget? {
         guard now >= nextProposal, state.agreedLevel >= .cacheBudget else { return nil }
@@ -55,7 +55,7 @@ struct CacheBudgetPlanner {
 
     /// Returns the command to propose if a group's request outcomes exceed its share of a sixteenth of the
     /// memory limit.
-    mutating func outcomeTrim(for state: borrowing Keyspace, divisor: Int, at now: Instant)
+    mutating func outcomeTrim(for state: Keyspace, divisor: Int, at now: Instant)
         -> TrimRequestOutcomes?
     {
         guard divisor > 1, now >= nextTrim, state.agreedLevel >= TrimRequestOutcomes.minLevel,

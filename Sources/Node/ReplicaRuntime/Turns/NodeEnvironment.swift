@@ -32,25 +32,24 @@ import Store
     /// What this replica uses of the node's budgets.
     package let account: ResourceAccount
     package let startedAt: Instant
-    /// The start time of the current event loop iteration. The times are plain numbers that are only read
-    /// or assigned whole, so their frequent accesses need no exclusivity checks.
-    @exclusivity(unchecked) @usableFromInline package var now: Instant
+    /// The start time of the current event loop iteration.
+    @usableFromInline package var now: Instant
     /// The wall-clock time, corrected if the machine's clock is wrong.
-    @exclusivity(unchecked) var wall: WallTime
+    var wall: WallTime
     /// The wall-clock time to use for log entries.
-    @exclusivity(unchecked) var logTime: WallTime
+    var logTime: WallTime
     @usableFromInline package var memberList: MemberList
     let policy: ReplicaPolicy
     /// The number of replicas in the process, which share its memory.
     package var replicaCount = 1
-    @exclusivity(unchecked) var runState: RunState = .running {
+    var runState: RunState = .running {
         didSet { invariant(runState > oldValue, "a shutdown only advances") }
     }
     /// A fatal error. In the root replica it ends the event loop after the current iteration. A namespace's
     /// replica is closed and opened again.
-    @exclusivity(unchecked) package var failure: String?
+    package var failure: String?
     /// Why the root replica must be opened again, for which the node stops gracefully and restarts.
-    @exclusivity(unchecked) package var restart: Restart?
+    package var restart: Restart?
     /// Whether a move or a restore is still filling this replica, so that it is not meant to vote yet.
     package var isJoining: Bool = false
 

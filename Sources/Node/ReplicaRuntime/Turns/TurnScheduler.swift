@@ -37,11 +37,10 @@ package protocol LoopComponent: EnvironmentAccess {
 package final class TurnScheduler {
     // An array of bare closures would call each one through a thunk.
     private struct Hook { let run: () -> Void }
-    private struct Deadline { let next: () -> Instant }
 
-    // These do not change after the first turn, so they need no exclusivity checks.
-    @exclusivity(unchecked) private var phaseHooks = [[Hook]](repeating: [], count: TurnPhase.allCases.count)
-    @exclusivity(unchecked) private var deadlines: [Deadline] = []
+    // Each closure calls its predecessor, because a loop would retain and release every one in every turn.
+    private var phaseHooks = [Hook](repeating: Hook(run: {}), count: TurnPhase.allCases.count)
+    private var earliestDeadline: () -> Instant = { .never }
     private var closeHooks: [(RequestHandle) -> Void] = []
     /// Whether the phases from `replicate` to `effects` run a second time, before any further request.
     var repeatsReplication: () -> Bool = { false }
@@ -50,23 +49,23 @@ package final class TurnScheduler {
 
     /// Calls `hook` in every event loop iteration. The hook must return quickly when nothing is due.
     package func on(_ phase: TurnPhase, _ hook: @escaping () -> Void) {
-        phaseHooks[phase.rawValue].append(Hook(run: hook))
+        let previous: () -> Void = phaseHooks[phase.rawValue].run
+        phaseHooks[phase.rawValue] = Hook {
+            previous()
+            hook()
+        }
     }
 
     /// Wakes the event loop no later than the time that `deadline` returns. The closure is evaluated before
     /// each wait.
     package func addDeadline(_ deadline: @escaping () -> Instant) {
-        deadlines.append(Deadline(next: deadline))
+        earliestDeadline = { [previous = earliestDeadline] in min(previous(), deadline()) }
     }
 
     /// Calls `hook` when a request is aborted or its client is gone, but not after a normal response.
     package func onRequestClosed(_ hook: @escaping (RequestHandle) -> Void) { closeHooks.append(hook) }
 
-    package var nextDeadline: Instant {
-        var earliest = Instant.never
-        for deadline in deadlines { earliest = min(earliest, deadline.next()) }
-        return earliest
-    }
+    package var nextDeadline: Instant { earliestDeadline() }
 
     package func run(_ phase: TurnPhase) {
         runHooks(phase)
@@ -76,9 +75,7 @@ package final class TurnScheduler {
         runHooks(.effects)
     }
 
-    private func runHooks(_ phase: TurnPhase) {
-        for hook in phaseHooks[phase.rawValue] { hook.run() }
-    }
+    private func runHooks(_ phase: TurnPhase) { phaseHooks[phase.rawValue].run() }
 
     package func requestClosed(_ handle: RequestHandle) {
         for hook in closeHooks { hook(handle) }

@@ -43,6 +43,8 @@ final class AccessPublisher: LoopComponent {
         {
             return
         }
+        // A revocation changes the version, and must not wait for the interval.
+        if version != publishedVersion, core.isLeader { nextProposal = .zero }
         publishedVersion = version
         hasChanged = true
         publishedTokens = core.keyspace.access.tokens

@@ -69,8 +69,10 @@ final class GossipDriver: LoopComponent {
 
     /// Reports changes in gossip membership, in peer links, and in whether this node's clock is trusted.
     private func publishChanges() {
-        for warning in clocks.wallClock.takeWarnings() { report(.warning(warning)) }
-        for step in clocks.wallClock.takeTransitions(of: configuration.name) { transitions.record(step) }
+        if clocks.wallClock.hasChanges {
+            for warning in clocks.wallClock.takeWarnings() { report(.warning(warning)) }
+            for step in clocks.wallClock.takeTransitions(of: configuration.name) { transitions.record(step) }
+        }
         for (peer, cause, incarnation) in datagrams.links.takeConnected() {
             transitions.record(
                 TransitionLog.Step(

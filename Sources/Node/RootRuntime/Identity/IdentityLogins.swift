@@ -95,14 +95,21 @@ final class IdentityLogins: EnvironmentAccess {
         }
         codesByIssuer.record(issuer.name, at: now)
         codesByAddress.record(address, at: now)
-        requests.run(.redemption, at: issuer) { client throws(Problem) in
+        let isWanted: () -> Bool = { [transport] in transport.isWaiting(attempt.handle) }
+        requests.run(.redemption(issuer: issuer.name), at: issuer, while: isWanted) {
+            client throws(Problem) in
             try client.redeem(signOn, at: endpoint)
         } then: { [weak self] result in
             switch result {
             case .success(let token):
+                self?.discovery.recordSignOn(at: issuer.name, failure: nil)
                 self?.verify(
                     IdentityVerifier(token, for: .signOn(issuer: issuer.name, nonce: signOn.nonce)), attempt)
-            case .failure(let problem): self?.refuse(attempt, problem)
+            case .failure(let problem):
+                if problem.code == .issuerUnavailable {
+                    self?.discovery.recordSignOn(at: issuer.name, failure: problem.detail)
+                }
+                self?.refuse(attempt, problem)
             }
         }
     }
@@ -127,7 +134,11 @@ final class IdentityLogins: EnvironmentAccess {
             case .success(let login): finish(login, attempt)
             case .failure where verdict.keys != core.keyspace.access.identities.metadata:
                 verify(verifier, attempt)
-            case .failure(let error): refreshKeys(after: error, verifier, attempt)
+            case .failure(let error):
+                guard let login = error.withdrawal else {
+                    return refreshKeys(after: error, verifier, attempt)
+                }
+                withdrawRoles(login, attempt, because: error.reason)
             }
         }
     }
@@ -136,7 +147,8 @@ final class IdentityLogins: EnvironmentAccess {
         guard let name = error.staleIssuers.first(where: { !attempt.refreshed.contains($0) }),
             let issuer = core.keyspace.access.identities.issuers[name]
         else {
-            let failure: Problem? = error.staleIssuers.isEmpty ? nil : attempt.refreshFailure
+            let failure: Problem? =
+                error.staleIssuers.isEmpty || error.isKeyKnown ? nil : attempt.refreshFailure
             return refuse(attempt, failure ?? Problem(.unauthenticated, error.reason))
         }
         discovery.refresh(issuer) { [weak self] failure in
@@ -152,7 +164,9 @@ final class IdentityLogins: EnvironmentAccess {
         if let rejection = verified.rejection(in: core.keyspace) {
             return refuse(attempt, HTTPAPI.problem(rejection))
         }
-        guard let timeToLive = verified.token.timeToLive else { return withdrawRoles(verified, attempt) }
+        guard let timeToLive = verified.token.timeToLive else {
+            return withdrawRoles(verified, attempt, because: "no group of '\(user.name)' is mapped to a role")
+        }
         attempt.ticket.principal = Principal(user: user.name)
         var login: LogInIdentity = verified
         login.token.timeToLive = min(timeToLive, core.keyspace.access.maxTokenLifetime(of: user.name) ?? .max)
@@ -160,10 +174,11 @@ final class IdentityLogins: EnvironmentAccess {
     }
 
     /// The earlier tokens of a user that has left its last group must lose their roles too.
-    private func withdrawRoles(_ login: LogInIdentity, _ attempt: Attempt) {
-        let problem: Problem = Problem(
-            .unauthenticated, "no group of '\(login.user.name)' is mapped to a role")
-        guard core.keyspace.access.users[login.user.name]?.roles.isEmpty == false else {
+    private func withdrawRoles(_ login: LogInIdentity, _ attempt: Attempt, because reason: String) {
+        let problem: Problem = Problem(.unauthenticated, reason)
+        guard login.rejection(in: core.keyspace) == nil,
+            core.keyspace.access.users[login.user.name]?.roles.isEmpty == false
+        else {
             return refuse(attempt, problem)
         }
         submitter.submit(.act(login), by: nil, deadline: now + Self.timeout) { [weak self] _ in

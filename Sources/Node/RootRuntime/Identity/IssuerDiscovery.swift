@@ -25,6 +25,8 @@ final class IssuerDiscovery: LoopComponent {
     private let requests: IssuerRequests
     private var pacer: RequestPacer = RequestPacer(burst: 3, interval: .seconds(5))
     private var statuses: [String: Status] = [:]
+    /// A token endpoint can't be probed, so its failure counts until a sign-on succeeds, or for a while.
+    private var signOnFailures: [String: (reason: String, until: Instant)] = [:]
     /// Has an entry for each fetch in flight.
     private var waiting: [String: [(Problem?) -> Void]] = [:]
     private var nextReview: Instant = .zero
@@ -45,9 +47,14 @@ final class IssuerDiscovery: LoopComponent {
     }
 
     var checks: [any DiagnosticCheck] {
-        statuses.sorted { $0.key < $1.key }.compactMap { name, status in
-            status.failure.map { IssuerStats(issuer: name, failure: $0) }
-        }
+        var failures: [String: String] = signOnFailures.mapValues { $0.reason }
+        for (name, status) in statuses where status.failure != nil { failures[name] = status.failure }
+        return failures.sorted { $0.key < $1.key }.map { IssuerStats(issuer: $0.key, failure: $0.value) }
+    }
+
+    func recordSignOn(at issuer: String, failure: String?) {
+        if let failure, signOnFailures[issuer] == nil { report(.warning(failure)) }
+        signOnFailures[issuer] = failure.map { (reason: $0, until: now + Self.refreshInterval) }
     }
 
     /// Fetches an issuer's keys, or joins the fetch in flight. Completes once this node has stored them.
@@ -69,6 +76,7 @@ final class IssuerDiscovery: LoopComponent {
         reviewedVersion = core.keyspace.access.version
         let issuers: [String: Issuer] = core.keyspace.access.identities.issuers
         statuses = statuses.filter { issuers[$0.key] == $0.value.issuer }
+        signOnFailures = signOnFailures.filter { issuers[$0.key] != nil && now < $0.value.until }
         for issuer in issuers.values.sorted(by: { $0.name < $1.name }) where issuer.needsDiscovery {
             let status: Status = statuses[issuer.name] ?? Status(issuer: issuer)
             // A follower repeats a failed fetch, so that its finding ends with the outage.
@@ -80,7 +88,8 @@ final class IssuerDiscovery: LoopComponent {
 
     private func fetch(_ issuer: Issuer, for completions: [(Problem?) -> Void]) {
         waiting[issuer.name] = completions
-        requests.run(.discovery, at: issuer) { client throws(Problem) in
+        let always: () -> Bool = { true }
+        requests.run(.discovery, at: issuer, while: always) { client throws(Problem) in
             try client.discover()
         } then: { [weak self] result in
             switch result {

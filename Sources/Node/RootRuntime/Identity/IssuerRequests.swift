@@ -8,7 +8,10 @@ import Workers
 /// Runs the requests to issuers on threads of their own, which start with the first one.
 final class IssuerRequests: LoopComponent {
     /// No kind gets all threads, or all places in the queue.
-    enum Kind: String { case discovery, redemption }
+    enum Kind: Equatable {
+        case discovery
+        case redemption(issuer: String)
+    }
 
     private static let maxThreads: Int = 8
     private static let maxPending: Int = Store.Limits.issuers
@@ -30,7 +33,8 @@ final class IssuerRequests: LoopComponent {
     }
 
     func run<Value: Sendable>(
-        _ kind: Kind, at issuer: Issuer, _ work: @escaping @Sendable (IssuerClient) throws(Problem) -> Value,
+        _ kind: Kind, at issuer: Issuer, while isWanted: @escaping () -> Bool,
+        _ work: @escaping @Sendable (IssuerClient) throws(Problem) -> Value,
         then completion: @escaping (Result<Value, Problem>) -> Void
     ) {
         pool = pool ?? (try? WorkerPool(named: "issuers", maxThreads: Self.maxThreads, priority: .reduced))
@@ -39,11 +43,16 @@ final class IssuerRequests: LoopComponent {
         }
         let client: IssuerClient = IssuerClient(issuer: issuer, tokenFiles: configuration.issuerTokenFiles)
         let task = BackgroundTask<Result<Value, Problem>>(
-            on: WorkerPool(sharing: pool, tenant: kind.rawValue)
-        ) { _ in
+            on: WorkerPool(sharing: pool, tenant: "\(kind)")
+        ) { isCancelled in
+            if isCancelled() { return .failure(Problem(.overloaded, "the client has stopped waiting")) }
             do throws(Problem) { return .success(try work(client)) } catch { return .failure(error) }
         }
-        pending.append((kind, { task.result.map(completion) != nil }))
+        let finish: () -> Bool = {
+            if !isWanted() { task.cancel() }
+            return task.result.map(completion) != nil
+        }
+        pending.append((kind, finish))
     }
 }
 

@@ -5,7 +5,7 @@ import Store
 
 /// The JSON object in a request body, with validating accessors.
 struct AuthRequestBody {
-    static let nameRule = "must consist of 1 to 64 letters, digits, '-', '_', '.' and '@'"
+    static let nameRule = "must consist of 1 to 64 letters, digits, apostrophes, '+', '-', '_', '.' and '@'"
     static let resourceExamples = "kv:app/*, locks:deploy, queues or *"
 
     let json: JSONValue

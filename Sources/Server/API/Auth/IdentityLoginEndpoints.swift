@@ -107,7 +107,14 @@ extension Problem {
             self.init(.permissionDenied, "'\(name)' logs in through an issuer, and cannot have a password")
         case .settingsChanged:
             self.init(.issuerUnavailable, "an issuer or a binding changed during the login")
-        case .userDeleted: self.init(.unauthenticated, "the binding's user '\(name)' was deleted")
+        case .needsLocalCredential:
+            self.init(
+                .permissionDenied,
+                "'\(name)' logged in through an issuer, and cannot add or change issuers or disable "
+                    + "authentication, which would outlast its login: use a local administrator")
+        case .outdatedGroups:
+            self.init(
+                .unauthenticated, "'\(name)' has logged in with a newer JWT (iat) that has other groups")
         case .userTaken:
             self.init(
                 .unauthenticated, "the user '\(name)' is local, or belongs to another issuer or subject")

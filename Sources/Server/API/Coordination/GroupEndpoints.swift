@@ -186,7 +186,7 @@ extension RouteEntry {
     }
 
     private static func write(
-        _ group: PartitionGroup, in keyspace: borrowing Keyspace, to json: inout JSONWriter
+        _ group: PartitionGroup, in keyspace: Keyspace, to json: inout JSONWriter
     ) {
         let members = keyspace.groupMembers(of: group.name)
         let ownerships = keyspace.owners(in: group.name)
@@ -280,7 +280,7 @@ extension HTTPAPI {
 extension WritePlan {
     /// Adds a warning to a join or leave that names no lease, although two processes have used the member's
     /// name. Returns nil if there is none to add.
-    public func warningOfTakeover(in keyspace: borrowing Keyspace) -> WritePlan? {
+    public func warningOfTakeover(in keyspace: Keyspace) -> WritePlan? {
         guard case .act = responseKind, case .operation(let operation) = change,
             let action = operation.action,
             type(of: action).code.family == JoinGroup.code.family, !traits.flags.contains(.mayBeFenced)

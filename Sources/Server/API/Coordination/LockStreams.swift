@@ -59,7 +59,7 @@ extension HTTPAPI {
     }
 
     func render(
-        _ watch: LockWatch, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ watch: LockWatch, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> ReadResult {
         let head = streamHead(
             watch.view.format, revision: keyspace.revision, traits: traits, context: context)
@@ -68,7 +68,7 @@ extension HTTPAPI {
 
     /// Renders a lock's or election's state as a stream item: the object that a read returns, without
     /// time-dependent fields. An election without a winner has a `null` leader.
-    public func line(of view: LockView, in keyspace: borrowing Keyspace) -> [UInt8] {
+    public func line(of view: LockView, in keyspace: Keyspace) -> [UInt8] {
         let snapshot = LockSnapshot(of: view.lock, in: keyspace, limit: view.limit)
         // Use a context without timer information, so that remaining times, which change constantly, are left
         // out of the stream.

@@ -34,7 +34,7 @@ extension HTTPAPI {
 
     /// Renders one lease or a page of leases.
     func render(
-        _ query: LeaseQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ query: LeaseQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         guard let id = query.id else {
             return renderList(query, keyspace: keyspace, traits: traits, context: context)
@@ -93,7 +93,7 @@ extension HTTPAPI {
     private static let maxListedKeys = 10_000
 
     private func renderList(
-        _ query: LeaseQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ query: LeaseQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let (leases, last) = keyspace.readableLeases(after: query.after, limit: query.limit)
         let next = last.map {

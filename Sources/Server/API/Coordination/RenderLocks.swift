@@ -189,7 +189,7 @@ struct LockSnapshot {
     /// The first waiters, up to the limit.
     let queue: [LockQueueEntry]
 
-    init(of lock: LockID, in keyspace: borrowing Keyspace, limit: Int) {
+    init(of lock: LockID, in keyspace: Keyspace, limit: Int) {
         self.lock = lock
         state = keyspace.lock(lock)
         holders = keyspace.holders(of: lock, limit: limit)
@@ -200,7 +200,7 @@ struct LockSnapshot {
 extension HTTPAPI {
     /// Renders the response to a lock, election or semaphore query.
     func render(
-        _ query: LockQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ query: LockQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         guard let lock = query.name else {
             return renderList(query, keyspace: keyspace, traits: traits, context: context)
@@ -290,7 +290,7 @@ extension HTTPAPI {
     }
 
     private func renderCheck(
-        _ lock: LockID, _ token: UInt64, keyspace: borrowing Keyspace, traits: RequestTraits,
+        _ lock: LockID, _ token: UInt64, keyspace: Keyspace, traits: RequestTraits,
         context: ResponseContext
     ) -> HTTP.Response {
         guard keyspace.isHeld(lock, token: token) else {
@@ -308,7 +308,7 @@ extension HTTPAPI {
     }
 
     private func renderList(
-        _ query: LockQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ query: LockQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let locks = keyspace.locks(
             query.kind, prefix: query.prefix, after: query.after, limit: query.limit + 1)

@@ -47,7 +47,7 @@ extension HTTPAPI {
 
     /// Renders the retention settings and the current size of the revision history.
     func renderCompaction(
-        _ keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         json(revision: keyspace.revision, traits: traits, context: context) { json in
             json.beginObject()

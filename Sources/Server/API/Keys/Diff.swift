@@ -67,7 +67,7 @@ extension HTTPAPI {
     }
 
     func render(
-        _ query: DiffQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ query: DiffQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         do throws(Problem) {
             let to = try query.to.map { (to) throws(Problem) in

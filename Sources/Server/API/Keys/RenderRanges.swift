@@ -7,7 +7,7 @@ import Store
 
 extension HTTPAPI {
     func render(
-        _ query: RangeQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext,
+        _ query: RangeQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext,
         canWait: Bool
     ) -> ReadResult {
         guard let isChanged = hasChanged(query, keyspace, context) else { return .offload }
@@ -67,7 +67,7 @@ extension HTTPAPI {
 
     /// Whether a key of the range was written or deleted after the client's revision; nil if finding out
     /// takes too long for the event loop.
-    private func hasChanged(_ query: RangeQuery, _ keyspace: borrowing Keyspace, _ context: ResponseContext)
+    private func hasChanged(_ query: RangeQuery, _ keyspace: Keyspace, _ context: ResponseContext)
         -> Bool?
     {
         guard let after = query.after else { return true }
@@ -157,7 +157,7 @@ extension HTTPAPI {
     }
 
     private func stream(
-        _ query: RangeQuery, revision: Revision, keyspace: borrowing Keyspace, traits: RequestTraits,
+        _ query: RangeQuery, revision: Revision, keyspace: Keyspace, traits: RequestTraits,
         context: ResponseContext
     ) -> ReadResult {
         if let requested = query.revision, case .failure(let error) = keyspace.row([0], at: requested) {
@@ -167,7 +167,7 @@ extension HTTPAPI {
         if case .key(let key)? = query.position?.anchor { after = key }
         let head = lineHead(revision: revision, traits: traits, context: context)
         let lines = RangeLines(
-            api: self, keyspace: copy keyspace, times: LeaseTimes(keyspace, context), range: query.range,
+            api: self, keyspace: keyspace, times: LeaseTimes(keyspace, context), range: query.range,
             revision: query.revision, after: after, since: query.since, withValues: query.content == .items)
         return .stream(head, lines)
     }

@@ -33,7 +33,7 @@ extension HTTPAPI {
     /// Renders a read. A long poll (``ReadPlan/wait``) may return ``ReadResult/wait``, unless `isFinal` is
     /// set.
     public func render(
-        read plan: ReadPlan, keyspace: borrowing Keyspace, context: ResponseContext, isFinal: Bool = false
+        read plan: ReadPlan, keyspace: Keyspace, context: ResponseContext, isFinal: Bool = false
     ) -> ReadResult {
         if !keyspace.isHistoryComplete, plan.needsHistory, !context.isOffloaded { return .offload }
         if let at = plan.at {
@@ -94,7 +94,7 @@ extension HTTPAPI {
     }
 
     private func render(
-        _ query: KeyQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext,
+        _ query: KeyQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext,
         canWait: Bool
     ) -> ReadResult {
         let row: Row?
@@ -171,7 +171,7 @@ extension HTTPAPI {
     }
 
     /// Whether the key differs from the version that the client has.
-    private func hasChanged(_ row: Row?, _ query: KeyQuery, keyspace: borrowing Keyspace) -> Bool {
+    private func hasChanged(_ row: Row?, _ query: KeyQuery, keyspace: Keyspace) -> Bool {
         if let tags = query.ifNoneMatch { return !tags.contains(row?.modRevision) }
         guard let after = query.after else { return true }
         if let row {
@@ -206,7 +206,7 @@ extension HTTPAPI {
     }
 
     private func render(
-        _ query: HistoryQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ query: HistoryQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> ReadResult {
         let end = query.last ?? keyspace.revision
         if let error = keyspace.readError(at: query.last) {

@@ -8,7 +8,7 @@ import Store
 extension HTTPAPI {
     /// Renders the response to a request lookup.
     func render(
-        _ request: RequestReference, displayID: [UInt8], keyspace: borrowing Keyspace, traits: RequestTraits,
+        _ request: RequestReference, displayID: [UInt8], keyspace: Keyspace, traits: RequestTraits,
         context: ResponseContext
     ) -> HTTP.Response {
         if let denial = keyspace.readerDenial(ofRequest: request) {

@@ -7,7 +7,7 @@ import Store
 extension HTTPAPI {
     /// Renders a read at `instant`: the read at the matching revision, plus that revision's commit time.
     func render(
-        _ plan: ReadPlan, at instant: WallTime, keyspace: borrowing Keyspace, context: ResponseContext,
+        _ plan: ReadPlan, at instant: WallTime, keyspace: Keyspace, context: ResponseContext,
         isFinal: Bool
     ) -> ReadResult {
         let revision: Revision
@@ -40,7 +40,7 @@ extension HTTPAPI {
 
     /// Resolves a revision or timestamp parameter to a revision.
     func revision(
-        _ moment: HistoryPoint, of name: Parameter, _ keyspace: borrowing Keyspace, _ context: ResponseContext
+        _ moment: HistoryPoint, of name: Parameter, _ keyspace: Keyspace, _ context: ResponseContext
     ) throws(Problem) -> Revision {
         switch moment {
         case .revision(let revision):

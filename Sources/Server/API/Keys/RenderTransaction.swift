@@ -189,7 +189,7 @@ extension HTTPAPI {
 
     /// Renders a transaction that is evaluated but not committed.
     func render(
-        _ transaction: Transaction, keyspace: borrowing Keyspace, traits: RequestTraits,
+        _ transaction: Transaction, keyspace: Keyspace, traits: RequestTraits,
         context: ResponseContext
     ) -> HTTP.Response {
         switch keyspace.evaluate(transaction) {

@@ -8,7 +8,7 @@ public import WatchProtocol
 
 extension HTTPAPI {
     func render(
-        _ query: WatchQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ query: WatchQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> ReadResult {
         var request = query.request
         var head = streamHead(
@@ -39,7 +39,7 @@ extension HTTPAPI {
     /// Returns the error for a start revision that was compacted, or that dates from before the cluster was
     /// restored or recreated.
     private func startProblem(
-        in query: WatchQuery, _ keyspace: borrowing Keyspace, _ context: ResponseContext
+        in query: WatchQuery, _ keyspace: Keyspace, _ context: ResponseContext
     ) -> Problem? {
         if case .from(let revision) = query.request.start, revision <= keyspace.compactRevision {
             return Self.compactedWatch(keyspace.compactRevision, keyspace.revision)

@@ -39,7 +39,7 @@ extension HTTPAPI {
 
     /// Whether a list query scans too many keys to run on the event loop.
     func shouldOffload(
-        scan query: RangeQuery, _ keyspace: borrowing Keyspace, _ context: ResponseContext
+        scan query: RangeQuery, _ keyspace: Keyspace, _ context: ResponseContext
     ) -> Bool {
         let countsPast = query.content == .count && query.revision != nil
         let scansWholeRange = query.sort != .key || query.since != nil || countsPast

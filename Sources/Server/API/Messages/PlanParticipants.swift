@@ -195,7 +195,7 @@ extension HTTPAPI {
     }
 
     func render(
-        _ query: ParticipantQuery, keyspace: borrowing Keyspace, traits: RequestTraits,
+        _ query: ParticipantQuery, keyspace: Keyspace, traits: RequestTraits,
         context: ResponseContext
     ) -> HTTP.Response {
         guard let name = query.name else {

@@ -82,6 +82,7 @@ extension RouteEntry {
         action.sharding = try sharding(body, isUpdate: isUpdate)
         action.replicaCount = try replicaCount(body.json["replicas"])
         action.nodes = try pinnedNodes(body)
+        if body.json["pinned"] != nil, action.listsNodesOfAllShards { return action }
         guard let count = action.nodes?.count else {
             guard isUpdate, action.replicaCount == nil, action.maxBytes == nil, action.leaderZone == nil
             else {

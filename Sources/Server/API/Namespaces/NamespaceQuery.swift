@@ -23,7 +23,7 @@ public struct NamespaceQuery: Sendable, Equatable {
     }
 
     /// Returns the shards of each selected namespace, and of the next one after a page.
-    package func namespaces(in keyspace: borrowing Keyspace) -> [[Namespace]] {
+    package func namespaces(in keyspace: Keyspace) -> [[Namespace]] {
         let owned: [String]? = keyspace.visibleNamespaces
         return switch selection {
         case .one(let name): isAllowed(with: owned) ? [keyspace.shards(of: name)] : []

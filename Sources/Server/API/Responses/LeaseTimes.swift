@@ -10,8 +10,8 @@ struct LeaseTimes: Sendable {
 
     let expiry: @Sendable (_ lease: String) -> Expiry
 
-    init(_ keyspace: borrowing Keyspace, _ context: ResponseContext) {
-        expiry = { [keyspace = copy keyspace, timeLeft = context.timeLeft] lease in
+    init(_ keyspace: Keyspace, _ context: ResponseContext) {
+        expiry = { [keyspace = keyspace, timeLeft = context.timeLeft] lease in
             let remaining: Int64? = keyspace.lease(lease).flatMap { timeLeft?($0.timer) }
             let neverExpires: Bool = timeLeft != nil && remaining == nil
             return Expiry(

@@ -157,7 +157,7 @@ extension RouteEntry {
         _ name: String, _ pattern: String, _ authorization: RouteAuthorization,
         named: @escaping @Sendable (Resource) -> String,
         write: @escaping @Sendable (Resource, inout JSONWriter) -> Void,
-        _ fetch: @escaping @Sendable (borrowing Keyspace, String?, Int) -> [Resource]
+        _ fetch: @escaping @Sendable (Keyspace, String?, Int) -> [Resource]
     ) -> RouteEntry {
         let fingerprint = fnv1a(pattern.utf8.dropFirst())
         return read(name, pattern, authorization, [.limit, .cursor]) { api, request throws(Problem) in
@@ -183,12 +183,12 @@ extension RouteEntry {
 public struct ReadQuery: Sendable {
     /// The store row whose change ends the long poll; if nil, a change to any key may end it.
     var awaitedRow: RowKey?
-    let render: @Sendable (HTTPAPI, borrowing Keyspace, RequestTraits, ResponseContext, Bool) -> ReadResult
+    let render: @Sendable (HTTPAPI, Keyspace, RequestTraits, ResponseContext, Bool) -> ReadResult
 
     /// Creates a query that builds its own response and never waits.
     static func response(
         _ render:
-            @escaping @Sendable (HTTPAPI, borrowing Keyspace, RequestTraits, ResponseContext) ->
+            @escaping @Sendable (HTTPAPI, Keyspace, RequestTraits, ResponseContext) ->
             HTTP.Response
     ) -> ReadQuery {
         ReadQuery { api, keyspace, traits, context, _ in .response(render(api, keyspace, traits, context)) }
@@ -200,7 +200,7 @@ public struct ReadQuery: Sendable {
         _ body: @escaping @Sendable (Keyspace, Bool) -> LookupResult
     ) -> ReadQuery {
         ReadQuery { api, keyspace, traits, context, canWait in
-            switch body(copy keyspace, canWait) {
+            switch body(keyspace, canWait) {
             case .wait: return .wait
             case .rejected(let rejection):
                 return .response(api.problem(HTTPAPI.problem(rejection), traits: traits, context: context))

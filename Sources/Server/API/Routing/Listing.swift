@@ -10,7 +10,7 @@ struct Listing {
     /// Where the next page begins; nil if this is the last.
     private(set) var next: CursorPosition.Anchor?
 
-    init(_ query: RangeQuery, keyspace: borrowing Keyspace, limits: HTTPAPI.Limits) throws(Problem) {
+    init(_ query: RangeQuery, keyspace: Keyspace, limits: HTTPAPI.Limits) throws(Problem) {
         let limit = query.limit ?? limits.maximumPageCount
         if let delimiter = query.delimiter {
             try fold(query, by: delimiter, limit: limit, keyspace: keyspace)
@@ -38,7 +38,7 @@ struct Listing {
     }
 
     private mutating func fold(
-        _ query: RangeQuery, by delimiter: [UInt8], limit: Int, keyspace: borrowing Keyspace
+        _ query: RangeQuery, by delimiter: [UInt8], limit: Int, keyspace: Keyspace
     ) throws(Problem) {
         let page = try keyspace.listDelimited(
             query.range, by: delimiter, skipping: query.prefixCount, at: query.revision, limit: limit,
@@ -50,7 +50,7 @@ struct Listing {
     }
 
     private mutating func page(
-        _ query: RangeQuery, limit: Int, keyspace: borrowing Keyspace
+        _ query: RangeQuery, limit: Int, keyspace: Keyspace
     ) throws(Problem) {
         guard let since = query.since else {
             let page = try keyspace.range(
@@ -82,7 +82,7 @@ struct Listing {
     /// Builds a page that is sorted by something other than the key. That needs the whole range in memory, so
     /// the range may have at most `maximum` keys.
     private mutating func sort(
-        _ query: RangeQuery, limit: Int, maximum: Int, keyspace: borrowing Keyspace
+        _ query: RangeQuery, limit: Int, maximum: Int, keyspace: Keyspace
     ) throws(Problem) {
         var found: [Row] = []
         var tooMany = false

@@ -36,7 +36,7 @@ extension WritePlan {
 
     /// Whether retrying this long-polling write could return an item, judging by this node's state. The retry
     /// may still find nothing, for example if the ready tasks are of other kinds.
-    public func retryMaySucceed(in keyspace: borrowing Keyspace) -> Bool {
+    public func retryMaySucceed(in keyspace: Keyspace) -> Bool {
         if case .job(let form) = responseKind, let claim = form.claim {
             return keyspace.hasPart(of: claim.job, for: claim.worker)
         }

@@ -159,7 +159,7 @@ extension RouteEntry {
 
 extension HTTP.Response {
     /// Adds a setting's ETag. Its absence shows clients that the cluster cannot check conditions yet.
-    func tagged(as setting: Setting, in keyspace: borrowing Keyspace) -> HTTP.Response {
+    func tagged(as setting: Setting, in keyspace: Keyspace) -> HTTP.Response {
         guard status == 200, keyspace.agreedLevel >= .conditionalSettings, let tag = keyspace.tag(of: setting)
         else { return self }
         var response: HTTP.Response = self

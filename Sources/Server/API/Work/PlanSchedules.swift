@@ -101,7 +101,7 @@ extension SchedulePlan {
 
 extension HTTPAPI {
     func renderSchedules(
-        _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ query: TaskQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let schedules = keyspace.schedules(after: query.after, limit: query.limit + 1)
         let last = schedules.count > query.limit ? schedules[query.limit - 1].name : nil
@@ -115,7 +115,7 @@ extension HTTPAPI {
     }
 
     func renderSchedule(
-        _ name: String, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ name: String, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         guard let schedule = keyspace.schedule(name) else {
             return problem(Self.problem(.scheduleNotFound(name)), traits: traits, context: context)

@@ -127,7 +127,7 @@ extension HTTPAPI {
     // MARK: - Queries
 
     func render(
-        _ query: JobQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext,
+        _ query: JobQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext,
         canWait: Bool
     ) -> ReadResult {
         switch query.target {

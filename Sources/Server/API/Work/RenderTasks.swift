@@ -169,7 +169,7 @@ extension HTTPAPI {
     // MARK: - Queries
 
     func render(
-        _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext,
+        _ query: TaskQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext,
         canWait: Bool
     ) -> ReadResult {
         switch query.target {
@@ -219,7 +219,7 @@ extension HTTPAPI {
     }
 
     private func renderCounts(
-        _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ query: TaskQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let kinds = keyspace.taskKinds(after: query.after, limit: query.limit + 1)
         let last = kinds.count > query.limit ? kinds[query.limit - 1].kind : nil
@@ -234,7 +234,7 @@ extension HTTPAPI {
     }
 
     private func renderWorkers(
-        _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+        _ query: TaskQuery, keyspace: Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let workers = keyspace.workers(after: query.after, limit: query.limit + 1)
         let claims = workers.map { keyspace.claimCount(of: $0.name) }

@@ -11,7 +11,7 @@ struct WorkMetrics {
     private var family = ""
 
     /// Renders the kinds and queues that the keyspace's reader may read.
-    init(_ keyspace: borrowing Keyspace) {
+    init(_ keyspace: Keyspace) {
         let kinds = keyspace.taskKinds(limit: Self.nameLimit + 1)
         begin("parley_kind_tasks", "gauge", "Tasks, by kind and state.")
         for counts in kinds.prefix(Self.nameLimit) {

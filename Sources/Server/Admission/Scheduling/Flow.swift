@@ -95,9 +95,15 @@ package final class Flow {
 
     /// Returns a key's first two directories, or the key itself if it has none.
     static func prefix(of key: [UInt8]) -> [UInt8] {
-        let head: ArraySlice<UInt8> = key.prefix(maxPrefixBytes)
-        let slashes: [Int] = head.indices.dropFirst().filter { head[$0] == UInt8(ascii: "/") }
-        return Array(slashes.prefix(maxPrefixSegments).last.map { head[...$0] } ?? head)
+        let limit: Int = min(key.count, maxPrefixBytes)
+        var end: Int = limit
+        var segments: Int = 0
+        for index in (0..<limit).dropFirst() where key[index] == UInt8(ascii: "/") {
+            end = index + 1
+            segments += 1
+            if segments == maxPrefixSegments { break }
+        }
+        return Array(key[..<end])
     }
 }
 

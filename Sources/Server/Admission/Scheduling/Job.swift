@@ -79,12 +79,14 @@ final class Job {
     let flow: Flow
     let priority: Priority
     let owner: CallScheduler
-    let queuedAt: Instant
+    var queuedAt: Instant
     let run: () -> Void
     var deadline: Instant
     var requirement: Requirement?
     var bytes: Int
     var isSheddable: Bool = true
+    /// Whether the job joins the ``DelayedRejections`` if it is shed.
+    var delaysRejection: Bool = false
 
     init(_ call: some QueueableCall, _ priority: Priority, owner: CallScheduler, run: @escaping () -> Void) {
         self.call = call

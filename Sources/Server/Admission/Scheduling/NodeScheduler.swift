@@ -20,6 +20,7 @@ package final class NodeScheduler {
     /// Returns what the node's other event loops have published.
     package var others: () -> [LoopLoad] = { [] }
     let queue: FairQueue
+    private(set) var delayed: DelayedRejections
     /// The priority of the step that is running.
     private(set) var running: Priority?
     private(set) var runningFlow: ObjectIdentifier?
@@ -40,6 +41,7 @@ package final class NodeScheduler {
     ) {
         let maxBytes: Int = min(Self.maxQueueBytes, memoryLimit / Self.queueMemoryDivisor)
         self.meter = meter
+        delayed = DelayedRejections(queueBytes: maxBytes)
         now = meter.now()
         startedAt = first?.startedAt ?? now
         monitor = LoadMonitor(at: startedAt)
@@ -85,6 +87,7 @@ package final class NodeScheduler {
         guard nextReview <= now else { return }
         nextReview = now + Backlog.reviewInterval
         for queue in queues { queue.review(at: now) }
+        delayed.release(to: queue, at: now)
         // Logins are slow on purpose, and delay no other request.
         monitor.review([queue, reads.queue].compactMap(\.heaviestJob), at: now)
     }
@@ -99,6 +102,7 @@ package final class NodeScheduler {
 
     /// Drops all jobs, which retain their replicas.
     package func close() {
+        delayed.release(to: queue, at: .never)
         for queue in queues {
             queue.review(at: .never)
             queue.removed = []
@@ -153,6 +157,7 @@ package final class NodeScheduler {
         // Rejections must keep up with any rate of arrivals, because they free the memory.
         for _ in 0..<max(Self.minRejectionsPerTurn, queue.removed.count / 8) {
             guard let (job, reason) = queue.removed.popLast() else { return }
+            if reason == .sustained, delayed.add(job, at: now) { continue }
             guard resume(job) else { continue }
             monitor.recordRejection(of: job.flow, reason)
             job.call.refuse(.overloaded(reason))

@@ -2,6 +2,7 @@
 
 package import Admission
 import HTTP
+package import Primitives
 package import Store
 
 extension ConsulCall: CallDescription, QueueableCall {
@@ -16,6 +17,8 @@ extension ConsulCall: CallDescription, QueueableCall {
     package var offersIdentity: Bool { token != nil }
     package var exposure: Exposure { .data }
     package var size: Int { request.body.count }
+    package var socketWait: Instant.TimeAmount { request.socketWait }
+    package var occupiesConnection: Bool { true }
 
     package var declaredClass: CallClass {
         switch route {

@@ -8,6 +8,7 @@ final class CallExecutor {
     static let maxInlineBytes = 512 << 10
     /// Rows refer to the store's records, so they are much smaller than their response.
     private static let responseBytesPerRetainedByte: Int = 32
+    static let unexpectedResult: EtcdError = EtcdError(.internal, "the store returned an unexpected result")
 
     let replica: any EtcdReplica
     let authority: any EtcdAuthority
@@ -53,7 +54,9 @@ final class CallExecutor {
     }
 
     /// Proposes an operation, whose permissions the store checks. A failure ends the call.
-    func write(_ call: EtcdCall, _ operation: Operation, then body: @escaping (Outcome) -> Void) {
+    @inline(__always) func write(
+        _ call: EtcdCall, _ operation: Operation, then body: @escaping (Outcome) -> Void
+    ) {
         replica.propose(operation, by: call.caller) { result in
             switch result {
             case .failure(let error): call.finish(error)
@@ -66,7 +69,7 @@ final class CallExecutor {
     func write<A: Action>(_ call: EtcdCall, action: A, then body: @escaping (A.Output) -> Void) {
         write(call, .act(action)) { outcome in
             guard let output = outcome.output(A.Output.self) else {
-                return call.finish(EtcdError(.internal, "the store returned an unexpected result"))
+                return call.finish(Self.unexpectedResult)
             }
             body(output)
         }

@@ -45,6 +45,8 @@ package protocol EtcdReplica: AnyObject {
     /// Whether the replica belongs to a namespace, whose members and users are managed elsewhere.
     var isNamespace: Bool { get }
 
+    /// Reads the store without copying it. `body` must not use the replica.
+    func withKeyspace(_ body: (Keyspace) -> Void)
     func propose(
         _ operation: Operation, by caller: ResolvedPrincipal?,
         then: @escaping (Result<Outcome, EtcdError>) -> Void)

@@ -1,5 +1,5 @@
 package import Admission
-import Primitives
+package import Primitives
 import Store
 
 /// The transport of one call: a gRPC stream, or a request to the JSON gateway.
@@ -10,6 +10,8 @@ package protocol CallChannel: AnyObject {
     func send(bytes: Int, encode: @escaping @Sendable () -> [UInt8])
     /// Ends the call after the messages sent so far.
     func finish(_ error: EtcdError?)
+    /// Ends the call, and limits its caller's concurrent calls of the same method.
+    func shed(_ error: EtcdError)
     /// Stops or resumes the client's requests by flow control.
     func setReceiving(_ isReceiving: Bool)
 }
@@ -17,6 +19,7 @@ package protocol CallChannel: AnyObject {
 extension CallChannel {
     package func send(bytes _: Int, encode: @escaping @Sendable () -> [UInt8]) { send(encode()) }
     package func setReceiving(_: Bool) {}
+    package func shed(_ error: EtcdError) { finish(error) }
 }
 
 /// One call of an etcd method, from its first request message to its status.
@@ -38,6 +41,8 @@ package final class EtcdCall: Ticket {
     package var token: [UInt8]?
     /// Whether the client wants an error while there is no leader.
     package var requiresLeader = false
+    package var socketWait: Instant.TimeAmount = .zero
+    package var occupiesConnection: Bool = false
     package private(set) var messageCount: Int = 0
     package private(set) var receivedBytes: Int = 0
     private(set) var hasSent: Bool = false
@@ -47,12 +52,14 @@ package final class EtcdCall: Ticket {
     /// Called for a denial that the call's status does not show, such as that of one watch on a stream.
     package var onDenial: ((EtcdCall, EtcdError) -> Void)?
 
+    /// The unread requests of a stream.
     private var requests = FIFO<[UInt8]>()
     private var queuedBytes = 0
     /// The unread request of a unary call, if another thread has decoded it.
     private(set) var decoded: DecodedRequest?
-    /// The request of a unary call, once it has been read.
+    /// The request of a unary call.
     private(set) var request: [UInt8] = []
+    private var hasUnreadRequest: Bool = false
     /// The messages that wait until the client has read the earlier ones.
     private var deferred: FIFO<DeferredMessage> = FIFO()
     /// Whether the message before those is being encoded.
@@ -88,7 +95,12 @@ package final class EtcdCall: Ticket {
         queuedBytes += message.count + Self.requestOverheadBytes
         receivedBytes += message.count
         charge(bytes: message.count)
-        requests.append(message)
+        if method.streamsRequests {
+            requests.append(message)
+        } else if messageCount == 0 {
+            request = message
+            hasUnreadRequest = true
+        }
         messageCount += 1
         onInput?()
         if method.streamsRequests, queuedBytes > Self.maxQueuedBytes { channel.setReceiving(false) }
@@ -112,27 +124,20 @@ package final class EtcdCall: Ticket {
     // MARK: Services
 
     func nextRequest() throws(EtcdError) -> MessageReader? {
+        if exchange(&hasUnreadRequest, with: false) { return try MessageReader(request, encoding) }
         guard let message = requests.next() else { return nil }
         queuedBytes -= message.count + Self.requestOverheadBytes
-        if !method.streamsRequests {
-            request = message
-        } else if queuedBytes <= Self.maxQueuedBytes / 2 {
-            channel.setReceiving(true)
-        }
+        if queuedBytes <= Self.maxQueuedBytes / 2 { channel.setReceiving(true) }
         return try MessageReader(message, encoding)
     }
 
     /// Replaces ``nextRequest()`` unless it returns nil.
     func takeDecodedRequest() -> KVRequest? {
-        guard let decoded = decoded.take(), let message = requests.next() else { return nil }
-        request = message
+        guard let decoded = decoded.take(), exchange(&hasUnreadRequest, with: false) else { return nil }
         return decoded.request
     }
 
-    var unreadRequest: [UInt8]? {
-        var copy: FIFO<[UInt8]> = requests
-        return copy.next()
-    }
+    var unreadRequest: [UInt8]? { hasUnreadRequest ? request : nil }
 
     var unsentBytes: Int { channel.unsentBytes + deferredBytes }
     var hasCapacity: Bool { !hasDeferred && channel.unsentBytes < Self.maxUnsentBytes }
@@ -194,6 +199,11 @@ package final class EtcdCall: Ticket {
             auditDetails.setNames([name])
         }
         let error: EtcdError = EtcdError(refusal)
+        // A transaction or a deletion may release a lock, which only admission can tell.
+        if isExcess, !isFinished, method == .put || method == .range {
+            channel.shed(error)
+            return end(error, isCancelled: false)
+        }
         let isTemporary: Bool = error == .tooManyRequests || error == .noLeader && !requiresLeader
         if !isFinished { channel.finish(isGRPCWatch && isTemporary ? error.retryable : error) }
         end(error, isCancelled: false)
@@ -210,5 +220,6 @@ package final class EtcdCall: Ticket {
         cleanUp.take()?(isCancelled)
         closeAccount()
         onFinish.take()?(self, error)
+        onDenial = nil
     }
 }

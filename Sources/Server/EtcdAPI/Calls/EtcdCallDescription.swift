@@ -37,9 +37,7 @@ extension EtcdCall: CallDescription, QueueableCall {
 
     package var operation: Operation? {
         guard method != .put, method != .range else { return nil }
-        if case .txn(let request) = decoded?.request {
-            return .act(ApplyRangeTransaction(request.transaction))
-        }
+        if case .txn(let request) = decoded?.request { return request.operation }
         return try? unreadRequest.flatMap { try operation(in: MessageReader($0, encoding)) }
     }
 
@@ -47,7 +45,7 @@ extension EtcdCall: CallDescription, QueueableCall {
         let deleted: KeyRange
         switch method {
         case .leaseRevoke: return .act(RevokeLease(id: LeaseNumber.id(of: try fields.int64(1, "ID"))))
-        case .txn: return .act(ApplyRangeTransaction(try TxnRequest(fields).transaction))
+        case .txn: return try TxnRequest(fields).operation
         case .deleteRange: deleted = try DeleteRangeRequest(fields).range
         case .unlock: deleted = .only(try fields.bytes(1, "key"))
         case .resign: deleted = .only(try fields.message(1, "leader")?.bytes(2, "key") ?? [])

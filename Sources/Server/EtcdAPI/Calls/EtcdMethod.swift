@@ -103,10 +103,15 @@ package enum EtcdMethod: String, CaseIterable, Sendable {
             || self == .authenticate
     }
 
-    private static let byGRPCPath = Dictionary(
-        uniqueKeysWithValues: allCases.map {
-            (Array("/\($0.route.service.rawValue)/\($0.name)".utf8), $0)
-        })
+    /// In the order of `allCases`. The frequent methods come first, so searching is cheaper than hashing.
+    private static let grpcPaths: [[UInt8]] = allCases.map {
+        Array("/\($0.route.service.rawValue)/\($0.name)".utf8)
+    }
+    private static let gatewayPaths: [[UInt8]] = allCases.map { Array("/v3\($0.route.path)".utf8) }
+
+    package var gatewayPath: [UInt8] {
+        Self.allCases.firstIndex(of: self).map { Self.gatewayPaths[$0] } ?? []
+    }
 
     private static let byGatewayPath: [[UInt8]: EtcdMethod] = {
         var routes = allCases.filter { $0.route.service != .health }.map { ($0.route.path, $0) }
@@ -117,6 +122,8 @@ package enum EtcdMethod: String, CaseIterable, Sendable {
             })
     }()
 
-    package static func at(grpcPath path: [UInt8]) -> EtcdMethod? { byGRPCPath[path] }
+    package static func at(grpcPath path: [UInt8]) -> EtcdMethod? {
+        grpcPaths.firstIndex(of: path).map { allCases[$0] }
+    }
     package static func at(gatewayPath path: [UInt8]) -> EtcdMethod? { byGatewayPath[path] }
 }

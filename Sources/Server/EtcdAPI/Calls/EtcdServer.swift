@@ -92,12 +92,12 @@ package final class EtcdServer {
 
     /// Whether ``deliver()`` has something to do.
     package func hasWork(at revision: Revision) -> Bool {
-        hub.hasWork(at: revision) || maintenance.hasWork || watches.sender.hasWork
+        hub.hasWork(at: revision) || watches.sender.hasWork || hasLongCalls && maintenance.hasWork
     }
 
     /// Sends new events and snapshot chunks. The revision history must be complete.
     package func deliver() {
-        hub.step(executor.replica.keyspace)
+        if hub.needsStep(at: executor.replica.header.revision) { hub.step(executor.replica.keyspace) }
         watches.sender.sendDeferred()
         watches.answerProgressRequests()
         maintenance.continueSnapshots()

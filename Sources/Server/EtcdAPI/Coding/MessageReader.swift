@@ -21,7 +21,10 @@ struct MessageReader {
     private static let maxDepth = 40
 
     private var bytes: [UInt8] = []
-    private var wireFields: [WireField] = []
+    /// The message's position in `bytes`. Most have so few fields that searching is cheaper than an index.
+    private var bounds: Range<Int> = 0..<0
+    /// The numbers of the present fields, modulo 64, as bits.
+    private var presence: UInt64 = 0
     /// Nil for protobuf.
     private var members: [JSONValue.Member]?
     private var depth = 0
@@ -45,31 +48,42 @@ struct MessageReader {
 
     private init(protobuf bytes: [UInt8], in range: Range<Int>, depth: Int) throws(EtcdError) {
         guard depth <= Self.maxDepth else { throw .tooManyOperations }
-        (self.bytes, self.depth) = (bytes, depth)
-        wireFields.reserveCapacity(4)
-        var offset = range.lowerBound
+        self.bytes = bytes
+        self.depth = depth
+        bounds = range
+        var offset: Int = range.lowerBound
+        var count: Int = 0
         while offset < range.upperBound {
-            guard wireFields.count < Self.maxFields else { throw .tooManyOperations }
-            let tag = try Self.varint(in: bytes, at: &offset, end: range.upperBound)
-            guard tag >> 3 > 0 else { throw .badProtobuf("illegal tag 0") }
-            let value = tag & 5 == 0 ? try Self.varint(in: bytes, at: &offset, end: range.upperBound) : 0
-            let length: UInt64
-            switch tag & 7 {
-            case 0: length = 0
-            case 1: length = 8
-            case 2: length = value
-            case 5: length = 4
-            default: throw .badProtobuf("illegal wire type \(tag & 7)")
-            }
-            guard length <= range.upperBound - offset else { throw .badProtobuf("unexpected EOF") }
-            wireFields.append(
-                WireField(
-                    number: tag >> 3, varint: tag & 7 == 0 ? value : nil,
-                    range: tag & 7 == 2 ? offset..<offset + Int(length) : nil))
-            offset += Int(length)
+            guard count < Self.maxFields else { throw .tooManyOperations }
+            let field: WireField = try Self.field(in: bytes, at: &offset, end: range.upperBound)
+            presence |= 1 &<< field.number
+            count += 1
         }
     }
 
+    @inline(__always)
+    private static func field(in bytes: [UInt8], at offset: inout Int, end: Int) throws(EtcdError)
+        -> WireField
+    {
+        let tag: UInt64 = try varint(in: bytes, at: &offset, end: end)
+        guard tag >> 3 > 0 else { throw .badProtobuf("illegal tag 0") }
+        let value: UInt64 = tag & 5 == 0 ? try varint(in: bytes, at: &offset, end: end) : 0
+        let length: UInt64
+        switch tag & 7 {
+        case 0: length = 0
+        case 1: length = 8
+        case 2: length = value
+        case 5: length = 4
+        default: throw .badProtobuf("illegal wire type \(tag & 7)")
+        }
+        guard length <= end - offset else { throw .badProtobuf("unexpected EOF") }
+        let range: Range<Int> = offset..<offset + Int(length)
+        offset = range.upperBound
+        return WireField(
+            number: tag >> 3, varint: tag & 7 == 0 ? value : nil, range: tag & 7 == 2 ? range : nil)
+    }
+
+    @inline(__always)
     private static func varint(in bytes: [UInt8], at offset: inout Int, end: Int) throws(EtcdError) -> UInt64
     {
         var value: UInt64 = 0
@@ -85,8 +99,26 @@ struct MessageReader {
 
     // MARK: Finding fields
 
+    @inline(__always)
+    private func forEachField(_ number: UInt64, _ body: (WireField) throws(EtcdError) -> Void)
+        throws(EtcdError)
+    {
+        guard presence & (1 &<< number) != 0 else { return }
+        var offset: Int = bounds.lowerBound
+        while offset < bounds.upperBound {
+            let field: WireField = try Self.field(in: bytes, at: &offset, end: bounds.upperBound)
+            if field.number == number { try body(field) }
+        }
+    }
+
+    @inline(__always) private func lastField(_ number: UInt64) throws(EtcdError) -> WireField? {
+        var last: WireField?
+        try forEachField(number) { last = $0 }
+        return last
+    }
+
     private func varint(_ number: UInt64) throws(EtcdError) -> UInt64 {
-        guard let field = wireFields.last(where: { $0.number == number }) else { return 0 }
+        guard let field = try lastField(number) else { return 0 }
         guard let value = field.varint else { throw .badProtobuf("wrong wire type for field \(number)") }
         return value
     }
@@ -157,7 +189,7 @@ struct MessageReader {
 
     func bytes(_ number: UInt64, _ name: StaticString) throws(EtcdError) -> [UInt8] {
         guard members != nil else {
-            guard let field = wireFields.last(where: { $0.number == number }) else { return [] }
+            guard let field = try lastField(number) else { return [] }
             return Array(bytes[try range(of: field)])
         }
         let text = Array(try string(number, name).utf8)
@@ -179,7 +211,7 @@ struct MessageReader {
 
     func strings(_ number: UInt64, _ name: StaticString) throws(EtcdError) -> [String] {
         var texts = try elements(name).map(\.string)
-        for field in wireFields where field.number == number {
+        try forEachField(number) { (field: WireField) throws(EtcdError) in
             texts.append(String(checked: bytes[try range(of: field)]))
         }
         guard !texts.contains(nil) else { throw .invalidArgument("\(name) must contain UTF-8 strings") }
@@ -198,10 +230,10 @@ struct MessageReader {
     func choices(_ number: UInt64, _ name: StaticString, of names: [String]) throws(EtcdError) -> Set<Int> {
         var indices: Set<Int?> = []
         for element in try elements(name) { indices.insert(try Self.index(element, name, in: names)) }
-        for field in wireFields where field.number == number {
+        try forEachField(number) { (field: WireField) throws(EtcdError) in
             if let value = field.varint {
                 indices.insert(Self.index(value, in: names))
-                continue
+                return
             }
             let packed = try range(of: field)
             var offset = packed.lowerBound
@@ -231,18 +263,30 @@ struct MessageReader {
 
     func message(_ number: UInt64, _ name: StaticString) throws(EtcdError) -> MessageReader? {
         if let value = member(name) { return try MessageReader(json: value, named: "\(name)") }
-        guard let field = wireFields.last(where: { $0.number == number }) else { return nil }
+        guard let field = try lastField(number) else { return nil }
         return try MessageReader(protobuf: bytes, in: range(of: field), depth: depth + 1)
     }
 
-    func messages(_ number: UInt64, _ name: StaticString) throws(EtcdError) -> [MessageReader] {
-        var readers: [MessageReader] = []
-        for element in try elements(name) {
-            readers.append(try MessageReader(json: element, named: "an element of \(name)"))
+    /// Returns the length of a repeated field.
+    func count(_ number: UInt64, _ name: StaticString) throws(EtcdError) -> Int {
+        guard members == nil else { return try elements(name).count }
+        var count: Int = 0
+        try forEachField(number) { _ in count += 1 }
+        return count
+    }
+
+    func messages<Value>(
+        _ number: UInt64, _ name: StaticString, _ read: (MessageReader) throws(EtcdError) -> Value
+    ) throws(EtcdError) -> [Value] {
+        var values: [Value] = []
+        if members != nil {
+            for element in try elements(name) {
+                values.append(try read(MessageReader(json: element, named: "an element of \(name)")))
+            }
         }
-        for field in wireFields where field.number == number {
-            readers.append(try MessageReader(protobuf: bytes, in: range(of: field), depth: depth + 1))
+        try forEachField(number) { (field: WireField) throws(EtcdError) in
+            values.append(try read(MessageReader(protobuf: bytes, in: range(of: field), depth: depth + 1)))
         }
-        return readers
+        return values
     }
 }

@@ -3,7 +3,7 @@ package import Primitives
 import Store
 
 /// The header of every response.
-package struct ResponseHeader: Sendable {
+package struct ResponseHeader: Sendable, Equatable {
     package var cluster: UInt64 = 0, member: UInt64 = 0, term: UInt64 = 0
     package var revision: Revision
 
@@ -18,6 +18,8 @@ package struct ResponseHeader: Sendable {
 
 /// Writes a message in either encoding, by protobuf number and JSON name. Zero values are omitted.
 struct MessageWriter {
+    private static let maxNumberBytes: Int = 20
+
     private var output: [UInt8] = []
     private let isJSON: Bool
 
@@ -35,12 +37,8 @@ struct MessageWriter {
     }
 
     private mutating func varint(_ value: UInt64) {
-        var value = value
-        while value >= 128 {
-            output.append(UInt8(truncatingIfNeeded: value) | 128)
-            value >>= 7
-        }
-        output.append(UInt8(value))
+        if value < 128 { return output.append(UInt8(value)) }
+        output.append(atMost: ByteBuilder.maxVarintCount) { $0.varint(value) }
     }
 
     private mutating func begin(_ number: UInt64, _ name: StaticString, isDelimited: Bool) {
@@ -72,11 +70,26 @@ struct MessageWriter {
 
     mutating func uint64(_ number: UInt64, _ name: StaticString, _ value: UInt64) {
         guard value != 0 else { return }
+        guard isJSON else { return output.append(atMost: Self.maxNumberBytes) { $0.field(number, value) } }
         begin(number, name, isDelimited: false)
-        guard isJSON else { return varint(value) }
         append("\"")
         withJSON { $0.number(value) }
         append("\"")
+    }
+
+    private typealias Number = (number: UInt64, name: StaticString, value: UInt64)
+
+    /// Writes three fields, in protobuf for the cost of one.
+    @inline(__always) private mutating func numbers(_ first: Number, _ second: Number, _ third: Number) {
+        guard !isJSON else {
+            for field in [first, second, third] { uint64(field.number, field.name, field.value) }
+            return
+        }
+        output.append(atMost: 3 * Self.maxNumberBytes) {
+            $0.field(first.number, first.value)
+            $0.field(second.number, second.value)
+            $0.field(third.number, third.value)
+        }
     }
 
     /// Unlike 64-bit integers, these are numbers in JSON.
@@ -122,29 +135,39 @@ struct MessageWriter {
 
     // MARK: Messages and lists
 
-    private mutating func object(_ fields: (inout MessageWriter) -> Void) {
+    /// `minBytes` must not exceed the size of the fields.
+    private mutating func object(minBytes: Int = 0, _ fields: (inout MessageWriter) -> Void) {
         guard !isJSON else {
             append("{")
             fields(&self)
             return append("}")
         }
-        // Most lengths fit in one byte. For the others, the content is moved.
-        output.append(0)
-        let start = output.count
+        // The content is moved only if its length takes more bytes than `minBytes` does.
+        let position: Int = output.count
+        let reserved: Int = Self.varintBytes(minBytes)
+        for _ in 0..<reserved { output.append(0) }
         fields(&self)
-        var length = output.count - start
-        var extraBytes = 0
-        while length >> (7 * (extraBytes + 1)) > 0 { extraBytes += 1 }
-        if extraBytes > 0 { output.insert(contentsOf: repeatElement(0, count: extraBytes), at: start) }
-        for index in 0...extraBytes {
-            output[start - 1 + index] = UInt8(length & 127) | (index < extraBytes ? 128 : 0)
+        var length: Int = output.count - position - reserved
+        let needed: Int = Self.varintBytes(length)
+        precondition(needed >= reserved, "a message is smaller than declared")
+        if needed > reserved {
+            output.insert(contentsOf: repeatElement(0, count: needed - reserved), at: position)
+        }
+        for index in 0..<needed {
+            output[position + index] = UInt8(length & 127) | (length > 127 ? 128 : 0)
             length >>= 7
         }
     }
 
-    mutating func message(_ number: UInt64, _ name: StaticString, _ fields: (inout MessageWriter) -> Void) {
+    private static func varintBytes(_ value: Int) -> Int {
+        (Int.bitWidth - (value | 1).leadingZeroBitCount + 6) / 7
+    }
+
+    mutating func message(
+        _ number: UInt64, _ name: StaticString, minBytes: Int = 0, _ fields: (inout MessageWriter) -> Void
+    ) {
         begin(number, name, isDelimited: true)
-        object(fields)
+        object(minBytes: minBytes, fields)
     }
 
     private mutating func list(
@@ -158,12 +181,14 @@ struct MessageWriter {
         if isJSON, count > 0 { append("]") }
     }
 
-    mutating func messages<Element>(
-        _ number: UInt64, _ name: StaticString, _ elements: [Element],
-        _ fields: (inout MessageWriter, Element) -> Void
+    mutating func messages<Elements: RandomAccessCollection>(
+        _ number: UInt64, _ name: StaticString, _ elements: Elements,
+        minBytes: (Elements.Element) -> Int = { _ in 0 },
+        _ fields: (inout MessageWriter, Elements.Element) -> Void
     ) {
-        list(number, name, count: elements.count) { writer, index in
-            writer.object { fields(&$0, elements[index]) }
+        list(number, name, count: elements.count) { writer, offset in
+            let element: Elements.Element = elements[elements.index(elements.startIndex, offsetBy: offset)]
+            writer.object(minBytes: minBytes(element)) { fields(&$0, element) }
         }
     }
 
@@ -179,9 +204,9 @@ struct MessageWriter {
 
     mutating func header(_ header: ResponseHeader) {
         message(1, "header") { fields in
-            fields.uint64(1, "cluster_id", header.cluster)
-            fields.uint64(2, "member_id", header.member)
-            fields.uint64(3, "revision", header.revision.rawValue)
+            fields.numbers(
+                (1, "cluster_id", header.cluster), (2, "member_id", header.member),
+                (3, "revision", header.revision.rawValue))
             fields.uint64(4, "raft_term", header.term)
         }
     }
@@ -189,9 +214,9 @@ struct MessageWriter {
     /// Writes the fields of a `KeyValue`.
     mutating func keyValue(_ row: Row, withValue: Bool = true) {
         unsafe row.withKey { unsafe stored(1, "key", $0) }
-        uint64(2, "create_revision", row.createRevision.rawValue)
-        uint64(3, "mod_revision", row.modRevision.rawValue)
-        uint64(4, "version", row.version)
+        numbers(
+            (2, "create_revision", row.createRevision.rawValue),
+            (3, "mod_revision", row.modRevision.rawValue), (4, "version", row.version))
         if withValue { unsafe row.withValue { unsafe stored(5, "value", $0) } }
         // A tombstone's lease is the cause of the deletion, which etcd does not report.
         if row.version > 0, let lease = row.lease { int64(6, "lease", LeaseNumber.number(of: lease)) }
@@ -202,5 +227,14 @@ struct MessageWriter {
         begin(number, name, isDelimited: true)
         varint(UInt64(value.count))
         unsafe output.append(contentsOf: value)
+    }
+}
+
+extension ByteBuilder {
+    /// Writes a protobuf integer field, unless it is zero.
+    @inline(__always) fileprivate mutating func field(_ number: UInt64, _ value: UInt64) {
+        guard value != 0 else { return }
+        varint(number << 3)
+        varint(value)
     }
 }

@@ -100,33 +100,64 @@ extension RangeTransaction.Comparison {
     }
 }
 
-struct TxnRequest {
-    private(set) var transaction = RangeTransaction(then: [])
+/// A transaction, with all that can be prepared for it on the thread that decodes it.
+final class TxnRequest: Sendable {
+    let transaction: RangeTransaction
+    let operation: Operation
     /// Whether all steps are reads that may be stale.
+    let isSerializable: Bool
+    /// The keys, and the starts of the ranges, that any branch writes.
+    let writtenKeys: [[UInt8]]
+
+    init(_ transaction: RangeTransaction, isSerializable: Bool) {
+        var written: [[UInt8]] = []
+        transaction.forEachStep { step in
+            switch step {
+            case .put(let put): written.append(put.key)
+            case .delete(let range, _): written.append(range.start)
+            case .read, .transaction: break
+            }
+        }
+        self.transaction = transaction
+        self.isSerializable = isSerializable
+        operation = .act(ApplyRangeTransaction(transaction))
+        writtenKeys = written
+    }
+
+    convenience init(_ fields: MessageReader, maxOperations: Int = RangeTransaction.maxSteps)
+        throws(EtcdError)
+    {
+        var reader: TxnReader = TxnReader()
+        let transaction: RangeTransaction = try reader.read(fields, allowance: maxOperations, depth: 1)
+        try Writes.check(transaction.success)
+        try Writes.check(transaction.failure)
+        self.init(transaction, isSerializable: reader.isSerializable)
+    }
+}
+
+private struct TxnReader {
     private(set) var isSerializable = true
     private var steps = 0, comparisons = 0
 
-    init(_ fields: MessageReader, maxOperations: Int = RangeTransaction.maxSteps) throws(EtcdError) {
-        transaction = try read(fields, allowance: maxOperations, depth: 1)
-        try Writes.check(transaction.success)
-        try Writes.check(transaction.failure)
-    }
-
-    private mutating func read(_ fields: MessageReader, allowance: Int, depth: Int) throws(EtcdError)
+    mutating func read(_ fields: MessageReader, allowance: Int, depth: Int) throws(EtcdError)
         -> RangeTransaction
     {
-        let compare = try fields.messages(1, "compare")
-        let (success, failure) = (try fields.messages(2, "success"), try fields.messages(3, "failure"))
-        let longest = max(compare.count, success.count, failure.count)
-        (steps, comparisons) = (steps + success.count + failure.count, comparisons + compare.count)
+        let compare: Int = try fields.count(1, "compare")
+        let success: Int = try fields.count(2, "success")
+        let failure: Int = try fields.count(3, "failure")
+        let longest: Int = max(compare, success, failure)
+        steps += success + failure
+        comparisons += compare
         guard longest <= allowance, max(steps, comparisons) <= RangeTransaction.maxSteps,
             depth <= RangeTransaction.maxDepth
         else { throw .tooManyOperations }
-        var transaction = RangeTransaction(then: [])
-        for fields in compare { transaction.comparisons.append(try .init(fields)) }
-        for fields in success { transaction.success.append(try step(fields, allowance - longest, depth)) }
-        for fields in failure { transaction.failure.append(try step(fields, allowance - longest, depth)) }
-        return transaction
+        func readStep(_ fields: MessageReader) throws(EtcdError) -> RangeTransaction.Step {
+            try step(fields, allowance - longest, depth)
+        }
+        return RangeTransaction(
+            if: try fields.messages(1, "compare", RangeTransaction.Comparison.init(_:)),
+            then: try fields.messages(2, "success", readStep),
+            else: try fields.messages(3, "failure", readStep))
     }
 
     private mutating func step(_ fields: MessageReader, _ allowance: Int, _ depth: Int) throws(EtcdError)
@@ -154,9 +185,12 @@ private struct Writes {
     private var puts = KeyRangeSet(), deletions = KeyRangeSet()
 
     static func check(_ steps: [RangeTransaction.Step]) throws(EtcdError) {
-        // The usual branch is a single put, which can't conflict.
-        if steps.count == 1, case .put = steps[0] { return }
-        _ = try Writes(steps)
+        // The usual branch is a single step, which can't conflict with itself.
+        if steps.count > 1 {
+            _ = try Writes(steps)
+        } else if case .transaction? = steps.first {
+            _ = try Writes(steps)
+        }
     }
 
     private init(_ steps: [RangeTransaction.Step]) throws(EtcdError) {

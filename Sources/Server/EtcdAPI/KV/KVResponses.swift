@@ -5,7 +5,8 @@ import Store
 
 extension MessageWriter {
     mutating func rangeResponse(_ result: RangeResult, withValues: Bool) {
-        messages(2, "kvs", result.rows) { $0.keyValue($1, withValue: withValues) }
+        func minBytes(of row: Row) -> Int { withValues ? row.valueCount : 0 }
+        messages(2, "kvs", result.rows, minBytes: minBytes) { $0.keyValue($1, withValue: withValues) }
         bool(3, "more", result.more)
         int64(4, "count", Int64(result.count))
     }
@@ -25,10 +26,10 @@ extension MessageWriter {
 
     mutating func txnResponse(_ result: RangeTransactionResult, to transaction: RangeTransaction) {
         bool(2, "succeeded", result.succeeded)
-        let steps = Array(zip(result.steps, result.succeeded ? transaction.success : transaction.failure))
-        messages(3, "responses", steps) { writer, step in
+        let steps: [RangeTransaction.Step] = result.succeeded ? transaction.success : transaction.failure
+        messages(3, "responses", 0..<min(steps.count, result.steps.count)) { writer, index in
             let (number, name, revision): (UInt64, StaticString, Revision) =
-                switch step.0 {
+                switch result.steps[index] {
                 case .read(_, let revision): (1, "response_range", revision)
                 case .put(_, let revision): (2, "response_put", revision)
                 case .deleted(_, _, let revision): (3, "response_delete_range", revision)
@@ -36,7 +37,7 @@ extension MessageWriter {
                 }
             writer.message(number, name) { writer in
                 writer.header(ResponseHeader(revision: revision))
-                writer.response(step.0, to: step.1)
+                writer.response(result.steps[index], to: steps[index])
             }
         }
     }

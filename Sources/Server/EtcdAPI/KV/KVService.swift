@@ -49,10 +49,9 @@ final class KVService {
 
     private func perform(_ read: RangeRead, for call: EtcdCall) {
         typealias Page = (result: RangeResult, bytes: Int, current: Revision)
-        let keyspace = executor.replica.keyspace
         let earlier =
             read.limit == nil
-            ? nil : pageCounts.page(before: read.range, at: read.revision ?? keyspace.revision)
+            ? nil : pageCounts.page(before: read.range, at: read.revision ?? executor.replica.header.revision)
         let counted = earlier.map { KeyRange(start: $0.range.start, end: read.range.start) } ?? read.range
         @Sendable func page(in state: Keyspace) -> Result<Page, EtcdError> {
             var count: Int?
@@ -73,10 +72,13 @@ final class KVService {
                 $0.rangeResponse(page.result, withValues: !read.omitsValues)
             }
         }
-        guard Self.cost(of: read, counting: counted, in: keyspace) <= Self.maxInlineKeys else {
-            return executor.scan(for: call, page, then: respond)
+        var result: Result<Page, EtcdError>?
+        executor.replica.withKeyspace { keyspace in
+            guard Self.cost(of: read, counting: counted, in: keyspace) <= Self.maxInlineKeys else { return }
+            result = page(in: keyspace)
         }
-        executor.finish(call, page(in: keyspace), respond)
+        guard let result else { return executor.scan(for: call, page, then: respond) }
+        executor.finish(call, result, respond)
     }
 
     /// Estimates how many keys a read visits, up to a little more than ``maxInlineKeys``.
@@ -159,10 +161,8 @@ final class KVService {
     }
 
     private func txn(_ call: EtcdCall, _ request: TxnRequest) throws(EtcdError) {
+        guard request.transaction.isReadOnly else { return try write(request, for: call) }
         let transaction = request.transaction
-        guard transaction.isReadOnly else {
-            return try write(transaction, for: call) { $0.txnResponse($1, to: transaction) }
-        }
         transaction.forEachRange { range, _ in call.readKey = call.readKey ?? range.start }
         call.heldPermissions = transaction.keyPermissions
         executor.read(call, isLinearizable: !request.isSerializable) { [self] in
@@ -172,42 +172,44 @@ final class KVService {
 
     /// Performs a put or deletion with options that only a transaction has.
     private func write(step: RangeTransaction.Step, for call: EtcdCall) throws(EtcdError) {
-        try write(RangeTransaction(then: [step]), for: call) { $0.response($1.steps[0], to: step) }
+        try write(TxnRequest(RangeTransaction(then: [step]), isSerializable: false), for: call)
     }
 
-    private func write(
-        _ transaction: RangeTransaction, for call: EtcdCall,
-        _ fields: @escaping @Sendable (inout MessageWriter, RangeTransactionResult) -> Void
-    ) throws(EtcdError) {
-        let size = call.encoding == .protobuf ? call.receivedBytes : transaction.putBytes
-        var written: [[UInt8]] = []
-        var rangeBytes: Int = 0
-        transaction.forEachRange { range, permission in
-            if permission == .write { written.append(range.start) }
-            rangeBytes += range.start.count + (range.end?.count ?? 0)
-        }
-        guard size < executor.limits.requestBytes, rangeBytes <= Self.maxRangeBytes else {
+    private func write(_ request: TxnRequest, for call: EtcdCall) throws(EtcdError) {
+        let summary: RangeTransaction.Summary = request.transaction.summary
+        let size: Int = call.encoding == .protobuf ? call.receivedBytes : request.transaction.putBytes
+        guard size < executor.limits.requestBytes, summary.rangeBytes <= Self.maxRangeBytes else {
             throw .requestTooLarge
         }
-        let level: FormatLevel = transaction.requiredLevel
+        let level: FormatLevel = request.transaction.requiredLevel
         guard level == .etcdAPI || level <= executor.replica.keyspace.agreedLevel else {
             throw .invalidArgument(
                 "a transaction of more than \(RangeTransaction.legacyMaxSteps) operations needs format level "
                     + "\(level): upgrade all nodes")
         }
-        call.audit(written)
-        transaction.forEachStep {
-            if case .delete(let range, _) = $0 { call.auditDetails.addDeletion(of: range) }
-        }
-        executor.authorize(call, transaction.keyPermissions) { [executor] in
-            executor.write(call, action: ApplyRangeTransaction(transaction)) { result in
-                call.auditDetails.conditionFailed = !result.succeeded
-                call.auditDetails.isUnchanged =
-                    !result.succeeded && RangeTransaction(then: transaction.failure).isReadOnly
-                executor.respond(call, at: result.revision, bytes: result.responseBytes, isCommitted: true) {
-                    fields(&$0, result)
-                }
+        call.audit(request.writtenKeys)
+        if !summary.hasOnlySingleKeys {
+            request.transaction.forEachStep {
+                if case .delete(let range, _) = $0 { call.auditDetails.addDeletion(of: range) }
             }
+        }
+        executor.authorize(call, request.transaction.keyPermissions) { [self] in
+            executor.write(call, request.operation) { [self] in respond(to: request, of: call, $0) }
+        }
+    }
+
+    private func respond(to request: TxnRequest, of call: EtcdCall, _ outcome: Outcome) {
+        guard let result = outcome.output(RangeTransactionResult.self) else {
+            return call.finish(CallExecutor.unexpectedResult)
+        }
+        call.auditDetails.conditionFailed = !result.succeeded
+        call.auditDetails.isUnchanged =
+            !result.succeeded && RangeTransaction(then: request.transaction.failure).isReadOnly
+        let isTransaction: Bool = call.method == .txn
+        executor.respond(call, at: result.revision, bytes: result.responseBytes, isCommitted: true) {
+            writer in
+            if isTransaction { return writer.txnResponse(result, to: request.transaction) }
+            writer.response(result.steps[0], to: request.transaction.success[0])
         }
     }
 }

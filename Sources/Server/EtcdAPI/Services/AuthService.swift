@@ -166,7 +166,7 @@ final class AuthService {
         if edit.kind == .addUser, edit.user.isEmpty { throw .emptyUserName }
         if edit.kind == .addRole, edit.role.isEmpty { throw .emptyRoleName }
         guard [edit.user, edit.role].allSatisfy({ $0.isEmpty || Access.isValidName($0) }) else {
-            throw .invalidArgument("a name may have at most 64 letters, digits and the characters -_.@")
+            throw .invalidArgument("a name may have at most 64 letters, digits and the characters -_.@+'")
         }
         // In etcd this would be an ordinary role, so granting it must not make an administrator.
         guard edit.role != AccessRole.administrator else {

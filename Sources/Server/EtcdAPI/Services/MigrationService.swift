@@ -16,9 +16,9 @@ struct MigrationService {
 
     private func importKeys(_ call: EtcdCall, _ fields: MessageReader) throws(EtcdError) {
         var action = ImportKeys()
-        for item in try fields.messages(1, "kvs") { action.items.append(try Self.item(item)) }
+        action.items = try fields.messages(1, "kvs", Self.item)
         action.items.sort { $0.key.lexicographicallyPrecedes($1.key) }
-        for lease in try fields.messages(2, "leases") {
+        for lease in try fields.messages(2, "leases", { $0 }) {
             action.leases.append(try LeaseService.settings(lease))
         }
         action.sourceRevision = Revision(try fields.uint64(3, "source_revision"))

@@ -62,6 +62,8 @@ final class WatchHub {
     private static let eventCost: Int = 2
     private static let bytesPerStep: Int = 4 << 20
     private static let removalsPerStep: Int = 512
+    /// A watcher reuses the memory of this many matches.
+    private static let maxKeptMatches: Int = 8
 
     private(set) var count = 0
     /// The synced watchers have been sent all events up to this revision.
@@ -117,8 +119,12 @@ final class WatchHub {
     func hasWork(at current: Revision) -> Bool {
         guard pendingRemovals.isEmpty else { return true }
         guard count > 0 else { return false }
-        return revision < current || unsynced.values.contains { $0.first?.call.hasCapacity == true }
+        return revision < current
+            || !unsynced.isEmpty && unsynced.values.contains { $0.first?.call.hasCapacity == true }
     }
+
+    /// Whether ``step(_:)`` has events to send, or memory to free.
+    func needsStep(at current: Revision) -> Bool { collector != nil || hasWork(at: current) }
 
     private func finishRemovals(limit: Int) {
         for _ in 0..<min(limit, pendingRemovals.count) { unindex(pendingRemovals.removeLast()) }
@@ -149,7 +155,7 @@ final class WatchHub {
         if revision < keyspace.revision { advanceSynced(keyspace) }
         stepBytes = 0
         var budget = Self.changesPerStep
-        if round.isEmpty { round = Array(unsynced.keys) }
+        if round.isEmpty, !unsynced.isEmpty { round = Array(unsynced.keys) }
         while budget > 0, let call = round.popLast() {
             for _ in 0..<(unsynced[call]?.count ?? 0) {
                 guard budget > 0, let watcher = takeUnsynced(of: call) else { break }
@@ -285,8 +291,11 @@ final class WatchHub {
 
     /// Sends a watcher's matches while its call has capacity. Returns the first revision that was not sent.
     private func sendMatches(of watcher: Watcher, _ keyspace: Keyspace) -> Revision? {
-        let matches = watcher.matches
-        watcher.matches = []
+        var matches: [Int] = exchange(&watcher.matches, with: [])
+        defer {
+            matches.removeAll(keepingCapacity: matches.count <= Self.maxKeptMatches)
+            watcher.matches = matches
+        }
         var (events, bytes): ([WatchEvent], Int) = ([], 0)
         for position in matches where !watcher.isRemoved {
             let change = keyspace.change(at: position)

@@ -150,7 +150,7 @@ final class ConnectionWorker {
 
 extension Array {
     /// Removes and returns the elements, and leaves room for as many.
-    package mutating func takeBatch() -> Self {
+    @inlinable package mutating func takeBatch() -> Self {
         let batch: Self = exchange(&self, with: [])
         reserveCapacity(batch.count)
         return batch

@@ -5,8 +5,7 @@ public final class ConnectionWriter {
     /// Signalled when a client has read a part of a backlog that this loop has written.
     let wakeup: Wakeup
     let channels: [WorkerChannel]
-    // No access calls out of this class, so this needs no exclusivity checks.
-    @exclusivity(unchecked) private var commands: [[WorkerCommand]]
+    private var commands: [[WorkerCommand]]
 
     init(channels: [WorkerChannel], wakeup: Wakeup) {
         self.channels = channels

@@ -4,17 +4,16 @@ import Platform
 /// The connections that a server has moved to I/O threads.
 final class RemoteConnections {
     let writer: ConnectionWriter
-    // No access calls out of this class, so these need no exclusivity checks.
     /// By slot. A handle stays until its worker has closed the connection.
-    @exclusivity(unchecked) private var handles: [ConnectionHandle?] = []
-    @exclusivity(unchecked) private var parsed: [(any ParsedRequest)?] = []
+    private var handles: [ConnectionHandle?] = []
+    private var parsed: [(any ParsedRequest)?] = []
     private var connectionCounts: [Int]
     /// The connections that have moved since the last flush.
-    @exclusivity(unchecked) var moved: [ConnectionID] = []
+    var moved: [ConnectionID] = []
     /// The heads of the requests whose large bodies are arriving.
-    @exclusivity(unchecked) var arriving: [ConnectionID: Request] = [:]
+    var arriving: [ConnectionID: Request] = [:]
     /// The connections that were added to ``arriving`` since the application last asked.
-    @exclusivity(unchecked) var newLargeBodies: Set<ConnectionID> = []
+    var newLargeBodies: Set<ConnectionID> = []
     var tunnelReports: [(thread: Int, value: any Sendable)] = []
 
     init(threads: [IOThread]) throws(SystemError) {

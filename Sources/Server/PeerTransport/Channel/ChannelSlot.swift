@@ -9,7 +9,7 @@ final class ChannelSlot {
     var current: ClientChannel?
     /// The channels that only finish their calls, oldest first.
     var replaced: [ClientChannel] = []
-    @exclusivity(unchecked) var pending: [PeerCall] = []
+    var pending: [PeerCall] = []
     /// The running attempt to open a channel.
     var attempt: (number: UInt64, address: String?)?
     var nextAttemptAt: Instant = .zero

@@ -18,8 +18,9 @@ final class ClientChannel {
     var awaitsWritability: Bool = false
     private(set) var usedAt: Instant
     private let queue: ReportQueue
-    @exclusivity(unchecked) private var calls: [UInt64: PeerCall] = [:]
+    private var calls: [UInt64: PeerCall] = [:]
     private var templates: [UInt64: RequestTemplate] = [:]
+    private var head: ByteWriter = ByteWriter()
     private var timedCount: Int = 0
     private var isGoingAway: Bool = false
     /// The frames that are being written. They stay in place, as TLS requires.
@@ -53,14 +54,15 @@ final class ClientChannel {
         // A stopping node needs Raft messages until its end.
         if isGoingAway, call.timeout == nil { return queue.fail(call, "it is shutting down") }
         let template: RequestTemplate = call.template
-        if templates.updateValue(template, forKey: template.key) !== template {
+        if templates[template.key] !== template {
+            templates[template.key] = template
             frames.send(.template, on: template.key, template.encode())
         }
-        var head: ByteWriter = ByteWriter(capacity: 2 * MemoryLayout<UInt64>.size)
+        head.clear()
         head.varint(template.key)
         head.varint(UInt64(call.timeout == nil ? Self.window : Int(Int32.max)))
         frames.write(
-            head: head.take(), exchange(&call.body, with: []), isLast: true, to: call.request, at: now)
+            head: head.bytes, exchange(&call.body, with: []), isLast: true, to: call.request, at: now)
         call.isSent = true
         call.channel = self
         call.progressAt = now

@@ -57,9 +57,8 @@ package final class Multiplexer {
     private static let smallBytes: Int = 1 << 10
     private static let sliceBytes: Int = 32 << 10
 
-    // No access calls out of this class, so these need no exclusivity checks.
-    @exclusivity(unchecked) private var output: ByteWriter = ByteWriter()
-    @exclusivity(unchecked) private var queue: ArraySlice<OutgoingStream> = []
+    private var output: ByteWriter = ByteWriter()
+    private var queue: ArraySlice<OutgoingStream> = []
     private var partialFrame: [UInt8] = []
     private var retainedBytes: Int = 0
 
@@ -151,9 +150,11 @@ package final class Multiplexer {
 
     private func beginFrame(_ kind: Frame.Kind, isLast: Bool, on stream: UInt64, count: Int) {
         if output.count == 0 { output = ByteWriter(capacity: Self.smallBytes / 2 + count) }
-        output.fixed(UInt32(count))
-        output.byte(kind.rawValue | (isLast ? Frame.lastFlag : 0))
-        output.fixed(stream)
+        output.write(atMost: Frame.headerBytes) {
+            $0.fixed(UInt32(count))
+            $0.byte(kind.rawValue | (isLast ? Frame.lastFlag : 0))
+            $0.fixed(stream)
+        }
     }
 
     // MARK: Receiving

@@ -83,7 +83,7 @@ struct Fingerprint: Sendable, Equatable {
 
     init() {}
 
-    init(_ keyspace: borrowing Keyspace) {
+    init(_ keyspace: Keyspace) {
         term = keyspace.appliedTerm
         revision = keyspace.revision
         compactRevision = keyspace.compactRevision

@@ -238,6 +238,21 @@ def test_permissions(operator: Operator) -> None:
     operator.cluster.delete_namespace("team")
 
 
+def test_missing_read_permissions_are_named(operator: Operator) -> None:
+    document = {"owner": "narrow", "keys": {f"narrow/{index}": "v" for index in range(8)}}
+    operator.add_user("narrow", "read", "kv:narrow/*", f"{SHARDED}/kv")
+    operator.act_as("narrow")
+    assert "needs read=kv:.apply:narrow:*" in operator.apply(document, "--prune", "--dry-run", code=1)
+    assert f"needs read={SHARDED}/cluster" in operator.apply(document | {"namespace": SHARDED}, "--dry-run", code=1)
+    operator.add_user("narrow", "read", f"{SHARDED}/kv", f"{SHARDED}/cluster")
+    assert "8 to create" in operator.apply(document | {"namespace": SHARDED}, "--dry-run")
+
+
+def test_order_of_a_queue_with_messages(operator: Operator) -> None:
+    operator.admin.post("/queues/filled", b"message")
+    assert "only while it is empty" in operator.apply({"queues": {"filled": {"order": "priority"}}}, "--dry-run", code=1)
+
+
 def test_concurrent_change_is_kept(operator: Operator) -> None:
     operator.admin.put("/queues/contested", {"max_length": 1})
     queues = {f"slow{index}": {} for index in range(100)} | {"contested": {"max_length": 2}}
@@ -261,6 +276,6 @@ def test_lease_and_unauthorized_schedule_are_drift(operator: Operator) -> None:
     assert operator.apply(document | {"owner": "other"}).count("belongs to 'repair'") == 2
 
 
-@pytest.mark.parametrize("placement", [{"replicas": 7}, {"nodes": ["n99"]}])
+@pytest.mark.parametrize("placement", [{"replicas": 7}, {"nodes": ["n99"]}, {"leader_zone": "absent"}])
 def test_impossible_placement_names_its_line(operator: Operator, placement: Document) -> None:
     assert "settings.yaml:4" in operator.apply({"namespace": {"name": "nowhere"} | placement}, "--dry-run", code=1)

@@ -128,6 +128,44 @@ def test_groups_map_to_roles_at_each_login(cluster: Cluster, issuer: Issuer) -> 
     refused("401", ann.get, "/auth/whoami")
 
 
+def test_demotions_last_and_spare_others(cluster: Cluster, issuer: Issuer) -> None:
+    def person(groups: list[str] | None, age: int = 0) -> str:
+        jwt = issuer.token(sub="1", email="o'brien+ops@example.com", groups=groups, iat=int(time.time()) - age)
+        return log_in(cluster, jwt)["token"]
+
+    trust(cluster, "staff", issuer.url)
+    binding = ["binding", "set", "staff", "--issuer=staff", "--user-claim=email", f"--group=dev={USER}"]
+    command(cluster, *binding, "--group=ops=admin")
+    operator = cluster.client(token=log_in(cluster, issuer.token(sub="2", email="bob", groups=["ops"]))["token"])
+    client = cluster.client(token=person(["dev"]))
+    person(["dev"], 60)
+    refused("401.*newer JWT", person, ["ops"], 30)
+    command(cluster, *binding)
+    refused("401", operator.get, "/auth/whoami")
+    client.get(f"/ns/{SHARDED}/kv?count")
+    refused("401.*missing", person, None)
+    assert client.get("/auth/whoami").json()["roles"] == []
+
+
+def test_new_key_with_the_same_id(cluster: Cluster, issuer: Issuer) -> None:
+    trust(cluster, "reused", issuer.url)
+    log_in(cluster, issuer.token())
+    header = {"kid": issuer.keys.pop()["kid"]}
+    issuer.rotate()
+    issuer.keys[0] |= header
+    assert log_in(cluster, issuer.token(header))["user"] == USER
+
+
+def test_failing_token_endpoint_is_reported(cluster: Cluster, issuer: Issuer) -> None:
+    trust(cluster, "failing", issuer.url, "--client-id=console")
+    log_in(cluster, issuer.token())
+    issuer.is_down = True
+    refused("503", cluster.client(user=None).post, "/auth/sso", issuer.sign_on("failing", "console"))
+    admin = cluster.client(user=ADMIN)
+    wait_until("the doctor reports it", lambda: f"{issuer.url}/token" in admin.get("/doctor").body.decode())
+    admin.delete("/auth/issuers/failing")
+
+
 def test_keys_survive_rotation_outage_and_restart(cluster: Cluster, issuer: Issuer) -> None:
     trust(cluster, "outage", issuer.url)
     first = issuer.token()

@@ -23,7 +23,7 @@ def test_last_change_survives(cluster, logs_out):
     headers = {"Authorization": f"Bearer {token}"}
     if logs_out:
         client.stream("POST", "/auth/logout", headers=headers).read()
-    time.sleep(3)
+    time.sleep(0.4 if logs_out else 3)
     for voter in cluster.voters:
         cluster.kill(voter)
     cluster.start_nodes(node, ready_path=PATH)

@@ -161,6 +161,68 @@ def test_audit_log_names_what_was_granted(cluster):
     assert last_record(admin)["access"]["grants"] == [{"resource": "kv:a", "actions": ["write"]}]
 
 
+def recorded_changes(client, method, path):
+    records = client.get("/audit?max=1000").json()["items"]
+    return sum((record["method"], record["path"]) == (method, path) and record.get("changed", True) for record in records)
+
+
+@pytest.mark.parametrize(("path", "first", "change"), RESOURCES)
+def test_audit_log_tells_changes_from_repetitions(cluster, path, first, change):
+    clients = [cluster.client(node, user=ADMIN) for node in cluster.nodes]
+    admin = clients[-1]
+    admin.put(path, first)
+    shown = admin.get(path).json()
+    before = sum(recorded_changes(client, "PUT", path) for client in clients)
+    for body in [shown] * 5 + [shown | change] * 5:
+        admin.put(path, body)
+    assert sum(recorded_changes(client, "PUT", path) for client in clients) == before + 1
+    admin.delete(path)
+
+
+def test_audit_log_folds_repeated_settings(cluster):
+    admin = cluster.client(user=ADMIN)
+    for method, path in (("PUT", f"/ns/{SHARDED}"), ("PUT", "/auth"), ("PATCH", "/placement"), ("PATCH", "/compaction")):
+        shown = admin.get(path).json()
+        admin.request(method, path, shown)
+        before = recorded_changes(admin, method, path), len(admin.get("/audit?max=1000").json()["items"])
+        for _ in range(100):
+            admin.request(method, path, shown)
+        assert recorded_changes(admin, method, path) == before[0]
+        assert len(admin.get("/audit?max=1000").json()["items"]) < before[1] + 50
+
+
+def test_audit_log_has_one_of_concurrent_equal_changes(cluster):
+    clients = [cluster.client(node, user=ADMIN) for node in cluster.voters]
+    with ThreadPoolExecutor(len(clients)) as pool:
+        for permits in [1, 2] * 20:
+            list(pool.map(lambda client, body: client.put("/semaphores/raced", body), clients, [{"permits": permits}] * 3))
+    assert sum(recorded_changes(client, "PUT", "/semaphores/raced") for client in clients) == 40
+
+
+def test_built_in_role_can_be_put_back(cluster):
+    admin = cluster.client(user=ADMIN)
+    assert status(admin, "PUT", "/auth/roles/admin", admin.get("/auth/roles/admin").json()) == 200
+    assert status(admin, "PUT", "/auth/roles/admin", {"grants": GRANTS}) == 409
+
+
+@pytest.mark.cluster(shards=4, threads=1)
+def test_individually_placed_shards_can_be_put_back(cluster):
+    def placement():
+        return [admin.get(f"/ns/{shard}").json()[field] for shard in shards for field in ("nodes", "pinned", "replicas")]
+
+    admin = cluster.client(user=ADMIN)
+    cluster.create_namespace("placed", replicas=1, shards=2)
+    shards = [group["name"] for group in admin.get("/ns/placed").json()["groups"]]
+    for shard, nodes in zip(shards, (cluster.voters, cluster.hosts[:1]), strict=True):
+        admin.request("PATCH", f"/ns/{shard}", {"nodes": [node.name for node in nodes]})
+        before = placement()
+        check_edit(admin, "PUT", "/ns/placed", {"max_bytes": len(nodes) << 20})
+        assert placement() == before
+    shown = admin.get("/ns/placed").json()
+    assert status(admin, "PUT", "/ns/placed", shown | {"replicas": 3}, {"If-Match": "*"}) == 409
+    cluster.delete_namespace("placed")
+
+
 def test_audit_log_omits_idle_polls(cluster):
     admin = cluster.client(user=ADMIN)
     admin.put("/queues/idle", {})

@@ -4,6 +4,7 @@ import json
 import socket
 import subprocess
 import time
+from contextlib import ExitStack
 from urllib.parse import parse_qsl, urlsplit
 
 import pytest
@@ -108,6 +109,57 @@ def test_hold_continues_with_the_next_token(cluster, issuer, scope):
     next(lines(stream))
     client.close()
     wait_until("the disconnection releases the lock", lambda: not is_held())
+
+
+@pytest.mark.parametrize(("namespace", "scope"), [("default", ""), (SHARDED, f"/ns/{SHARDED}")])
+def test_waiters_keep_their_position_until_killed(cluster, identity, tmp_path, namespace, scope):
+    def queue():
+        return [waiter["owner"] for waiter in admin.get(path).json()["queue"]]
+
+    def start(owner, binding, node):
+        command = [cluster.binary, "lock", "acquire", "fair", "--wait=50s", "--ttl=1s", f"--owner={owner}", f"--ns={namespace}"]
+        variables = {"PARLEY_IDENTITY_FILE": str(identity), "PARLEY_BINDING": binding, "PARLEY_ENDPOINTS": cluster.url(node)}
+        process = stack.enter_context(running(command, tmp_path / owner, **connection(cluster) | variables))
+        wait_until(f"{owner} waits", lambda: owner in queue())
+        return process
+
+    admin = cluster.client(user=ADMIN)
+    admin.put("/auth/bindings/short", JOB | {"ttl": "2s"})
+    path = f"{scope}/locks/fair"
+    token = admin.post(f"{path}/acquire?ttl=1m").json()["token"]
+    with ExitStack() as stack:
+        # One of the nodes has no replica of the shard, and relays.
+        waiters = {node.name: start(node.name, "short", node) for node in cluster.nodes}
+        waiters["last"] = start("last", "job", cluster.nodes[0])
+        time.sleep(4.5)
+        assert queue() == list(waiters)
+        first, second, *others = waiters.values()
+        second.kill()
+        wait_until("the killed waiter has left", lambda: len(queue()) == len(waiters) - 1)
+        admin.post(f"{path}/release?token={token}")
+        assert all(waiter.wait(TIMEOUT_SECONDS) == 0 for waiter in (first, *others))
+
+
+def test_idle_watch_refreshes_silently(cluster, parley, identity, tmp_path):
+    cluster.client(user=ADMIN).put("/auth/bindings/job", JOB | {"ttl": "2s"})
+    log = tmp_path / "log"
+    with running([cluster.binary, "watch", "app/idle", f"--identity-file={identity}"], log, **connection(cluster)):
+        time.sleep(7)
+        parley("put", "app/idle", "woken", PARLEY_IDENTITY_FILE=identity)
+        wait_until("the change arrives", lambda: "woken" in log.read_text())
+    assert "reconnect" not in log.read_text()
+
+
+def test_identity_applies_bindings_but_no_new_issuer(cluster, parley, issuer, identity, tmp_path):
+    cluster.client(user=ADMIN).put("/auth/users/job", {"roles": ["admin"]})
+    same = {"url": issuer.url, "audience": AUDIENCE, "client_id": "cli"}
+    file = tmp_path / "settings.json"
+    file.write_text(json.dumps({"issuers": {"test": same}, "bindings": {"new": JOB | {"claims": {"sub": "new"}}}}))
+    assert "new" in parley("apply", "-f", file, PARLEY_IDENTITY_FILE=identity)
+    file.write_text(json.dumps({"issuers": {"own": same}}))
+    for command in (("apply", "-f", file), ("auth", "disable")):
+        with pytest.raises(ChildProcessError, match="use a local administrator"):
+            parley(*command, PARLEY_IDENTITY_FILE=identity)
 
 
 def test_single_sign_on(parley, issuer):

@@ -62,15 +62,19 @@ package struct ClaimBinding: FieldCodable, Equatable {
         try f.hidden(&groups)
     }
 
-    /// Whether these settings grant everything that `old` did.
-    package func covers(_ old: ClaimBinding) -> Bool {
+    /// Returns the roles that a group of `old` has lost; nil if these settings are narrower in another way.
+    package func withdrawnRoles(since old: ClaimBinding) -> Set<String>? {
         guard issuer == old.issuer, user == old.user, timeToLive >= old.timeToLive,
-            userClaim.hasSameBytes(as: old.userClaim), groupsClaim.hasSameBytes(as: old.groupsClaim)
-        else { return false }
+            userClaim.hasSameBytes(as: old.userClaim), groupsClaim.hasSameBytes(as: old.groupsClaim),
+            claims.allSatisfy({ old.claims.contains(where: $0.covers) })
+        else { return nil }
         var roles: [[UInt8]: Set<String>] = [:]
         for group in groups { roles[Array(group.name.utf8)] = Set(group.roles) }
-        return claims.allSatisfy { old.claims.contains(where: $0.covers) }
-            && old.groups.allSatisfy { roles[Array($0.name.utf8), default: []].isSuperset(of: $0.roles) }
+        var withdrawn: Set<String> = []
+        for group in old.groups {
+            withdrawn.formUnion(Set(group.roles).subtracting(roles[Array(group.name.utf8)] ?? []))
+        }
+        return withdrawn
     }
 }
 
@@ -81,6 +85,9 @@ package struct BoundUser: FieldCodable {
     package var subject: String = ""
     /// The bindings that gave the user its roles.
     package var bindings: [String] = []
+    /// The newest `iat` of the user's JWTs, and a hash of that JWT's groups.
+    package var issuedAt: UInt64 = 0
+    package var groupsHash: UInt64 = 0
 
     package init() {}
 
@@ -89,6 +96,8 @@ package struct BoundUser: FieldCodable {
         try f.hidden(&issuer)
         try f.hidden(&subject)
         try f.hidden(&bindings)
+        try f.hidden(&issuedAt)
+        try f.hidden(&groupsHash)
     }
 }
 

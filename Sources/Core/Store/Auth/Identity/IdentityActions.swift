@@ -11,7 +11,7 @@ enum IdentityActions {
 public enum IdentityRejection: UInt8, StringEnumValue {
     case issuerNotFound = 1
     case bindingNotFound, tooManyIssuers, tooManyBindings, userNotLocal, boundUserPassword
-    case settingsChanged, userDeleted, userTaken
+    case settingsChanged, needsLocalCredential, userTaken, outdatedGroups
 }
 
 extension Limits {
@@ -42,6 +42,7 @@ package struct PutIssuer: AccessAction, AuthorizedAction {
         let name: String = issuer.name
         let old: Issuer? = state.access.identities.issuers[name]
         if let result = state.unchanged(name, if: old?.encoded == issuer.encoded) { return result }
+        try state.checkSenderMayChangeTrust()
         guard old != nil || state.access.identities.issuers.count < Limits.issuers else {
             throw .access(.identity(.tooManyIssuers, name: name))
         }
@@ -123,8 +124,9 @@ package struct PutBinding: AccessAction, AuthorizedAction {
         guard old != nil || state.access.identities.bindings.count < Limits.bindings else {
             throw .access(.identity(.tooManyBindings, name: binding.name))
         }
-        if let old, !binding.covers(old) {
-            try state.changeWithoutLockout { $0.revokeLogins(of: [binding.name]) }
+        let withdrawn: Set<String>? = binding.withdrawnRoles(since: old ?? binding)
+        if withdrawn?.isEmpty != true {
+            try state.changeWithoutLockout { $0.revokeLogins(of: [binding.name], withAnyOf: withdrawn) }
         }
         state.access.identities.bindings[binding.name] = binding
         state.coordination.set(RowKey(.binding, binding.name), binding)
@@ -221,28 +223,35 @@ package struct LogInIdentity: AccessAction {
         guard epoch == state.access.identities.epoch else {
             return .identity(.settingsChanged, name: user.issuer)
         }
+        // Deleting a local user deletes its bindings, which changes the epoch.
+        guard roles != nil else { return nil }
         let exists: Bool = state.access.users[user.name] != nil
         let owner: BoundUser? = state.boundUser(user.name)
-        guard roles != nil else {
-            return exists && owner == nil ? nil : .identity(.userDeleted, name: user.name)
-        }
         guard exists else { return state.access.users.count < Limits.users ? nil : .tooMany(Limits.users) }
         guard let owner, owner.issuer == user.issuer, owner.subject.hasSameBytes(as: user.subject) else {
             return .identity(.userTaken, name: user.name)
         }
-        return nil
+        let isOutdated: Bool = user.issuedAt < owner.issuedAt && user.groupsHash != owner.groupsHash
+        return isOutdated ? .identity(.outdatedGroups, name: user.name) : nil
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         if let rejection = rejection(in: state) { throw .access(rejection) }
-        guard let current = roles?.filter({ state.access.role($0) != nil }),
-            current != state.access.users[user.name]?.roles
-                || user.bindings != state.boundUser(user.name)?.bindings
-        else { return try createToken(in: &state) }
+        guard let current = roles?.filter({ state.access.role($0) != nil }) else {
+            return try createToken(in: &state)
+        }
+        let isSame: Bool = current == state.access.users[user.name]?.roles
+        let created: AccessChange = try isSame ? createToken(in: &state) : logIn(with: current, in: &state)
+        var stored: BoundUser = user
+        stored.issuedAt = max(user.issuedAt, state.boundUser(user.name)?.issuedAt ?? 0)
+        state.coordination.set(RowKey(.boundUser, user.name), stored)
+        return created
+    }
+
+    private func logIn(with roles: [String], in state: inout Keyspace) throws(Rejection) -> AccessChange {
         var changed: Keyspace = state
-        try changed.changeWithoutLockout { state in
-            state.setUser(user.name) { $0.roles = current }
-            state.coordination.set(RowKey(.boundUser, user.name), user)
+        try changed.changeWithoutLockout(only: user.name) { state in
+            state.setUser(user.name) { $0.roles = roles }
         }
         let created: AccessChange = try createToken(in: &changed)
         state = changed
@@ -280,13 +289,16 @@ extension Keyspace {
         Set(access.identities.bindings.values.filter { $0.issuer == issuer }.map(\.name))
     }
 
-    fileprivate mutating func revokeLogins(of bindings: Set<String>) {
-        let users: [String] = boundUsers.filter { !bindings.isDisjoint(with: $0.bindings) }.map(\.name)
+    /// With `roles`, users that have none of them stay logged in.
+    fileprivate mutating func revokeLogins(of bindings: Set<String>, withAnyOf roles: Set<String>? = nil) {
+        var users: [String] = boundUsers.filter { !bindings.isDisjoint(with: $0.bindings) }.map(\.name)
+        if let roles { users.removeAll { roles.isDisjoint(with: access.users[$0]?.roles ?? []) } }
         for user in users { setUser(user) { $0.roles = [] } }
         // A token names only one of the bindings that gave its user roles.
         let names: Set<String> = Set(users)
         removeTokens { token in
-            names.contains(token.user) || token.identity.map { bindings.contains($0.binding) } == true
+            if names.contains(token.user) { return true }
+            return roles == nil && token.identity.map { bindings.contains($0.binding) } == true
         }
         access.identities.epoch += 1
         coordination.set(RowKey(.identityEpoch), access.identities.epoch)

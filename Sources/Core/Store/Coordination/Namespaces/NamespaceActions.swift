@@ -52,21 +52,30 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
     package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
 
     package var requiredLevel: FormatLevel {
-        leaderZone != nil ? .fleet : maxBytes != nil ? .namespaceLimits : .namespaces
+        if listsNodesOfAllShards { return .conditionalSettings }
+        return leaderZone != nil ? .fleet : maxBytes != nil ? .namespaceLimits : .namespaces
     }
 
-    private var requestedCount: Int? { nodes?.count ?? replicaCount }
+    /// Whether `nodes` can only describe shards that are pinned to different nodes, as a GET does.
+    package var listsNodesOfAllShards: Bool {
+        guard !isUpdate, let nodes, let replicaCount, let sharding else { return false }
+        return sharding.count > 1 && nodes.count > replicaCount
+    }
+
+    private var requestedCount: Int? { listsNodesOfAllShards ? replicaCount : nodes?.count ?? replicaCount }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
         guard state.memberList.version > 0 else { throw .coordination(.member(.unsupportedByCluster)) }
         try state.checkLeaderZone(leaderZone, among: state.memberList.active)
         var shards = state.shards(of: name)
         guard !shards.isEmpty else {
-            guard !isUpdate else { throw .namespace(.notFound(name)) }
+            guard !isUpdate, !listsNodesOfAllShards else { throw .namespace(.notFound(name)) }
             return try create(in: &state)
         }
         guard isUpdate else {
-            guard shards.allSatisfy(matches) else { throw .namespace(.exists(name)) }
+            let wanted: PutNamespace =
+                state.agreedLevel >= .conditionalSettings ? omittingCurrentPlacement(of: shards) : self
+            guard shards.allSatisfy(wanted.matches) else { throw .namespace(.exists(name)) }
             return NamespaceChange { $0.shards = shards }
         }
         let changesReplicas: Bool = maxBytes == nil && leaderZone == nil || requestedCount != nil
@@ -97,18 +106,24 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
         guard !isUpdate, let first = shards.first, sharding ?? first.sharding == first.sharding else {
             return self
         }
-        var update: PutNamespace = self
+        var update: PutNamespace = omittingCurrentPlacement(of: shards)
+        guard !update.listsNodesOfAllShards else { return self }
         update.isUpdate = true
         update.maxBytes = maxBytes ?? first.maxBytes
-        let placement: PutNamespace = PutNamespace {
-            $0.replicaCount = replicaCount
-            $0.nodes = nodes
-        }
-        if shards.allSatisfy({ placement.matches($0) && $0.isPinned == (nodes != nil) }) {
-            update.replicaCount = nil
-            update.nodes = nil
-        }
         return update
+    }
+
+    /// Drops a placement that repeats what a GET shows for all shards together, so that each keeps its own.
+    private func omittingCurrentPlacement(of shards: [Namespace]) -> PutNamespace {
+        let pinned: Set<String>? =
+            shards.allSatisfy(\.isPinned) ? Set(shards.flatMap(\.desiredReplicas).map(\.nodeName)) : nil
+        guard nodes.map({ Set($0) }) == pinned, requestedCount == shards.map(\.replicaCount).min() else {
+            return self
+        }
+        var rest: PutNamespace = self
+        rest.replicaCount = nil
+        rest.nodes = nil
+        return rest
     }
 
     private func create(in state: inout Keyspace) throws(Rejection) -> NamespaceChange {

@@ -12,6 +12,8 @@ struct CallHead: Sendable {
     var token: [UInt8]?
     var requiresLeader: Bool = false
     var deadline: Instant = .never
+    var socketWait: Instant.TimeAmount = .zero
+    var earlierRejections: Int = 0
 }
 
 /// The client of an HTTP/2 connection, and the connection's ID in the port's server.
@@ -47,6 +49,8 @@ final class HTTP2Sessions {
         let origin: StreamOrigin
         fileprivate let grpc: GRPCConnection
         fileprivate var isActive: Bool = false
+        /// When the input that was parsed last arrived in the socket.
+        fileprivate var arrivedAt: Instant = .zero
         /// Whether the port takes no calls, and the client may yet be a probe. Nothing is sent meanwhile,
         /// because a gRPC client would consider the connection ready.
         fileprivate var isUndecided: Bool = false
@@ -61,6 +65,7 @@ final class HTTP2Sessions {
     /// A session's frames wait while the socket's buffer has this much.
     private static let maxBufferedFrames: Int = 128 << 10
     private static let keptHeaders: [StaticString] = ["token", "authorization", "hasleader", "grpc-timeout"]
+    private static let callerHeaders: Int = 2
     private static let leaderHeader: Int = 2
     private static let timeoutHeader: Int = 3
     /// The frames that one turn parses. Small calls take about 50 ns per byte.
@@ -77,7 +82,7 @@ final class HTTP2Sessions {
     private var active: [Session] = []
     private var undecided: ArraySlice<(connection: ConnectionID, deadline: Instant)> = []
     /// The bytes that were read, but not parsed yet.
-    private var unparsed: ArraySlice<(connection: ConnectionID, bytes: [UInt8])> = []
+    private var unparsed: ArraySlice<TunnelInput> = []
     private var events: [(session: Session, events: [GRPCConnection.Event])] = []
     private var frames: [UInt8] = []
 
@@ -86,6 +91,8 @@ final class HTTP2Sessions {
     var deadline: Instant {
         active.isEmpty && unparsed.isEmpty && events.isEmpty ? undecided.first?.deadline ?? .never : .zero
     }
+
+    var hasOutput: Bool { !active.isEmpty }
 
     /// No socket may be read while this is false.
     var wantsInput: Bool { unparsed.isEmpty }
@@ -110,11 +117,12 @@ final class HTTP2Sessions {
     func receive(from server: inout HTTPServer, at now: Instant) {
         if unparsed.isEmpty { unparsed = server.takeTunnelInput()[...] }
         var remaining: Int = Self.inputBytesPerTurn
-        while remaining > 0, let (id, bytes) = unparsed.popFirst() {
+        while remaining > 0, let (id, bytes, arrivedAt) = unparsed.popFirst() {
             remaining -= bytes.count
             guard server.isOpen(id) else { continue }
             let session: Session = sessions[id] ?? openSession(id, on: &server, at: now)
-            session.grpc.receive(bytes)
+            session.arrivedAt = min(arrivedAt, now)
+            session.grpc.receive(bytes, at: now)
             let received: [GRPCConnection.Event] = session.grpc.takeEvents()
             if admit(session, received) { events.append((session, received)) } else { close(id, on: &server) }
         }
@@ -161,7 +169,8 @@ final class HTTP2Sessions {
     }
 
     private func openSession(_ id: ConnectionID, on server: inout HTTPServer, at now: Instant) -> Session {
-        let grpc: GRPCConnection = GRPCConnection(budget: budget, keptHeaders: Self.keptHeaders)
+        let grpc: GRPCConnection = GRPCConnection(
+            budget: budget, keptHeaders: Self.keptHeaders, callerHeaders: Self.callerHeaders)
         let origin: StreamOrigin = StreamOrigin(
             connection: server.originalID(of: id) ?? id, client: ClientInfo(server.connectionInfo(of: id)))
         let session: Session = Session(id, origin, grpc)
@@ -199,11 +208,16 @@ final class HTTP2Sessions {
     /// Passes on what the clients have done. It is a step of its own, because consumers may use the server.
     func deliverEvents(to consumer: some HTTP2Consumer, at now: Instant) {
         guard !events.isEmpty else { return }
-        for (session, batch) in events.takeBatch() {
+        var batches: [(session: Session, events: [GRPCConnection.Event])] = exchange(&events, with: [])
+        defer {
+            batches.removeAll(keepingCapacity: true)
+            if events.isEmpty { events = batches }
+        }
+        for (session, batch) in batches {
             for event in batch {
                 switch event {
                 case .opened(let stream):
-                    guard stream.isOpen, let head = begin(stream, at: now) else { continue }
+                    guard stream.isOpen, let head = begin(stream, on: session, at: now) else { continue }
                     consumer.open(stream, head, on: session)
                 case .message(let stream, let message):
                     stream.expectsMessage = false
@@ -211,7 +225,10 @@ final class HTTP2Sessions {
                 case .halfClosed(let stream):
                     if let context = stream.context { consumer.halfClose(context: context) }
                 case .request(let stream, let plain):
-                    if stream.isOpen { consumer.serve(Request(plain), stream, on: session) }
+                    guard stream.isOpen else { continue }
+                    var request: Request? = Request(plain)
+                    request?.socketWait = now - session.arrivedAt
+                    consumer.serve(request, stream, on: session)
                 case .cancelled(let context): consumer.cancel(context: context)
                 }
             }
@@ -219,17 +236,19 @@ final class HTTP2Sessions {
     }
 
     /// Reads a new call's headers, or finishes the call if its method is unknown.
-    private func begin(_ stream: GRPCStream, at now: Instant) -> CallHead? {
+    private func begin(_ stream: GRPCStream, on session: Session, at now: Instant) -> CallHead? {
         guard let method = EtcdMethod.at(grpcPath: stream.path) else {
             let path: String = String(decoding: stream.path, as: UTF8.self)
             stream.finish(GRPCStatus(code: 12, message: "unknown method \(path)"))
             return nil
         }
         var head: CallHead = CallHead(method: method)
+        head.socketWait = now - session.arrivedAt
+        head.earlierRejections = stream.earlierRejections
         for (index, value) in stream.metadata {
             switch index {
             case Self.leaderHeader: head.requiresLeader = value.elementsEqual("true".utf8)
-            case Self.timeoutHeader: head.deadline = Instant(grpcTimeout: value, after: now)
+            case Self.timeoutHeader: head.deadline = Instant(grpcTimeout: value, after: session.arrivedAt)
             default: head.token = value
             }
         }

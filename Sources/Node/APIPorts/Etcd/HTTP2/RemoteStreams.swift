@@ -38,10 +38,9 @@ extension GRPCStream: ServerStream {
 /// The event loop's view of the streams that one ``StreamWorker`` has.
 final class RemoteStreams {
     final class Stream: ServerStream {
-        // The event loop only reads or assigns these whole, so they need no exclusivity checks.
-        @exclusivity(unchecked) var context: AnyObject?
+        var context: AnyObject?
         /// Nil once the stream is finished or closed.
-        @exclusivity(unchecked) fileprivate var owner: RemoteStreams?
+        fileprivate var owner: RemoteStreams?
         private var isReceiving: Bool = true
         private let id: StreamID
         private let output: UnsentBytes
@@ -85,9 +84,9 @@ final class RemoteStreams {
 
     private let wakeup: Wakeup
     // No access to these calls out of the class.
-    @exclusivity(unchecked) private var commands: [StreamCommand] = []
+    private var commands: [StreamCommand] = []
     /// By slot. The worker reports a stream's close before it reuses the slot.
-    @exclusivity(unchecked) private var streams: [Stream?] = []
+    private var streams: [Stream?] = []
 
     init(wakeup: Wakeup) { self.wakeup = wakeup }
 

@@ -54,6 +54,8 @@ struct StreamDispatcher<Delegate: EtcdTransportDelegate>: HTTP2Consumer {
         call.token = head.token
         call.requiresLeader = head.requiresLeader
         call.deadline = head.deadline
+        call.socketWait = head.socketWait
+        call.earlierRejections = head.earlierRejections
         stream.context = call
         if head.method.streamsRequests { delegate.begin(call) }
     }

@@ -30,12 +30,11 @@ final class StreamWorker {
     private let sessions: HTTP2Sessions
     private let decoder: KVRequestDecoder
     private let responseBytes: SharedCounter
-    // No access to these calls back into the worker, so they need no exclusivity checks.
-    @exclusivity(unchecked) private var entries: [Entry?] = []
-    @exclusivity(unchecked) private var freeSlots: [UInt32] = []
+    private var entries: [Entry?] = []
+    private var freeSlots: [UInt32] = []
     /// The streams whose output may differ from their count.
-    @exclusivity(unchecked) private var changed: [Entry] = []
-    @exclusivity(unchecked) private var reports: [StreamReport] = []
+    private var changed: [Entry] = []
+    private var reports: [StreamReport] = []
     /// The streams whose output waits for their client.
     private var blocked: [ConnectionID: [Entry]] = [:]
     /// The connections whose last response was an error. A rejected client must not cost any decoding.

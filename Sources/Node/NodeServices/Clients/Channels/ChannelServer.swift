@@ -12,9 +12,9 @@ final class ChannelServer {
 
     /// The most relayed requests at a time.
     var maxStreams: Int = 1 << 16
-    @exclusivity(unchecked) var events: [Inbound] = []
-    @exclusivity(unchecked) private(set) var streams: StreamTable = StreamTable()
-    @exclusivity(unchecked) private(set) var bufferedOutput: Int = 0
+    var events: [Inbound] = []
+    private(set) var streams: StreamTable = StreamTable()
+    private(set) var bufferedOutput: Int = 0
     private(set) var byConnection: [ConnectionID: ServerChannel] = [:]
     let local: ServerChannel = ServerChannel(
         connection: nil, peer: ConnectionID(slot: .max, generation: 0), info: ConnectionInfo())
@@ -23,7 +23,8 @@ final class ChannelServer {
     private let responseBytes: SharedCounter
     private var peers: [UInt64: ConnectionID] = [:]
     private var lastPeer: UInt32 = 0
-    @exclusivity(unchecked) private var unflushed: [ServerChannel] = []
+    private var unflushed: [ServerChannel] = []
+    private var responseHead: ByteWriter = ByteWriter()
     private var partialBytes: Int = 0
     private(set) var isGoingAway: Bool = false
 
@@ -210,15 +211,15 @@ final class ChannelServer {
     /// Begins a response. `length` is that of the whole body, if it is known.
     private func send(_ response: Response, length: Int? = nil, isLast: Bool, on stream: ChannelStream) {
         let frames: Multiplexer = stream.channel.frames
-        var head: ByteWriter = ByteWriter(capacity: MemoryLayout<UInt64>.size + response.fieldLines.count)
-        head.varint(UInt64(response.status))
-        head.raw(response.fieldLines)
+        responseHead.clear()
+        responseHead.varint(UInt64(response.status))
+        responseHead.raw(response.fieldLines)
         let isSplit: Bool = isLast && !frames.fits(response.body.count, in: stream.response)
         if let length = isSplit ? response.body.count : length {
-            head.raw("Content-Length: \(length)\r\n".utf8)
+            responseHead.raw("Content-Length: \(length)\r\n".utf8)
         }
         stream.hasResponseBegun = true
-        write(head: head.take(), response.body, isLast: isLast, on: stream)
+        write(head: responseHead.bytes, response.body, isLast: isLast, on: stream)
     }
 
     private func write(head: [UInt8]? = nil, _ bytes: [UInt8], isLast: Bool, on stream: ChannelStream) {

@@ -12,10 +12,10 @@ final class ServerChannel {
     let info: ConnectionInfo
     let frames: Multiplexer = Multiplexer()
     var templates: [UInt64: Request] = [:]
-    @exclusivity(unchecked) var streams: [UInt64: ChannelStream] = [:]
-    @exclusivity(unchecked) var needsFlush: Bool = false
+    var streams: [UInt64: ChannelStream] = [:]
+    var needsFlush: Bool = false
     /// Its part of ``ChannelServer/bufferedOutput``.
-    @exclusivity(unchecked) var countedBytes: Int = 0
+    var countedBytes: Int = 0
 
     init(connection: ConnectionID?, peer: ConnectionID, info: ConnectionInfo) {
         self.connection = connection
@@ -41,7 +41,7 @@ final class ChannelStream {
     var partialRequest: Request?
     /// Set if another event loop serves the request.
     var handle: ConnectionHandle?
-    @exclusivity(unchecked) var state: State = .receiving
+    var state: State = .receiving
     var hasResponseBegun: Bool = false
     var reportsDrain: Bool = false
     var hasClientClosed: Bool = false

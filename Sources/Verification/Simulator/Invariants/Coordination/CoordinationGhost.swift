@@ -52,7 +52,7 @@ struct CoordinationGhost: Sendable {
     /// Returns nil if the entry is unrelated to coordination.
     init?(
         of entry: EntryRegistry.RecordedEntry, _ notifications: [Coordination.Notification],
-        _ keyspace: borrowing Keyspace
+        _ keyspace: Keyspace
     ) {
         guard entry.kind == .command, Self.isCoordination(entry.payload),
             let command = try? Command(decoding: entry.payload)

@@ -12,7 +12,7 @@ struct WorkGhost: Sendable {
 
     /// Returns nil if the command is unrelated to tasks. Should such a command change tasks by mistake, the
     /// check after the next task command detects it.
-    init?(after command: Command, _ keyspace: borrowing Keyspace) {
+    init?(after command: Command, _ keyspace: Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any TaskAction: break
         case .coordinate(.timers(.fire)), .coordinate(.timers(.rewind)), .coordinate(.abandon): break
@@ -33,7 +33,7 @@ struct JobGhost: Sendable {
     var results: [JobID: [UInt32: [UInt8]]] = [:]
 
     /// Returns nil if the command is unrelated to jobs.
-    init?(after command: Command, _ keyspace: borrowing Keyspace) {
+    init?(after command: Command, _ keyspace: Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any JobAction: break
         case .coordinate(.timers(.fire)), .coordinate(.abandon): break
@@ -53,7 +53,7 @@ struct InboxGhost: Sendable {
     var participants: [Participant]
 
     /// Returns nil if the command is unrelated to inbox messages.
-    init?(after command: Command, _ keyspace: borrowing Keyspace) {
+    init?(after command: Command, _ keyspace: Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any ParticipantAction: break
         case .coordinate(.timers(.fire)): break

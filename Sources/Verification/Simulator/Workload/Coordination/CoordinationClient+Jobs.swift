@@ -63,7 +63,7 @@ extension CoordinationClient {
     }
 
     /// Finds a running job in a node's state, which may be stale.
-    mutating func readJobs(_ keyspace: borrowing Keyspace) {
+    mutating func readJobs(_ keyspace: Keyspace) {
         work.job = keyspace.jobs(limit: .max).last(where: \.isRunning)?.id
     }
 }

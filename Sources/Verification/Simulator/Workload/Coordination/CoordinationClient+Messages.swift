@@ -46,7 +46,7 @@ extension CoordinationClient {
     }
 
     /// Reads an inbox from a node's state, which may be stale.
-    mutating func read(_ keyspace: borrowing Keyspace) {
+    mutating func read(_ keyspace: Keyspace) {
         let name = random.happens(200_000) ? Self.node : inbox()
         let numbers = keyspace.loggedMessages(in: name, limit: 4) { _ in true }.map(\.number)
         guard !numbers.isEmpty else { return }

@@ -16,7 +16,7 @@ struct ExternalRevisions: Sendable {
     private var known = Revision(1)
 
     /// Records the new revisions in a node's state.
-    mutating func record(_ keyspace: borrowing Keyspace, at time: Int64) {
+    mutating func record(_ keyspace: Keyspace, at time: Int64) {
         guard keyspace.revision > known else { return }
         switch keyspace.changeIndices(from: known.next) {
         case .success(let positions):

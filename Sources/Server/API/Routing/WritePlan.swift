@@ -1,0 +1,96 @@
+public import Primitives
+public import Store
+
+/// A parsed write request that is committed as one command.
+public struct WritePlan: Sendable {
+    /// The change that a write makes.
+    public enum Change: Sendable {
+        /// Apply this operation.
+        case operation(Store.Operation)
+        /// Compact the revision history, keeping this many of the newest revisions.
+        case compactKeeping(UInt64)
+    }
+
+    /// Selects how the outcome is rendered.
+    enum ResponseKind: Sendable {
+        case put(key: [UInt8])
+        case delete(key: [UInt8])
+        case deleteRange
+        case increment
+        case compact
+        case transaction(Transaction)
+        case lease
+        case compaction
+        case request([UInt8])
+        indirect case act(ActionRenderer)
+        case lock(LockID)
+        case announcement
+        indirect case task(TaskRequestInfo)
+        indirect case job(JobRequestInfo)
+        case participant
+        /// A message that is stored in the Raft log, with the recipients' names as the client wrote them.
+        /// Boxed so that other writes stay small.
+        indirect case message(MessagePlan, [String])
+    }
+
+    /// The header or parameter that specified the write's condition.
+    enum Condition: String, Sendable {
+        case ifMatch = "If-Match"
+        case ifNoneMatch = "If-None-Match"
+        case ifRevision = "if_rev"
+        case ifAbsent = "if_absent"
+    }
+
+    /// The change to make.
+    public var change: Change
+    /// How long the client waits for the outcome.
+    public var timeout: Instant.TimeAmount
+    /// How to handle the write if another node is the leader.
+    public var routing: Routing
+    /// The client's response preferences.
+    public var traits: RequestTraits
+    /// The request's path and query, for the location of a redirect.
+    public var target: [UInt8]
+    var responseKind: ResponseKind
+    /// The header or parameter that set the write's precondition, for the error message of a 412 response.
+    let condition: Condition?
+    /// If set, the granted lease is kept alive while the client stays connected.
+    public var hold: HoldPlan?
+    /// The idempotency key, if any.
+    public let idempotencyKey: IdempotencyKey?
+    /// The fencing tokens that must be current.
+    let fences: [Fence]
+    /// The caller's trace, if the write may add tasks or queue messages.
+    var trace: TraceContext?
+    /// The setting that a PUT or PATCH writes.
+    package var setting: Setting?
+    /// Whether ``idempotencyKey`` came from `Parley-Waiter`.
+    var hasWaiterKey: Bool = false
+
+    /// Whether the request keeps its queue position, or what it acquired, when its client disconnects.
+    package var outlivesConnection: Bool { idempotencyKey != nil && !hasWaiterKey }
+
+    /// Like ``operation(at:)``, but also stores the caller's trace if the cluster's format level allows it.
+    public func operation(at revision: Revision, level: FormatLevel) -> Store.Operation {
+        guard let trace, level >= .storedTraces else { return operation(at: revision) }
+        let traced: Store.Operation = unfenced(at: revision).storing(traceparent: trace.traceparent)
+        return fences.isEmpty ? traced : .fenced(fences, traced)
+    }
+
+    /// Returns the operation to commit. `revision` is this node's current revision, from which a "keep N
+    /// revisions" compaction computes its target.
+    public func operation(at revision: Revision) -> Store.Operation {
+        let operation = unfenced(at: revision)
+        return fences.isEmpty ? operation : .fenced(fences, operation)
+    }
+
+    private func unfenced(at revision: Revision) -> Store.Operation {
+        switch change {
+        case .operation(let operation): return operation
+        case .compactKeeping(let count):
+            // The current revision is always kept and counts as one of the `count` revisions.
+            let older = max(count, 1) - 1
+            return .compact(Revision(revision.rawValue > older ? revision.rawValue - older : 0))
+        }
+    }
+}

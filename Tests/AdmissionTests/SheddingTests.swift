@@ -1,0 +1,62 @@
+import Primitives
+import Testing
+
+@testable import Admission
+
+@Suite struct SheddingTests {
+    private let node = TestNode()
+
+    private func advance(reviews: Int) {
+        for _ in 0..<reviews {
+            node.scheduler.now = node.scheduler.now + Backlog.reviewInterval
+            node.scheduler.turn()
+        }
+    }
+
+    /// Fills the queue of the test's user with slow jobs, until it sheds.
+    private func overload() {
+        let call = AnyQueueableCall(node.send(), isOpen: { true }, refuse: { _ in })
+        for _ in 0..<5 {
+            for _ in 0..<30 {
+                node.scheduler.calls.enqueue(call, .ordinary) { [clock = node.scheduler] in
+                    clock.now = clock.now + .milliseconds(2)
+                }
+            }
+            advance(reviews: 1)
+        }
+        _ = node.send()
+    }
+
+    @Test func `a call that has timed out in its socket is not started, unless it is a renewal`() {
+        let timely = node.send { $0.socketWait = .seconds(29) }
+        let late = node.send { $0.socketWait = .seconds(31) }
+        let renewal = node.send {
+            $0.socketWait = .seconds(31)
+            $0.declaredClass = .renewal
+        }
+        node.scheduler.turn()
+        #expect([timely, late, renewal].map(\.outcome) == ["served", "overloaded", "served"])
+    }
+
+    @Test func `an excess call occupies its connection for a second, but not beyond its deadline`() {
+        overload()
+        let multiplexed = node.send()
+        let held = node.send { $0.occupiesConnection = true }
+        let hurried = node.send {
+            $0.occupiesConnection = true
+            $0.deadline = node.scheduler.now + .milliseconds(300)
+        }
+        #expect(multiplexed.outcome == "overloaded" && multiplexed.isExcess)
+        node.scheduler.turn()
+        #expect(hurried.outcome == "overloaded")
+        advance(reviews: 3)
+        #expect(held.outcome == "waiting")
+        advance(reviews: 1)
+        #expect(held.outcome == "overloaded")
+    }
+
+    @Test func `the rejections of a transport are counted`() {
+        _ = node.send { $0.earlierRejections = 7 }
+        #expect(node.scheduler.node.monitor.rejections == [.sustained: 7])
+    }
+}

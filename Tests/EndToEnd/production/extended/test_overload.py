@@ -1,0 +1,81 @@
+"""Deadlines count from arrival in the socket, and a follower catches up under load. overload/bench.py has the floods."""
+
+import signal
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from fixture.checks import Checks
+from fixture.client import Client, StatusError
+from fixture.cluster import ADMIN, Cluster
+from fixture.node import Node
+
+PAUSE_SECONDS = 1
+SYNC_MS = 250
+UPLOADERS = 24
+VALUE_BYTES = 500_000
+MAX_UPLOADS = 60
+MIN_BYTES_PER_SYNC = 2_500_000
+
+
+def pause(node: Node) -> threading.Timer:
+    node.process.send_signal(signal.SIGSTOP)
+    timer = threading.Timer(PAUSE_SECONDS, node.process.send_signal, [signal.SIGCONT])
+    timer.start()
+    time.sleep(0.1)
+    return timer
+
+
+@pytest.mark.parametrize(
+    "threads", [pytest.param(count, marks=pytest.mark.cluster(voters=1, hosts=0, shards=0, threads=count)) for count in (1, 4)]
+)
+def test_time_in_the_socket_counts(cluster: Cluster, threads: int) -> None:
+    cluster.declare_fault()
+    node = cluster.voters[0]
+    native = cluster.client()
+    native.put("/kv/app/k", b"old")
+    pause(node)
+    with pytest.raises(StatusError, match="timed out before it was started"):
+        native.put("/kv/app/k?timeout=300ms", b"late")
+    gateway = cluster.client(api="etcd")
+    gateway.get("/version")
+    pause(node)
+    with pytest.raises(StatusError, match="status 50[34]"):
+        gateway.stream("POST", "/v3/kv/put", {"key": "YXBwL2s="}, {"Grpc-Timeout": "300m"})
+    pause(node)
+    assert native.get("/kv/app/k").body == b"old"
+    time.sleep(PAUSE_SECONDS)
+    native.put("/kv/app/k?timeout=800ms", f"idle time does not count with {threads} threads".encode())
+
+
+@pytest.mark.cluster(hosts=0, shards=0, backups=False, sync_delay_ms=SYNC_MS)
+def test_a_follower_catches_up_during_uploads(cluster: Cluster, checks: Checks) -> None:
+    checks.keep_data()
+    cluster.declare_fault()
+    cluster.client(user=ADMIN).request("PATCH", "/compaction?max_bytes=8000000")
+    leader = cluster.leader()
+    follower = next(node for node in cluster.voters if node is not leader)
+    stopping = threading.Event()
+    finished: list[float] = []
+
+    def upload(client: Client) -> None:
+        for _ in range(MAX_UPLOADS):
+            if stopping.is_set():
+                return
+            client.put("/kv/app/blob?timeout=20s", bytes(VALUE_BYTES))
+            finished.append(time.monotonic())
+
+    with ThreadPoolExecutor(UPLOADERS) as pool:
+        uploads = pool.map(upload, [cluster.client(leader) for _ in range(UPLOADERS)])
+        try:
+            time.sleep(10)
+            pause(follower).join()
+            time.sleep(4)
+            cluster.client(follower).put("/kv/app/small?timeout=4s", b"v")
+        finally:
+            stopping.set()
+        list(uploads)
+    best = max(sum(0 <= other - start < 2 for other in finished) for start in finished) * VALUE_BYTES / 2
+    print(f"{best / 1e6:.1f} MB/s at best, and {len(finished)} uploads")
+    assert best * SYNC_MS / 1000 > MIN_BYTES_PER_SYNC
