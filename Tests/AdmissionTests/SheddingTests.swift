@@ -38,6 +38,19 @@ import Testing
         #expect([timely, late, renewal].map(\.outcome) == ["served", "overloaded", "served"])
     }
 
+    @Test func `calls that expire in their sockets mean overload only if that goes on`() {
+        func sendLate() -> [Bool] {
+            let calls = (0..<20).map { _ in node.send { $0.socketWait = .seconds(31) } }
+            advance(reviews: 1)
+            return calls.map(\.isExcess)
+        }
+        #expect(!sendLate().contains(true))
+        advance(reviews: 3)
+        #expect(node.scheduler.node.monitor.overload == nil)
+        #expect((0..<4).map { _ in sendLate().contains(true) } == [false, false, true, true])
+        #expect(node.scheduler.node.monitor.overload != nil)
+    }
+
     @Test func `an excess call occupies its connection for a second, but not beyond its deadline`() {
         overload()
         let multiplexed = node.send()

@@ -149,19 +149,18 @@ package final class AdmissionControl {
         }
         let waiting: AnyQueueableCall = AnyQueueableCall(
             ticket, isOpen: { frontend.isOpen(call) },
-            refuse: {
-                if case .overloaded(.sustained) = $0 { ticket.isExcess = priority == .ordinary }
-                frontend.refuse(call, $0)
-            })
+            refuse: { frontend.refuse(call, $0) })
         // The permissions may change while the call waits.
         let job: Job = Job(waiting, priority, owner: scheduler) { [self] in
             ticket.isSuspended = false
             decide(call, frontend, progress)
         }
-        // A late renewal or probe is still of use.
+        // A late renewal, probe or long poll is still of use.
         let unread: Instant.TimeAmount = call.socketWait
-        job.deadline = call.startDeadline(at: priority.isVital ? now + unread : now)
-        if !priority.isVital { job.queuedAt = now.earlier(by: unread) }
+        let mayBeLate: Bool = priority.isVital || unread > .zero && call.declaredClass != .ordinary
+        job.deadline = call.startDeadline(at: mayBeLate ? now + unread : now)
+        if !mayBeLate { job.queuedAt = now.earlier(by: unread) }
+        job.wasReadLate = unread > .zero && job.deadline <= now
         job.delaysRejection = delaysRejection
         if isLocalWrite {
             job.requirement = scheduler.writeRequirement(of: flow, priority)

@@ -53,7 +53,7 @@ open class Ticket {
     /// Whether the call was an ordinary one that sustained overload has shed. Its transport may then reject
     /// similar calls itself.
     package internal(set) final var isExcess: Bool = false
-    /// How many similar calls the transport has rejected since it last passed one on.
+    /// How many calls the transport has rejected since it last passed one on.
     package final var earlierRejections: Int = 0
     /// Nil until the call has been scheduled.
     final var flow: Flow?

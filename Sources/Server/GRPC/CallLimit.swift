@@ -19,7 +19,6 @@ final class CallLimit {
     /// How many more calls may start.
     private var freeCount: Int = 0
     private var successCount: Int = 0
-    private var rejectedCount: Int = 0
 
     init(like stream: GRPCStream, callerHeaders: Int) {
         path = stream.path
@@ -27,24 +26,16 @@ final class CallLimit {
         caller = stream.metadata.last { $0.index < callerHeaders }?.value
     }
 
-    func covers(_ stream: GRPCStream) -> Bool {
-        stream.path == path && stream.metadata.last { $0.index < callerHeaders }?.value == caller
-    }
+    var hasRoom: Bool { freeCount > 0 || openCount == 0 }
 
-    func admits(_ stream: GRPCStream) -> Bool {
-        guard freeCount > 0 || openCount == 0 else {
-            rejectedCount += 1
-            return false
-        }
-        freeCount = max(0, freeCount - 1)
-        stream.earlierRejections = exchange(&rejectedCount, with: 0)
-        add(stream)
-        return true
+    func covers(_ method: [UInt8], _ metadata: [(index: Int, value: [UInt8])]) -> Bool {
+        method == path && metadata.last { $0.index < callerHeaders }?.value == caller
     }
 
     func add(_ stream: GRPCStream) {
         stream.limit = self
         openCount += 1
+        freeCount = max(0, freeCount - 1)
     }
 
     /// Frees the place of a call that has ended. That of an excess call is not given to another.

@@ -22,8 +22,10 @@ public final class GRPCConnection {
 
     private static let maxConcurrentStreams: UInt32 = 4_096
     private static let streamWindow: UInt32 = 1 << 20, connectionWindow: Int32 = 4 << 20
-    /// The maximum length of a header value that is kept.
-    private static let maxHeaderBytes = 4_096
+    /// While calls are limited, the input is parsed in such parts. The rejected streams of one part are freed
+    /// before the next, so that their memory is reused while it is in the CPU's cache.
+    private static let limitedInputBytes: Int = 1 << 10
+    private static let maxEarlyOutputBytes: Int = 64 << 10
     /// A connection may always buffer this much of incomplete messages, whatever the others use.
     private static let smallPartialBytes = 64 << 10
     /// More queued frames than this mean that the client sends without reading.
@@ -40,13 +42,15 @@ public final class GRPCConnection {
     public var onActivity: () -> Void = {}
     private var session: OpaquePointer?
     private let budget: GRPCBudget
-    private let keptHeaders: [StaticString]
     private var streams: [Int32: GRPCStream] = [:]
     /// The stream that was used last. The frames of a call mostly follow each other.
     private var recent: GRPCStream?
     /// The stream whose request headers are arriving.
-    private var opening: GRPCStream?
-    private var headers: HeaderBlock = HeaderBlock()
+    private var openingID: Int32?
+    private var headers: RequestHeaders
+    private var lastAcceptedID: Int32 = 0
+    /// The frames that were taken from the session between parts of the input.
+    private var earlyOutput: [UInt8] = []
     /// The open streams whose method is not POST.
     private var probes: Set<Int32> = []
     private var events: [Event] = []
@@ -54,13 +58,15 @@ public final class GRPCConnection {
     private var isBroken = false
     private let callerHeaders: Int
     private var limits: [CallLimit] = []
+    private var rejectedCount: Int = 0
     private var lastInput: Instant = .zero
 
     /// Creates a connection that keeps the request headers with these lowercase names. The first
     /// `callerHeaders` of them identify the caller.
     public init(budget: GRPCBudget, keptHeaders: [StaticString], callerHeaders: Int) {
         self.callerHeaders = callerHeaders
-        (self.budget, self.keptHeaders) = (budget, keptHeaders)
+        self.budget = budget
+        headers = RequestHeaders(keeping: keptHeaders)
         session = SessionCallbacks.makeSession(for: self)
         isBroken = session == nil
         guard let session else { return }
@@ -83,9 +89,15 @@ public final class GRPCConnection {
         if !limits.isEmpty { limits.removeAll { $0.expiry <= now } }
         // A unary call has three events.
         events.reserveCapacity(3)
-        isBroken =
-            nghttp2_session_mem_recv(session, bytes, bytes.count) < 0
-            || nghttp2_session_get_outbound_queue_size(session) > Self.maxQueuedFrames
+        var rest: ArraySlice<UInt8> = bytes[...]
+        while !rest.isEmpty, !isBroken {
+            let count: Int = limits.isEmpty ? rest.count : min(rest.count, Self.limitedInputBytes)
+            isBroken =
+                rest.withUnsafeBufferPointer { nghttp2_session_mem_recv(session, $0.baseAddress, count) } < 0
+                || nghttp2_session_get_outbound_queue_size(session) > Self.maxQueuedFrames
+            rest = rest.dropFirst(count)
+            if !rest.isEmpty { _ = takeFrames(into: &earlyOutput, limit: Self.maxEarlyOutputBytes) }
+        }
         onActivity()
     }
 
@@ -97,6 +109,11 @@ public final class GRPCConnection {
 
     /// Appends frames to `output` until it has about `limit` bytes. Returns whether more may be ready.
     public func takeOutput(into output: inout [UInt8], limit: Int) -> Bool {
+        if !earlyOutput.isEmpty, output.count < limit { output += exchange(&earlyOutput, with: []) }
+        return takeFrames(into: &output, limit: limit)
+    }
+
+    private func takeFrames(into output: inout [UInt8], limit: Int) -> Bool {
         while !isBroken {
             guard output.count < limit else { return true }
             var data: UnsafePointer<UInt8>?
@@ -110,7 +127,9 @@ public final class GRPCConnection {
 
     /// Whether the socket should be closed after the output.
     public var hasEnded: Bool {
-        isBroken || nghttp2_session_want_read(session) == 0 && nghttp2_session_want_write(session) == 0
+        if isBroken { return true }
+        return earlyOutput.isEmpty && nghttp2_session_want_read(session) == 0
+            && nghttp2_session_want_write(session) == 0
     }
 
     /// Asks the client to start no more calls here. The open calls continue.
@@ -152,50 +171,45 @@ public final class GRPCConnection {
 
     /// Cancels all calls, because the socket has closed.
     public func close() {
-        (isBroken, onActivity, opening) = (true, {}, nil)
+        isBroken = true
+        onActivity = {}
         for id in Array(streams.keys) { closeStream(id) }
     }
 
     // MARK: Requests
 
     func beginStream(_ id: Int32) {
-        opening = nil
-        guard budget.addStream() else {
-            nghttp2_submit_rst_stream(session, 0, id, NGHTTP2_REFUSED_STREAM.rawValue)
-            return
-        }
-        headers.reset()
-        opening = GRPCStream(id: id, connection: self)
-        streams[id] = opening
-        recent = opening
+        openingID = id
+        headers.begin()
     }
 
     private func findStream(_ id: Int32) -> GRPCStream? {
+        guard id <= lastAcceptedID else { return nil }
         if recent?.id != id { recent = streams[id] }
         return recent
     }
 
     func receiveHeader(_ name: UnsafeBufferPointer<UInt8>, _ value: UnsafeBufferPointer<UInt8>) {
-        guard let stream = opening else { return }
-        if name.equals(":path") {
-            stream.path = Array(value.prefix(Self.maxHeaderBytes))
-        } else if name.equals(":method") {
-            stream.isPost = value.equals("POST")
-        } else if name.equals("content-type") {
-            let isGRPC: Bool = value.equals("application/grpc") || value.equals("application/grpc+proto")
-            if isGRPC, stream.isPost { stream.isGRPC = true }
-        } else if let index = keptHeaders.firstIndex(where: name.equals),
-            !stream.metadata.contains(where: { $0.index == index })
-        {
-            stream.metadata.append((index, Array(value.prefix(Self.maxHeaderBytes))))
-        }
-        if !stream.isGRPC { headers.append(name, value) }
+        headers.append(name, value)
     }
 
     func endHeaders() {
-        guard let stream = opening.take() else { return }
+        guard let id = openingID.take() else { return }
+        headers.end()
+        let limit: CallLimit? =
+            headers.isGRPC ? limits.first { $0.covers(headers.path, headers.metadata) } : nil
+        if limit?.hasRoom == false { return rejectExcess(id) }
+        guard budget.addStream() else {
+            nghttp2_submit_rst_stream(session, 0, id, NGHTTP2_REFUSED_STREAM.rawValue)
+            return
+        }
+        let stream: GRPCStream = GRPCStream(id: id, headers, connection: self)
+        streams[id] = stream
+        recent = stream
+        lastAcceptedID = id
         guard stream.isGRPC else { return beginPlain(stream) }
-        if limits.first(where: { $0.covers(stream) })?.admits(stream) == false { return rejectExcess(stream) }
+        limit?.add(stream)
+        stream.earlierRejections = exchange(&rejectedCount, with: 0)
         events.append(.opened(stream))
     }
 
@@ -293,7 +307,7 @@ public final class GRPCConnection {
     }
 
     func closeStream(_ id: Int32) {
-        guard let stream = streams.removeValue(forKey: id) else { return }
+        guard id <= lastAcceptedID, let stream = streams.removeValue(forKey: id) else { return }
         recent = nil
         cancel(stream)
         countPartial(-stream.partial.count)
@@ -310,26 +324,25 @@ public final class GRPCConnection {
     // MARK: Overload
 
     private func limitCalls(like stream: GRPCStream) {
-        if let limit = limits.first(where: { $0.covers(stream) }) { return limit.extend(at: lastInput) }
+        if let limit = limits.first(where: { $0.covers(stream.path, stream.metadata) }) {
+            return limit.extend(at: lastInput)
+        }
         guard limits.count < CallLimit.maxPerConnection else { return }
         let limit: CallLimit = CallLimit(like: stream, callerHeaders: callerHeaders)
         limit.extend(at: lastInput)
-        for other in streams.values where other !== opening && limit.covers(other) { limit.add(other) }
+        for other in streams.values where limit.covers(other.path, other.metadata) { limit.add(other) }
         limits.append(limit)
     }
 
-    private func rejectExcess(_ stream: GRPCStream) {
-        let reason: StaticString = "the node is overloaded, and this client has too many calls in progress"
-        let fields: [nghttp2_nv] =
-            Self.responseHeaders + [nghttp2_nv("grpc-status", "14"), nghttp2_nv("grpc-message", reason)]
-        nghttp2_submit_response(session, stream.id, fields, fields.count, nil)
-        closeStream(stream.id)
+    private func rejectExcess(_ id: Int32) {
+        rejectedCount += 1
+        nghttp2_submit_response(session, id, Self.excessHeaders, Self.excessHeaders.count, nil)
     }
 
     // MARK: Plain requests
 
     private func beginPlain(_ stream: GRPCStream) {
-        guard !headers.isTooLarge else {
+        guard !headers.block.isTooLarge else {
             return rejectPlain(stream, 431, "the request's header is too large")
         }
         if !stream.isPost {
@@ -339,8 +352,8 @@ public final class GRPCConnection {
             probes.insert(stream.id)
         }
         stream.expectsMessage = true
-        stream.fields = headers.fields
-        let head: [UInt8] = headers.bytes
+        stream.fields = headers.block.fields
+        let head: [UInt8] = headers.block.bytes
         head.withUnsafeBufferPointer { receivePlain($0, on: stream) }
     }
 
@@ -397,6 +410,13 @@ public final class GRPCConnection {
     ]
     /// Safe for the same reason.
     nonisolated(unsafe) private static let successTrailers: [nghttp2_nv] = [nghttp2_nv("grpc-status", "0")]
+    /// Safe for the same reason.
+    nonisolated(unsafe) private static let excessHeaders: [nghttp2_nv] =
+        responseHeaders + [
+            nghttp2_nv("grpc-status", "14"),
+            nghttp2_nv(
+                "grpc-message", "the node is overloaded, and this client has too many calls in progress"),
+        ]
 
     func send(_ message: [UInt8], on stream: GRPCStream) {
         let before: Int = stream.unsentBytes
@@ -453,12 +473,5 @@ public final class GRPCConnection {
                 body([nghttp2_nv("grpc-status", code), nghttp2_nv("grpc-message", message)])
             }
         }
-    }
-}
-
-extension UnsafeBufferPointer<UInt8> {
-    fileprivate func equals(_ text: StaticString) -> Bool {
-        count == text.utf8CodeUnitCount
-            && elementsEqual(UnsafeBufferPointer(start: text.utf8Start, count: count))
     }
 }

@@ -26,23 +26,24 @@ public struct GRPCStatus: Sendable, Equatable {
 /// One call or ``PlainRequest`` on a ``GRPCConnection``.
 public final class GRPCStream {
     /// The method, such as `/etcdserverpb.KV/Range`.
-    public internal(set) var path: [UInt8] = []
+    public let path: [UInt8]
     /// The request headers that the connection was asked to keep, by their index in that list.
-    public internal(set) var metadata: [(index: Int, value: [UInt8])] = []
+    public let metadata: [(index: Int, value: [UInt8])]
     /// The application's state. It is released when the stream closes.
     public var context: AnyObject?
 
     /// Whether the stream is reset if no message arrives in time.
     public var expectsMessage = false
 
-    /// How many similar calls the connection has rejected since it last passed one on.
+    /// How many calls the connection has rejected since it last passed one on.
     public internal(set) var earlierRejections: Int = 0
 
     let id: Int32
     var limit: CallLimit?
     /// Nil once the stream has closed.
     var connection: GRPCConnection?
-    var isPost = false, isGRPC = false
+    let isPost: Bool
+    let isGRPC: Bool
     /// The start of a message or plain request that is still arriving.
     var partial: [UInt8] = []
     /// The positions of a plain request's header fields in ``partial``.
@@ -56,7 +57,14 @@ public final class GRPCStream {
     /// When the stream was first seen with buffered bytes and no progress since.
     var stalledSince: Instant?
 
-    init(id: Int32, connection: GRPCConnection) { (self.id, self.connection) = (id, connection) }
+    init(id: Int32, _ headers: RequestHeaders, connection: GRPCConnection) {
+        self.id = id
+        self.connection = connection
+        path = headers.path
+        metadata = headers.metadata
+        isPost = headers.isPost
+        isGRPC = headers.isGRPC
+    }
 
     /// Whether the call is neither finished nor cancelled.
     public var isOpen: Bool { connection != nil && status == nil }

@@ -91,7 +91,11 @@ struct Backlog {
         let writes: WriteWindow = oldest.owner.writes
         let commit: Instant.TimeAmount =
             oldest.requirement?.resource == ObjectIdentifier(writes) ? writes.lastLatency : .zero
-        guard now - oldest.queuedAt >= max(Self.maxDelay, commit * Self.maxCommits) else { return false }
+        let age: Instant.TimeAmount = now - oldest.queuedAt
+        // With short deadlines, the jobs would expire before they are that old.
+        guard age >= Self.maxDelay, age >= min(commit * Self.maxCommits, oldest.deadline - now) else {
+            return false
+        }
         let needed: (ordinary: Int, other: Int) = Self.growingReviewsUntilShedding
         return growingReviews >= (oldest.priority == .ordinary ? needed.ordinary : needed.other)
     }

@@ -43,6 +43,8 @@ package final class Flow {
     private static let sampleCost: Instant.TimeAmount = .microseconds(500)
     private static let maxPrefixBytes: Int = 64
     private static let maxPrefixSegments: Int = 2
+    /// The longest gap in a series of expired calls, and the shortest such series that means overload.
+    private static let expiryInterval: Instant.TimeAmount = .milliseconds(500)
 
     package let namespace: String
     package let source: RateLimitKey
@@ -53,6 +55,7 @@ package final class Flow {
     private var unsampledCost: Instant.TimeAmount = .zero
     private var vitalCost: Instant.TimeAmount = .zero
     private var vitalReset: Instant = .zero
+    private var expiries: (first: Instant, last: Instant)?
 
     init(namespace: String, source: RateLimitKey) {
         self.namespace = namespace
@@ -77,6 +80,13 @@ package final class Flow {
     }
 
     func hasVitalAllowance(at now: Instant) -> Bool { vitalCost < Self.vitalAllowance || vitalReset <= now }
+
+    /// Returns whether the flow's calls keep expiring. After a pause of the node, they expire only once.
+    func recordExpiry(at now: Instant) -> Bool {
+        let first: Instant = expiries.flatMap { now - $0.last < Self.expiryInterval ? $0.first : nil } ?? now
+        expiries = (first, now)
+        return now - first >= Self.expiryInterval
+    }
 
     func charge(_ cost: Instant.TimeAmount, for ticket: Ticket, _ priority: Priority, at now: Instant) {
         current.cost = current.cost + cost

@@ -87,6 +87,8 @@ final class Job {
     var isSheddable: Bool = true
     /// Whether the job joins the ``DelayedRejections`` if it is shed.
     var delaysRejection: Bool = false
+    /// Whether the deadline passed while the call lay in its socket.
+    var wasReadLate: Bool = false
 
     init(_ call: some QueueableCall, _ priority: Priority, owner: CallScheduler, run: @escaping () -> Void) {
         self.call = call

@@ -48,10 +48,10 @@ package final class LoadMonitor {
         return busiest.flatMap { $0.recentCost * Self.heavyDivisor >= flows.window(at: now) ? $0 : nil }
     }
 
-    func recordRejection(of flow: Flow, _ reason: Overload, count: Int = 1) {
+    func recordRejection(of flow: Flow, _ reason: Overload, count: Int = 1, isOverload: Bool = true) {
         flow.current.rejected += count
         rejections[reason, default: 0] += UInt64(count)
-        unreviewed = (flow, (unreviewed?.count ?? 0) + count)
+        if isOverload { unreviewed = (flow, (unreviewed?.count ?? 0) + count) }
     }
 
     func recordSlow(_ ticket: Ticket, of flow: Flow, cost: Instant.TimeAmount, at now: Instant) {

@@ -159,7 +159,9 @@ package final class NodeScheduler {
             guard let (job, reason) = queue.removed.popLast() else { return }
             if reason == .sustained, delayed.add(job, at: now) { continue }
             guard resume(job) else { continue }
-            monitor.recordRejection(of: job.flow, reason)
+            let isExcess: Bool = reason == .sustained || reason == .expired && job.flow.recordExpiry(at: now)
+            job.call.ticket.isExcess = isExcess && job.priority == .ordinary
+            monitor.recordRejection(of: job.flow, reason, isOverload: isExcess || !job.wasReadLate)
             job.call.refuse(.overloaded(reason))
         }
     }
