@@ -61,6 +61,22 @@ import Testing
         #expect(ordered.map(\.id.name) == order)
     }
 
+    @Test(arguments: [false, true])
+    func `a denial is in force while the grant that it restricts is`(isReversed: Bool) throws {
+        let roles = "roles: {d: {grants: [{resource: 'kv:x', actions: [read], deny: true}]}, a: {grants: "
+        var versions = try [
+            manifest(roles + "[]}}\nusers: {u: {roles: [a]}}"),
+            manifest(roles + "[{resource: kv, actions: [read]}]}}\nusers: {u: {roles: [a, d]}}"),
+        ]
+        if isReversed { versions.reverse() }
+        let current = versions[0].declared.mapValues(\.settings)
+        let changes = versions[1].resources.compactMap {
+            Change($0.id, from: current[$0.id], to: $0.settings)
+        }
+        let ordered = AccessOrder(changes, from: current, to: versions[1])?.changes.map(\.id.name)
+        #expect(ordered == (isReversed ? ["a", "u"] : ["u", "a"]))
+    }
+
     @Test func `the difference has only what changes, and omitted fields are reset`() throws {
         #expect(
             try details(

@@ -1,9 +1,12 @@
 import Store
 
-/// Orders changes of access control, so that no user has a mix of the old and the new permissions in between.
+/// Orders changes of access control, so that users have the old or the new permissions in between.
 struct AccessOrder {
-    /// Where references leave a choice, permissions are added before others are taken away.
-    private enum Phase: Comparable { case granting, assigning, narrowing, deleting }
+    /// Where references leave a choice, permissions are added before others are taken away. Both happen behind
+    /// the old and the new denials, and after logins have been narrowed.
+    private enum Phase: Comparable {
+        case restricting, granting, assigning, narrowing, deleting, liftingDenials
+    }
 
     private var prerequisites: [ResourceID: [ResourceID]] = [:]
     private var remaining: [ResourceID: Change] = [:]
@@ -18,7 +21,12 @@ struct AccessOrder {
             let old: Tree? = current[id]
             let new: Tree? = manifest.declared[id]?.settings
             remaining[id] = change
-            phases[Self.phase(of: id, from: old, to: new), default: []].append(id)
+            let before: [Grant] = Self.denials(of: id, old) { current[$0] }
+            let after: [Grant] = Self.denials(of: id, new) { manifest.declared[$0]?.settings ?? current[$0] }
+            var phase: Phase = Self.phase(of: id, from: old, to: new)
+            if new != nil, !before.allSatisfy({ after.contains($0) }) { phase = .liftingDenials }
+            if old != nil, !after.allSatisfy({ before.contains($0) }) { phase = .restricting }
+            phases[phase, default: []].append(id)
             // A user must meet neither the old grants of a role that it gets, nor the new ones of a role that
             // it loses.
             prerequisites[id, default: []] += Self.targets(of: id, in: new, butNot: old)
@@ -44,9 +52,21 @@ struct AccessOrder {
 
     private static func phase(of id: ResourceID, from old: Tree?, to new: Tree?) -> Phase {
         guard let new else { return .deleting }
+        if let old, id.kind == .binding, Change(id, from: old, to: new)?.fields.contains("claims") == true {
+            return .restricting
+        }
         guard id.kind == .role else { return .assigning }
         let kept: [Grant] = grants(of: id, new)
         return grants(of: id, old ?? new).allSatisfy { kept.contains($0) } ? .granting : .narrowing
+    }
+
+    /// Returns the denials of a role, or of the roles that a user or binding assigns.
+    private static func denials(of id: ResourceID, _ settings: Tree?, roles: (ResourceID) -> Tree?) -> [Grant]
+    {
+        guard let settings else { return [] }
+        if id.kind == .role { return grants(of: id, settings).filter(\.isDenial) }
+        return targets(of: id, in: settings, butNot: nil).filter { $0.kind == .role }
+            .flatMap { denials(of: $0, roles($0), roles: roles) }
     }
 
     private static func grants(of role: ResourceID, _ settings: Tree) -> [Grant] {
