@@ -181,7 +181,7 @@ public struct PeerLink: Sendable {
     /// Whether a message is a leadership transfer (TimeoutNow) that arrived too late and should be ignored.
     /// The leader may have aborted the transfer, and an election would depose it needlessly. Ignoring is
     /// safe, because a leader resends the message with each heartbeat.
-    func isStale(_ message: PeerMessage, of batch: UInt64) -> Bool {
+    @inline(__always) func isStale(_ message: PeerMessage, of batch: UInt64) -> Bool {
         if isPlanted(.heedsLateHandOver) { return false }
         return message.isLeadershipTransfer && seen.lateness(of: batch) > limits.maxTransferLateness
     }
@@ -205,7 +205,7 @@ public struct PeerLink: Sendable {
     mutating func forget(_ id: PeerRequestID) { held.removeAll { $0.id == id } }
 
     /// When ``nextResponse(durable:at:)`` is next due.
-    var deadline: Instant { held.first.map { $0.since + limits.hold } ?? .never }
+    @inline(__always) var deadline: Instant { held.first.map { $0.since + limits.hold } ?? .never }
 
     /// Returns a peer request whose delayed response is now due, with the messages to piggyback on that
     /// response; nil if there is none.

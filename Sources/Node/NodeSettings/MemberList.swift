@@ -137,6 +137,9 @@ package import WAL
 
     package func member(_ id: NodeID) -> Member? { position(of: id).map { members[$0] } }
     package func peerURL(of id: NodeID) -> String? { position(of: id).map { members[$0].url } }
+    package func advertisedURL(of id: NodeID) -> String? {
+        position(of: id).flatMap { members[$0].advertisedURL }
+    }
     private func position(of id: NodeID) -> Int? { members.indices.first { members[$0].id == id } }
     package func member(named name: String) -> Member? { members.first { $0.name == name } }
     /// This node, or a placeholder after it has been removed.

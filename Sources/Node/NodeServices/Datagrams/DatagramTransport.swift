@@ -91,7 +91,9 @@ package final class DatagramTransport {
     /// Waking is most of an idle node's CPU time. The slack lets periodic timers drift until they coincide
     /// with a Raft heartbeat, which wakes all nodes anyway.
     package var latestDeadline: Instant {
-        guard !hasNoPeers, !membership.awaitsAcknowledgement else { return deadline }
+        // `inout`, because calling the getter would copy the members.
+        func isProbing(_ membership: inout Membership) -> Bool { membership.awaitsAcknowledgement }
+        guard !hasNoPeers, !isProbing(&membership) else { return deadline }
         // Clock probes and idle gossip rounds can wait for the next heartbeat. Failure detection can't.
         let periodic = min(
             membership.deadline + .milliseconds(25),

@@ -148,7 +148,7 @@ package final class PeerReceiver: EnvironmentAccess {
 
     private func recordAdvertisedURL(_ url: ArraySlice<UInt8>?, by peer: NodeID) {
         let url = url.flatMap { MemberList.isValidClientURL($0) ? String(decoding: $0, as: UTF8.self) : nil }
-        guard let known = memberList.member(peer), known.advertisedURL != url else { return }
+        guard memberList.advertisedURL(of: peer) != url, let known = memberList.member(peer) else { return }
         if isPlanted(.ignoresAdvertised) { return }
         environment.memberList.advertise(url, for: peer)
         if core.leaderHint?.name == known.name { core.leaderHint?.url = url ?? known.url }

@@ -83,7 +83,6 @@ final class RemoteStreams {
     }
 
     private let wakeup: Wakeup
-    // No access to these calls out of the class.
     private var commands: [StreamCommand] = []
     /// By slot. The worker reports a stream's close before it reuses the slot.
     private var streams: [Stream?] = []
