@@ -176,8 +176,11 @@ final class IdentityLogins: EnvironmentAccess {
     /// The earlier tokens of a user that has left its last group must lose their roles too.
     private func withdrawRoles(_ login: LogInIdentity, _ attempt: Attempt, because reason: String) {
         let problem: Problem = Problem(.unauthenticated, reason)
+        let hasRoles: Bool = core.keyspace.access.users[login.user.name]?.roles.isEmpty == false
+        // The groups are stored even so, or an older JWT could bring the roles back.
         guard login.rejection(in: core.keyspace) == nil,
-            core.keyspace.access.users[login.user.name]?.roles.isEmpty == false
+            let stored = core.keyspace.boundUser(login.user.name),
+            hasRoles || stored.groupsHash != login.user.groupsHash
         else {
             return refuse(attempt, problem)
         }
