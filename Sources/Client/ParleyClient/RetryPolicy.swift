@@ -75,7 +75,7 @@ struct RetryPolicy {
     /// Returns the request to send as a retry, with a long poll's `wait` reduced by the time already spent. A
     /// request with an idempotency key is returned unchanged, because its retry must be identical.
     func shortened(_ request: ParleyRequest) -> ParleyRequest {
-        guard !request.headers.contains(where: { ["Idempotency-Key", "Parley-Waiter"].contains($0.name) }),
+        guard !request.headers.contains(where: { $0.name == "Idempotency-Key" }),
             let index = request.query.firstIndex(where: { $0.name == "wait" }),
             let text = request.query[index].value, text.hasSuffix("ms"), let wait = Int64(text.dropLast(2)),
             wait > 0

@@ -21,6 +21,9 @@ package final class Authenticator {
         reviewedVersion != version || nextExpiry <= now
     }
 
+    /// Changes whenever logins through issuers are revoked.
+    package var identityEpoch: UInt64 { (host.rootAccess ?? host.accessState).identities.epoch }
+
     package func beginReview() {
         reviewedVersion = host.access.version
         nextExpiry = .never

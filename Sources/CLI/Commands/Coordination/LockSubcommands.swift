@@ -392,11 +392,6 @@ private func acquireAndPrint(_ request: ParleyRequest, _ options: AcquireOptions
     throws(CommandFailure)
 {
     var client = try connection.client(waiting: options.wait?.span ?? .zero)
-    var request: ParleyRequest = request
-    if options.wait != nil, client.endpoints[0].identity != nil {
-        // With an Idempotency-Key instead, a killed command would stay in the queue.
-        request.headers.append(("Parley-Waiter", "acquire-\(UInt64.random(in: 0 ... .max))"))
-    }
     let response = try withClientErrors { () throws(ClientError) in try client.perform(request) }
     if response.status == 409 { throw CommandFailure(.notAcquired, "\(Problem(response))") }
     guard response.status == 200 else { throw CommandFailure(.refused(Problem(response))) }

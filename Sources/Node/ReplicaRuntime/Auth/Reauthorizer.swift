@@ -22,6 +22,8 @@ final class Reauthorizer: LoopComponent {
     private let watches: WatchManager
     private let holds: HoldManager
     private let authenticator: Authenticator
+    /// The identity epoch of the last pass, if it left requests waiting whose logins had expired.
+    private var expiredWaitersEpoch: UInt64?
 
     init(services: RequestServices, replica: HostedReplica) {
         environment = services.environment
@@ -50,7 +52,12 @@ final class Reauthorizer: LoopComponent {
 
     /// Whether the auth state has changed, or a token has expired, since the last ``finishPass()``.
     private var isDue: Bool {
-        authenticator.isReviewDue(version: core.keyspace.access.version, at: now)
+        authenticator.isReviewDue(version: core.keyspace.access.version, at: now) || wereLoginsRevoked
+    }
+
+    /// An expired token is gone, so any revocation may have been meant for it.
+    private var wereLoginsRevoked: Bool {
+        expiredWaitersEpoch.map { $0 != authenticator.identityEpoch } ?? false
     }
 
     /// Reauthorizes the open requests a second time, at the end of the event loop iteration. Since the first
@@ -63,6 +70,8 @@ final class Reauthorizer: LoopComponent {
     /// Ends the open requests that are no longer allowed.
     private func reauthorize() {
         if isPlanted(.skipsReauthorization) { return }
+        let keepsWaiters: Bool = !wereLoginsRevoked
+        expiredWaitersEpoch = nil
         let access: AccessSummary = AccessSummary(core.keyspace.access)
         guard access.hasUsers else { return }
         var denied: [(handle: RequestHandle, problem: Problem)] = []
@@ -78,7 +87,11 @@ final class Reauthorizer: LoopComponent {
                 access.requiresIdentity(HTTPAPI.identityRule(request.audited.method, route)),
                 let problem = denial(of: request, route, on: handle)
             else { continue }
-            denied.append((handle, problem))
+            if keepsWaiters, outlivesLogin(handle) {
+                expiredWaitersEpoch = authenticator.identityEpoch
+            } else {
+                denied.append((handle, problem))
+            }
         }
         guard !denied.isEmpty else { return }
         let checkedLater = core.pending.cancel(on: Set(denied.map(\.handle)))
@@ -110,16 +123,32 @@ final class Reauthorizer: LoopComponent {
         }
     }
 
+    /// The expiry of a login with a JWT is routine: its client continues with the next token.
+    private func isDueForRefresh(_ handle: RequestHandle) -> Bool {
+        guard let caller = inFlight.caller(on: handle), caller.token?.identity != nil else { return false }
+        return caller.expiresAt.map { $0 <= permissions.authTime } == true
+    }
+
+    /// Whether the request's user could repeat it, for example with a new token.
+    private func canReturn(_ handle: RequestHandle) -> Bool {
+        guard let user = inFlight.caller(on: handle)?.principal.user else { return false }
+        let required: [RequiredPermission] = inFlight.last(on: handle)?.heldPermissions ?? []
+        return permissions.authorizer(Principal(user: user)).rejection(of: required) == nil
+    }
+
+    /// Without an idempotency key, a committed request could not return to its position in a lock's queue.
+    private func outlivesLogin(_ handle: RequestHandle) -> Bool {
+        guard isDueForRefresh(handle), case .completion(_, let plan, _)? = waiters[handle]?.cause else {
+            return false
+        }
+        return plan.idempotencyKey == nil && plan.hold == nil && canReturn(handle)
+    }
+
     private func terminate(_ handle: RequestHandle, _ problem: Problem) {
         if let waiter = waiters.remove(handle) {
-            // A waiter with an idempotency key keeps its queue position only if its user can come back, for
-            // example with a new token.
-            let required: [RequiredPermission] = inFlight.last(on: handle)?.heldPermissions ?? []
-            let canReturn = inFlight.caller(on: handle).map {
-                permissions.authorizer(Principal(user: $0.principal.user)).rejection(of: required) == nil
-            }
-            if case .completion(let request, let plan, _) = waiter.cause {
-                if canReturn != true || plan.idempotencyKey == nil { submitter.abandon(request) }
+            // A waiter with an idempotency key keeps its queue position only if its user can come back.
+            if case .completion(let request, _, _) = waiter.cause, !canReturn(handle) {
+                submitter.abandon(request)
             } else {
                 longPolls.cancel(waiter)
             }
@@ -134,10 +163,7 @@ final class Reauthorizer: LoopComponent {
             responder.send(handle, responder.api.problem(problem, context: core.responseContext()))
             return responder.notifyClosed(handle)
         }
-        // The expiry of a login with a JWT is routine: its client continues with the next token.
-        let caller: ResolvedPrincipal? = inFlight.caller(on: handle)
-        let isRefresh: Bool =
-            caller?.token?.identity != nil && caller?.expiresAt.map { $0 <= permissions.authTime } == true
+        let isRefresh: Bool = isDueForRefresh(handle)
         if !isRefresh { auditor.recordRevocation(of: handle, problem.code) }
         if let hold = holds.hold(of: handle) {
             if !isRefresh { holds.release(hold, of: handle) }

@@ -86,7 +86,7 @@ package final class LongPollManager: LoopComponent {
         case .delivery(_, let id) where !waiters.has(.delivery(id)): outbox?.endAwaiting(id)
         // Give up the request's queue position, unless it has an idempotency key with which the client can
         // retry and keep that position.
-        case .completion(let request, let plan, _) where !plan.outlivesConnection:
+        case .completion(let request, let plan, _) where plan.idempotencyKey == nil:
             submitter.abandon(request)
         default: break
         }

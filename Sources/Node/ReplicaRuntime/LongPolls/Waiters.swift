@@ -95,6 +95,7 @@ package final class Waiters {
     var isEmpty: Bool { byID.isEmpty }
     var isFull: Bool { byID.count >= Self.limit }
     var count: Int { byID.count }
+    subscript(handle: RequestHandle) -> Waiter? { byHandle[handle].flatMap { byID[$0] } }
     /// When the next waiter times out or the next postponed retry is due.
     var deadline: Instant {
         woken.isEmpty ? min(deadlines.first?.at ?? .never, postponed.values.min() ?? .never) : .zero

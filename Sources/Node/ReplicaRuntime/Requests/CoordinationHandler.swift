@@ -48,8 +48,8 @@ final class CoordinationHandler: EnvironmentAccess {
     /// Fails a request that is queued in the replicated state, for example for a lock.
     func abort(_ waiter: Waiter, request: RequestID, plan: WritePlan) {
         // Such a waiter never times out, so it is aborted only when the node shuts down.
-        if plan.idempotencyKey == nil { longPolls.cancel(waiter) }
-        let code: ProblemCode = plan.outlivesConnection ? .outcomeUnknown : .shuttingDown
+        longPolls.cancel(waiter)
+        let code = plan.idempotencyKey == nil ? ProblemCode.shuttingDown : .outcomeUnknown
         responder.reject(waiter.handle, code, plan.traits, requestID: request)
     }
 
@@ -93,7 +93,7 @@ final class CoordinationHandler: EnvironmentAccess {
     /// Releases the resource that a client acquired, if the client disconnected before the response. A client
     /// with an idempotency key keeps the resource, because it may retry.
     private func releaseUnclaimed(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome) {
-        guard !plan.outlivesConnection else { return }
+        guard plan.idempotencyKey == nil else { return }
         if submitter.isHeld(by: id) { return submitter.abandon(id) }
         // Do not revoke a lease that the request only renewed. It may be another user's, and the disconnected
         // caller's permissions are no longer known. In a namespace, a relay may have repeated it at another
@@ -112,14 +112,6 @@ final class CoordinationHandler: EnvironmentAccess {
     func wait(
         for request: RequestID, _ plan: WritePlan, on handle: RequestHandle, isRepeat: Bool = false
     ) {
-        if isRepeat, !plan.outlivesConnection {
-            guard transport.isWaiting(handle) else { return submitter.abandon(request) }
-            guard submitter.isHeld(by: request) else {
-                let detail: String = "the request with this Parley-Waiter has left the queue"
-                return responder.reject(
-                    handle, .outcomeUnknown, plan.traits, detail: detail, requestID: request)
-            }
-        }
         guard transport.isWaiting(handle) else { return }
         guard rateLimits.mayBegin(.waiter, on: handle, plan.traits) else {
             // Give up the request's queue position, unless it has an idempotency key with which the client

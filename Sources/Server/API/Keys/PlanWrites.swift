@@ -114,15 +114,14 @@ extension HTTPAPI {
         condition: WritePlan.Condition? = nil, idempotencyKey: IdempotencyKey? = nil
     ) throws(Problem) -> WritePlan {
         let key = try fingerprintedIdempotencyKey(request)
-        let waiterKey: IdempotencyKey? = key == nil ? try self.waiterKey(of: request, for: change) : nil
         return WritePlan(
             change: request.settingKind == nil ? change : try request.addingCondition(to: change),
             timeout: try timeout(request.parameters),
             routing: try routing(request.parameters),
             traits: request.traits, target: request.target, responseKind: form, condition: condition,
             hold: nil,
-            idempotencyKey: idempotencyKey ?? key ?? waiterKey, fences: try fences(request),
-            setting: request.http.method == .delete ? nil : request.setting, hasWaiterKey: waiterKey != nil)
+            idempotencyKey: idempotencyKey ?? key, fences: try fences(request),
+            setting: request.http.method == .delete ? nil : request.setting)
     }
 
     /// Returns the write's precondition and the header or parameter that set it. A request with two

@@ -9,25 +9,7 @@ extension HTTPAPI {
     /// its method, path, query, fencing tokens and body; nil if it has no key. The hash excludes `timeout`,
     /// so a retry may change that parameter.
     func fingerprintedIdempotencyKey(_ request: RequestContext) throws(Problem) -> IdempotencyKey? {
-        try idempotencyKeyHeader(request).map { fingerprinted($0, request) }
-    }
-
-    /// Returns the key in `Parley-Waiter`, with which a lock's waiter returns to its position after a 401.
-    /// A disconnection still withdraws the request, so relays must not take it for an `Idempotency-Key`.
-    func waiterKey(of request: RequestContext, for change: WritePlan.Change) throws(Problem)
-        -> IdempotencyKey?
-    {
-        guard case .operation(.coordinate(.act(let action))) = change,
-            type(of: action.value) == AcquireLock.self, let key = request.http.field("parley-waiter")
-        else { return nil }
-        guard IdempotencyKey.isValid(key) else {
-            throw Problem(
-                .badRequest, "Parley-Waiter must be 1 to \(IdempotencyKey.maxBytes) visible ASCII characters")
-        }
-        return fingerprinted(String(decoding: key, as: UTF8.self), request)
-    }
-
-    private func fingerprinted(_ key: String, _ request: RequestContext) -> IdempotencyKey {
+        guard let key = try idempotencyKeyHeader(request) else { return nil }
         var hash = fnv1a(request.http.method.name.description.utf8)
         let query = request.http.query.split(separator: UInt8(ascii: "&"))
             .filter { !$0.starts(with: "timeout=".utf8) }.joined(separator: [UInt8(ascii: "&")])
@@ -58,9 +40,6 @@ extension HTTPAPI {
     /// Rejects an idempotency key on a request that keeps a lease alive (`hold`), because its streaming
     /// response cannot be replayed.
     func rejectIdempotencyKey(_ request: RequestContext) throws(Problem) {
-        guard request.http.field("parley-waiter") == nil else {
-            throw Problem(.badRequest, "a request that holds a lease open does not support Parley-Waiter")
-        }
         guard request.http.field("idempotency-key") != nil else { return }
         throw Problem(.badRequest, "a request that holds a lease open does not support Idempotency-Key")
             .with("header", .text("Idempotency-Key"))

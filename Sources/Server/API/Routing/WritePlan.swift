@@ -64,11 +64,6 @@ public struct WritePlan: Sendable {
     var trace: TraceContext?
     /// The setting that a PUT or PATCH writes.
     package var setting: Setting?
-    /// Whether ``idempotencyKey`` came from `Parley-Waiter`.
-    var hasWaiterKey: Bool = false
-
-    /// Whether the request keeps its queue position, or what it acquired, when its client disconnects.
-    package var outlivesConnection: Bool { idempotencyKey != nil && !hasWaiterKey }
 
     /// Like ``operation(at:)``, but also stores the caller's trace if the cluster's format level allows it.
     public func operation(at revision: Revision, level: FormatLevel) -> Store.Operation {
