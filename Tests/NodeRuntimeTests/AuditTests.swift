@@ -82,6 +82,13 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         #expect(numbers(limit: 3) == [1, 2, 24])
     }
 
+    @Test func `a stop writes the counts of an unfinished period`() {
+        let trail = AuditTrail(process: 0x10, hasFile: true)
+        for _ in 0..<100 { trail.record(record("/kv/a", .preconditionFailed)) }
+        trail.markWritten()
+        #expect(trail.finish().map(\.suppressedCount) == [79])
+    }
+
     @Test func `retained records are limited in total bytes`() {
         let long = "/kv/" + String(repeating: "k", count: 4_096)
         for _ in 0..<1_000 { trail.record(record(long)) }

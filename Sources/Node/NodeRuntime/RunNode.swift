@@ -323,6 +323,7 @@ private func run(
     workers.stop()
     discoveryThread?.join()
     exchange.stop()
+    auditFile?.post(services.auditTrail.finish())
     if let lost = auditFile?.stop(), lost > 0 {
         environment.report(.warning("the audit log could not be flushed; records lost: \(lost)"))
     }

@@ -100,6 +100,10 @@ package final class AuditTrail: StreamableLog, AuditSink {
         mutating func flush(at time: WallTime) -> [AuditRecord] {
             guard time.milliseconds / periodMilliseconds != period else { return [] }
             period = time.milliseconds / periodMilliseconds
+            return takeSummaries()
+        }
+
+        mutating func takeSummaries() -> [AuditRecord] {
             counts = [:]
             defer { withheld = [:] }
             return withheld.sorted { $0.key < $1.key }.map(\.value)
@@ -142,6 +146,12 @@ package final class AuditTrail: StreamableLog, AuditSink {
         guard time.milliseconds / 1_000 != second else { return }
         second = time.milliseconds / 1_000
         for record in denialBursts.flush(at: time) + unchangedBursts.flush(at: time) { append(record) }
+    }
+
+    /// Ends the current periods, and returns what the file still lacks when the node stops.
+    package func finish() -> [AuditRecord] {
+        for record in denialBursts.takeSummaries() + unchangedBursts.takeSummaries() { append(record) }
+        return unwritten.take() ?? []
     }
 
     private func append(_ record: consuming AuditRecord) {
