@@ -140,6 +140,21 @@ def test_waiters_keep_their_position_until_killed(cluster, identity, tmp_path, n
         assert all(waiter.wait(TIMEOUT_SECONDS) == 0 for waiter in (first, *others))
 
 
+@pytest.mark.parametrize("namespace", ["default", SHARDED])
+def test_revocation_ends_a_waiter_whose_token_has_expired(cluster, identity, tmp_path, namespace):
+    admin = cluster.client(user=ADMIN)
+    admin.put("/auth/bindings/revoked", JOB | {"ttl": "2s"})
+    path = f"/ns/{namespace}/locks/revoked"
+    admin.post(f"{path}/acquire?ttl=2m")
+    command = [cluster.binary, "lock", "acquire", "revoked", "--wait=2m", f"--ns={namespace}", f"--identity-file={identity}"]
+    with running(command, tmp_path / "log", **connection(cluster), PARLEY_BINDING="revoked") as waiter:
+        wait_until("it waits", lambda: admin.get(path).json()["queue"])
+        time.sleep(3)
+        admin.delete("/auth/bindings/revoked")
+        assert waiter.wait(TIMEOUT_SECONDS) == 1
+    wait_until("it has left the queue", lambda: not admin.get(path).json()["queue"])
+
+
 def test_idle_watch_refreshes_silently(cluster, parley, identity, tmp_path):
     cluster.client(user=ADMIN).put("/auth/bindings/job", JOB | {"ttl": "2s"})
     log = tmp_path / "log"
