@@ -7,6 +7,8 @@ import Primitives
 struct ArrivalTimes {
     /// The time between samples, which take system calls. A shorter wait counts as none.
     static let resolution: Instant.TimeAmount = .milliseconds(50)
+    /// How long input without a wait spares the other connections their samples.
+    static let promptInterval: Instant.TimeAmount = .milliseconds(5)
     private static let maxSamples: Int = 128
 
     /// The input up to each offset had arrived at its time. Oldest first.

@@ -76,7 +76,7 @@ extension HTTPServer {
             counters.bytesReceived += UInt64(count)
             // The other tunnels are those of peers.
             if limits.tunnelsHTTP2 || !table[index].isTunnel {
-                table[index].dateInput(count, at: tickContext.now)
+                table[index].dateInput(count, at: tickContext.now, promptUntil: &promptUntil)
             }
         case .end: break
         case .nothing: return

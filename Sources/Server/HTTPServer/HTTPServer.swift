@@ -79,6 +79,8 @@ public struct HTTPServer: ~Copyable {
     var table = ConnectionTable()
     var wheel: TimerWheel
     var tickContext: TickContext
+    /// Until then, HTTP/1.1 input is taken to be new, because that of another connection just was.
+    var promptUntil: Instant = .zero
     /// The slot numbers of the connections to flush at the end of this event loop iteration.
     var touched: [UInt32] = []
     var settling: [UInt32] = []

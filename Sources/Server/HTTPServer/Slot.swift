@@ -119,10 +119,12 @@ extension Slot {
     }
 
     /// Finds how long the `count` bytes that were just read have waited.
-    mutating func dateInput(_ count: Int, at now: Instant) {
+    mutating func dateInput(_ count: Int, at now: Instant, promptUntil: inout Instant) {
         receivedBytes += count
         socketWait = .zero
-        guard arrivals.nextSample <= now || arrivals.hasSamples else { return }
+        guard arrivals.nextSample <= now || arrivals.hasSamples, isTunnel || promptUntil <= now else {
+            return
+        }
         let offset: Int = encryption?.receivedBytes ?? receivedBytes
         if arrivals.nextSample <= now {
             // In this order, bytes that arrive between the calls do not look older than they are.
@@ -131,6 +133,8 @@ extension Slot {
             arrivals.record(unread: unread, after: offset, arrivedAt: arrival, at: now)
         }
         socketWait = arrivals.wait(upTo: offset, at: now)
+        // Sockets are read in the order in which they became ready.
+        if socketWait == .zero, !isTunnel { promptUntil = now + ArrivalTimes.promptInterval }
     }
 
     mutating func takeTunnelInput(as id: ConnectionID, at now: Instant) -> TunnelInput {

@@ -84,7 +84,7 @@ final class RelayCall {
     func start(_ handler: @escaping (Event) -> Void) {
         let hasRoom: Bool = client.hasRoom(for: owner, isLongLived: isLongLived) {
             CallClass.isRenewal(
-                client.root.responder.api.operation(of: content.request),
+                client.root.responder.api.plan(for: content.request).operation,
                 size: content.request.body.count, in: nil)
         }
         // An existing hold must not be lost to other clients' requests.

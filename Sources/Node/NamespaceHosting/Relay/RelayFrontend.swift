@@ -26,8 +26,8 @@ struct UnroutedCall: CallDescription {
     var socketWait: Instant.TimeAmount { request.socketWait }
     var occupiesConnection: Bool { true }
     var size: Int { request.body.count }
-    var declaredClass: CallClass { api.declaredClass(of: request) }
-    var operation: Store.Operation? { api.operation(of: request) }
+    var declaredClass: CallClass { api.declaredClass(of: request, on: api.route(of: request)) }
+    var operation: Store.Operation? { api.plan(for: request).operation }
 
     var cacheableToken: (slot: Int, text: ArraySlice<UInt8>)? {
         request.field("authorization").map { (Int(handle.slot), $0) }

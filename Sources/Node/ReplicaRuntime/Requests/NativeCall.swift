@@ -21,8 +21,8 @@ struct NativeCall: CallDescription {
     var identityRule: IdentityRule { HTTPAPI.identityRule(request.method, route) }
     var exposure: Exposure { identityRule == .never ? .nothing : plan.isNodeStatus ? .nodeStatus : .data }
     var size: Int { request.body.count }
-    var declaredClass: CallClass { route == nil ? .ordinary : api.declaredClass(of: request) }
-    var operation: Store.Operation? { api.operation(of: request) }
+    var declaredClass: CallClass { route == nil ? .ordinary : api.declaredClass(of: request, on: route) }
+    var operation: Store.Operation? { completePlan.operation }
     var mayWrite: Bool { !request.method.isSafe }
     var queueTimeout: Instant.TimeAmount { api.timeout(of: request) }
     var socketWait: Instant.TimeAmount { request.socketWait }
@@ -31,6 +31,11 @@ struct NativeCall: CallDescription {
     var isDiagnostic: Bool { plan.isDiagnostic }
     var credentials: Credentials { route.map { api.credentials(of: request, on: $0) } ?? .none }
     var readinessTimeout: Instant.TimeAmount { route.map { api.timeout(of: request, on: $0) } ?? .zero }
+
+    /// The plan with the body, which is parsed if it was deferred.
+    var completePlan: Plan {
+        if case .deferred = plan { planned?.bodyPlan ?? api.plan(for: request) } else { plan }
+    }
 
     var cacheableToken: (slot: Int, text: ArraySlice<UInt8>)? {
         // The body of a login may name another user.

@@ -98,9 +98,10 @@ extension RequestRouter: Frontend {
         guard case .deferred = call.plan else { return dispatch(call.plan, call.request, call.handle) }
         // Only an admitted client gets the plan of its body, which may call for more permissions.
         var parsed: NativeCall = call
-        parsed.plan = call.planned?.bodyPlan ?? responder.api.plan(for: call.request)
+        parsed.plan = call.completePlan
         call.record.audited = .of(call.request, parsed.plan, on: call.route)
-        admission.admit(parsed, from: self)
+        if parsed.plan.addsPermissions || call.isDiagnostic { return admission.admit(parsed, from: self) }
+        dispatch(parsed.plan, call.request, call.handle)
     }
 
     func refuse(_ call: NativeCall, _ refusal: Refusal) {

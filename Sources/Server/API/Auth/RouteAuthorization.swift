@@ -74,6 +74,13 @@ extension RouteEntry {
     }
 }
 
+extension Plan {
+    /// Whether the request may need more permissions than its route and query show.
+    package var addsPermissions: Bool {
+        if case .secret(let secret) = self { secret.importsCostlyHash } else { !recipients.isEmpty }
+    }
+}
+
 extension HTTPAPI {
     /// Returns the permissions that a request needs: nil for a public route, or an empty list if
     /// authentication is enough. The permission for a task depends on the task's kind.

@@ -32,20 +32,19 @@ enum RouteClassifier {
     }
 }
 
+extension Plan {
+    /// The write that the request asks for.
+    package var operation: Store.Operation? {
+        guard case .write(let write) = self, case .operation(let operation) = write.change else { return nil }
+        return operation
+    }
+}
+
 extension HTTPAPI {
     /// Returns a request's class without parsing its body.
-    package func declaredClass(of request: HTTP.Request) -> CallClass {
-        let declared: CallClass = route(of: request)?.entry.callClass ?? .ordinary
+    package func declaredClass(of request: HTTP.Request, on route: RouteIndex?) -> CallClass {
+        let declared: CallClass = route?.entry.callClass ?? .ordinary
         return declared == .ordinary && longestWait(of: request) > .zero ? .waiter : declared
-    }
-
-    /// Parses a request, and returns the write that it asks for.
-    package func operation(of request: HTTP.Request) -> Store.Operation? {
-        guard case .write(let write) = plan(for: request), case .operation(let operation) = write.change
-        else {
-            return nil
-        }
-        return operation
     }
 
     package static func identityRule(_ method: HTTP.Method, _ route: RouteIndex?) -> IdentityRule {
