@@ -7,10 +7,12 @@ final class CallLimit {
     static let maxPerConnection: Int = 8
     /// The limit ends this long after the application has last shed a call.
     private static let lifetime: Instant.TimeAmount = .seconds(2)
+    /// It also ends once its calls have ended and the client has been silent for this long.
+    private static let idleTime: Instant.TimeAmount = .milliseconds(250)
     /// It grows by one for this many successes, so the application keeps deciding on a few excess calls.
     private static let successesPerIncrease: Int = 8
 
-    private(set) var expiry: Instant = .zero
+    private var expiry: Instant = .zero
     private let path: [UInt8]
     /// How many of the connection's kept headers, from the first, identify the caller.
     private let callerHeaders: Int
@@ -27,6 +29,10 @@ final class CallLimit {
     }
 
     var hasRoom: Bool { freeCount > 0 || openCount == 0 }
+
+    func hasEnded(at now: Instant, lastInput: Instant) -> Bool {
+        expiry <= now || openCount == 0 && now - lastInput >= Self.idleTime
+    }
 
     func covers(_ method: [UInt8], _ metadata: [(index: Int, value: [UInt8])]) -> Bool {
         method == path && metadata.last { $0.index < callerHeaders }?.value == caller

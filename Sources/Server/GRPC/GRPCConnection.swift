@@ -85,8 +85,8 @@ public final class GRPCConnection {
     /// Handles bytes from the socket.
     public func receive(_ bytes: [UInt8], at now: Instant) {
         guard !isBroken else { return }
+        if !limits.isEmpty { limits.removeAll { $0.hasEnded(at: now, lastInput: lastInput) } }
         lastInput = now
-        if !limits.isEmpty { limits.removeAll { $0.expiry <= now } }
         // A unary call has three events.
         events.reserveCapacity(3)
         var rest: ArraySlice<UInt8> = bytes[...]

@@ -150,7 +150,7 @@ struct Planner {
                     != nil
             {
                 throw document.location.failure(
-                    "permission_denied: finding the shards of the keys needs read=\(name)/cluster")
+                    "permission_denied: finding the shards of the keys needs read=cluster or admin=\(name)/*")
             }
             layouts[name] = Layout(name, settings: settings)
         }

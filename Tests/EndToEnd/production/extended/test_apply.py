@@ -243,8 +243,8 @@ def test_missing_read_permissions_are_named(operator: Operator) -> None:
     operator.add_user("narrow", "read", "kv:narrow/*", f"{SHARDED}/kv")
     operator.act_as("narrow")
     assert "needs read=kv:.apply:narrow:*" in operator.apply(document, "--prune", "--dry-run", code=1)
-    assert f"needs read={SHARDED}/cluster" in operator.apply(document | {"namespace": SHARDED}, "--dry-run", code=1)
-    operator.add_user("narrow", "read", f"{SHARDED}/kv", f"{SHARDED}/cluster")
+    assert "needs read=cluster" in operator.apply(document | {"namespace": SHARDED}, "--dry-run", code=1)
+    operator.add_user("narrow", "read", f"{SHARDED}/kv", "cluster")
     assert "8 to create" in operator.apply(document | {"namespace": SHARDED}, "--dry-run")
 
 

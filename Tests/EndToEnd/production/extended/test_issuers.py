@@ -159,6 +159,7 @@ def test_new_key_with_the_same_id(cluster: Cluster, issuer: Issuer) -> None:
 def test_failing_token_endpoint_is_reported(cluster: Cluster, issuer: Issuer) -> None:
     trust(cluster, "failing", issuer.url, "--client-id=console")
     log_in(cluster, issuer.token())
+    cluster.declare_fault()
     issuer.is_down = True
     refused("503", cluster.client(user=None).post, "/auth/sso", issuer.sign_on("failing", "console"))
     admin = cluster.client(user=ADMIN)

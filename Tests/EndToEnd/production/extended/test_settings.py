@@ -9,7 +9,8 @@ from fixture.client import StatusError
 from fixture.cluster import ADMIN, PASSWORD, SHARDED
 from fixture.waiting import wait_until
 
-pytestmark = pytest.mark.cluster(shards=4)
+SHARDS = 4
+pytestmark = pytest.mark.cluster(shards=SHARDS)
 
 GRANTS = [{"resource": "kv:bank/*", "actions": ["read"]}]
 TASK = {"kind": "report", "payload": {"id": 10**30}, "backoff_ms": 5}
@@ -161,9 +162,9 @@ def test_audit_log_names_what_was_granted(cluster):
     assert last_record(admin)["access"]["grants"] == [{"resource": "kv:a", "actions": ["write"]}]
 
 
-def recorded_changes(client, method, path):
+def recorded_changes(client, method):
     records = client.get("/audit?max=1000").json()["items"]
-    return sum((record["method"], record["path"]) == (method, path) and record.get("changed", True) for record in records)
+    return sum(record["method"] == method and record.get("changed", True) for record in records)
 
 
 @pytest.mark.parametrize(("path", "first", "change"), RESOURCES)
@@ -172,10 +173,12 @@ def test_audit_log_tells_changes_from_repetitions(cluster, path, first, change):
     admin = clients[-1]
     admin.put(path, first)
     shown = admin.get(path).json()
-    before = sum(recorded_changes(client, "PUT", path) for client in clients)
+    before = sum(recorded_changes(client, "PUT") for client in clients)
     for body in [shown] * 5 + [shown | change] * 5:
         admin.put(path, body)
-    assert sum(recorded_changes(client, "PUT", path) for client in clients) == before + 1
+    # Each shard has its own copy of a quota.
+    stores = SHARDS if path.startswith(f"/ns/{SHARDED}/auth/quotas") else 1
+    assert sum(recorded_changes(client, "PUT") for client in clients) == before + stores
     admin.delete(path)
 
 
@@ -184,19 +187,20 @@ def test_audit_log_folds_repeated_settings(cluster):
     for method, path in (("PUT", f"/ns/{SHARDED}"), ("PUT", "/auth"), ("PATCH", "/placement"), ("PATCH", "/compaction")):
         shown = admin.get(path).json()
         admin.request(method, path, shown)
-        before = recorded_changes(admin, method, path), len(admin.get("/audit?max=1000").json()["items"])
+        before = recorded_changes(admin, method), len(admin.get("/audit?max=1000").json()["items"])
         for _ in range(100):
             admin.request(method, path, shown)
-        assert recorded_changes(admin, method, path) == before[0]
+        assert recorded_changes(admin, method) == before[0]
         assert len(admin.get("/audit?max=1000").json()["items"]) < before[1] + 50
 
 
 def test_audit_log_has_one_of_concurrent_equal_changes(cluster):
     clients = [cluster.client(node, user=ADMIN) for node in cluster.voters]
+    before = sum(recorded_changes(client, "PUT") for client in clients)
     with ThreadPoolExecutor(len(clients)) as pool:
         for permits in [1, 2] * 20:
             list(pool.map(lambda client, body: client.put("/semaphores/raced", body), clients, [{"permits": permits}] * 3))
-    assert sum(recorded_changes(client, "PUT", "/semaphores/raced") for client in clients) == 40
+    assert sum(recorded_changes(client, "PUT") for client in clients) == before + 40
 
 
 def test_built_in_role_can_be_put_back(cluster):
@@ -211,6 +215,8 @@ def test_individually_placed_shards_can_be_put_back(cluster):
         return [admin.get(f"/ns/{shard}").json()[field] for shard in shards for field in ("nodes", "pinned", "replicas")]
 
     admin = cluster.client(user=ADMIN)
+    # The moves make the cluster balance its leaders again.
+    cluster.declare_fault()
     cluster.create_namespace("placed", replicas=1, shards=2)
     shards = [group["name"] for group in admin.get("/ns/placed").json()["groups"]]
     for shard, nodes in zip(shards, (cluster.voters, cluster.hosts[:1]), strict=True):
