@@ -2,8 +2,8 @@ import Store
 
 /// Orders changes of access control, so that users have the old or the new permissions in between.
 struct AccessOrder {
-    /// Where references leave a choice, permissions are added before others are taken away. Both happen behind
-    /// the old and the new denials, and after logins have been narrowed.
+    /// Where references leave a choice, permissions are added before others are taken away. Both happen
+    /// behind the old and the new denials, and after logins have been narrowed.
     private enum Phase: Comparable {
         case restricting, granting, assigning, narrowing, deleting, liftingDenials
     }
