@@ -19,10 +19,11 @@ echo 'def planted(): ...' >>"old/$python_sources/parley/txn.py"
 same "a removed Python name is found" "parley.txn.planted has been removed" "$(python_changes)"
 
 dump_swift() { # dump_swift old|new
-    local build=$1/.build/debug
+    local build=$1/.build/debug c_modules
     swift build --quiet --package-path "$1" --target ParleyClient -debug-info-format none
+    mapfile -t c_modules < <(find "$build"/C*.build "$1/Sources" -name module.modulemap -printf '-I%h\n')
     swift api-digester -dump-sdk -abort-on-module-fail -module ParleyClient -module JSON -module Primitives \
-        -I "$build/Modules" -I "$build/CChecksum.build" -I "$1/Sources/Server/CCurl" -o "$WORK/dump.json"
+        -I "$build/Modules" "${c_modules[@]}" -o "$WORK/dump.json"
     # The dump includes declarations with package access, which a user cannot call.
     jq 'del(.. | objects | select(.isInternal))' dump.json >"$1.json"
 }
