@@ -197,6 +197,22 @@ import Testing
         #expect(delivered(circle).count == 1)
     }
 
+    @Test func `former members take no space in a causal message`() throws {
+        let process: UInt64 = 1_800_000_000_000_000
+        var node = Broadcast(localID: NodeID(1), process: process, peers: [NodeID(2)])
+        var effects: [Broadcast.Effect] = []
+        for host in 2...200 as ClosedRange<UInt64> {
+            node.peers = [NodeID(host)]
+            let message = payload(.causal, host, 1, process: process)
+            node.receive(message, from: NodeID(host), at: .zero, into: &effects)
+        }
+        effects = []
+        let id = try node.broadcast([1], .causal, at: .zero, into: &effects)
+        let current = CausalEntry(node: NodeID(200), process: process, count: 1)
+        let expected = CausalDelivery.Message(id: id, vector: [current], bytes: [1])
+        #expect(effects.first == .send(to: NodeID(200), bytes: expected.encode()))
+    }
+
     @Test func `truncated or corrupt broadcast messages do not disrupt the node`() {
         let entries = [UInt64.max >> 2, 1, 0].enumerated().map { index, count in
             CausalEntry(node: NodeID(UInt64(index + 1)), process: .max, count: count)

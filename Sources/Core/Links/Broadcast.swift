@@ -79,8 +79,10 @@ public struct Broadcast: Sendable {
     ) throws(BroadcastRejection) -> BroadcastID {
         let number = numbers[Int(kind.rawValue)] + 1
         let id = BroadcastID(kind: kind, origin: localID, process: process, number: number)
-        let message = CausalDelivery.Message(
-            id: id, vector: kind == .causal ? causal.dependencies : [], bytes: bytes)
+        var vector: [CausalEntry] = kind == .causal ? causal.dependencies : []
+        // The entries of former members would eventually leave no space for the content.
+        vector.removeAll { !isMember($0.node) }
+        let message = CausalDelivery.Message(id: id, vector: vector, bytes: bytes)
         let payload = message.encode()
         guard payload.count <= Link.maxMessageBytes else { throw .tooLong }
         if kind == .uniform, !evictIfFull() { throw .full }
@@ -134,6 +136,8 @@ public struct Broadcast: Sendable {
 
     // MARK: Helpers
 
+    private func isMember(_ node: NodeID) -> Bool { node == localID || peers.contains(node) }
+
     private mutating func handleNew(
         _ message: CausalDelivery.Message, _ payload: ArraySlice<UInt8>, from peer: NodeID, at now: Instant,
         into effects: inout [Effect]
@@ -148,7 +152,7 @@ public struct Broadcast: Sendable {
             relay(payload, except: [id.origin, peer], into: &effects)
             var (message, ready) = (message, [CausalDelivery.Message]())
             // Drop dependencies on non-members, so that they neither block delivery nor use memory.
-            message.vector.removeAll { $0.node != localID && !peers.contains($0.node) }
+            message.vector.removeAll { !isMember($0.node) }
             causal.receive(message, at: now, into: &ready)
             for message in ready { deliver(message, into: &effects) }
         case .uniform:
