@@ -227,7 +227,9 @@ package struct LogInIdentity: AccessAction {
         guard roles != nil else { return nil }
         let exists: Bool = state.access.users[user.name] != nil
         let owner: BoundUser? = state.boundUser(user.name)
-        guard exists else { return state.access.users.count < Limits.users ? nil : .tooMany(Limits.users) }
+        guard exists else {
+            return state.hasUserCapacity || !state.idleUsers(limit: 1).isEmpty ? nil : .tooMany(Limits.users)
+        }
         guard let owner, owner.issuer == user.issuer, owner.subject.hasSameBytes(as: user.subject) else {
             return .identity(.userTaken, name: user.name)
         }
@@ -250,6 +252,7 @@ package struct LogInIdentity: AccessAction {
 
     private func logIn(with roles: [String], in state: inout Keyspace) throws(Rejection) -> AccessChange {
         var changed: Keyspace = state
+        if state.access.users[user.name] == nil, !state.hasUserCapacity { changed.removeIdleUsers() }
         try changed.changeWithoutLockout(only: user.name) { state in
             state.setUser(user.name) { $0.roles = roles }
         }
@@ -322,5 +325,53 @@ extension Keyspace {
     fileprivate mutating func removeMetadata(of issuer: String) {
         access.identities.metadata[issuer] = nil
         coordination.remove(RowKey(.issuerMetadata, issuer))
+    }
+}
+
+// MARK: - Idle users
+
+// Logins create users, and nothing tells the cluster when a person or a job has gone. So at the limit of
+// users, those that are no longer in use make room for new ones.
+
+extension Limits {
+    /// For this long after its last login, no other subject can take a user's name.
+    static let idleUserMilliseconds: Int64 = 30 * 86_400_000
+    /// A removal makes all namespaces compare all users, so it takes this many at once.
+    fileprivate static let usersPerEviction: Int = 500
+}
+
+extension Keyspace {
+    fileprivate var hasUserCapacity: Bool { access.users.count < Limits.users }
+
+    /// Returns the users of logins that may be removed, with the least recent login first. A user stays
+    /// while it has a valid token, a schedule, or a setting that its next login would not restore.
+    fileprivate func idleUsers(limit: Int) -> [String] {
+        let cutoff: Int64 = lastTime.milliseconds - Limits.idleUserMilliseconds
+        let idle: [BoundUser] = boundUsers.filter { user in
+            user.issuedAt <= cutoff / 1_000
+                && access.users[user.name].map { $0.createdAt.milliseconds <= cutoff } == true
+        }
+        guard !idle.isEmpty else { return [] }
+        let owners: Set<String> = Set(schedules(limit: Limits.schedules).compactMap(\.owner))
+        var names: [String] = []
+        for user in idle.sorted(by: { ($0.issuedAt, $0.name) < ($1.issuedAt, $1.name) })
+        where names.count < limit && !owners.contains(user.name) && !isInUse(user.name) {
+            names.append(user.name)
+        }
+        return names
+    }
+
+    private func isInUse(_ user: String) -> Bool {
+        access.limits[user] != nil || access.maxTokenLifetime(of: user) != nil
+            || coordination.contains(OwnerLabel.row(.user, user))
+            || access.tokens.owned(by: user).contains { !$0.hasExpired(at: lastTime) }
+    }
+
+    fileprivate mutating func removeIdleUsers() {
+        for user in idleUsers(limit: Limits.usersPerEviction) {
+            removeUser(user)
+            revokeTokens(access.tokens.ids(of: user))
+        }
+        recordAccessChange()
     }
 }
