@@ -53,6 +53,32 @@ struct LockedCommandOptions: ParsableArguments {
     }()
 }
 
+/// A place in a lock's queue. A wait without a limit takes a new one whenever the server's limit has passed.
+struct LockWait {
+    private static let serverLimit: Instant.TimeAmount = .seconds(86_400)
+    /// Leaves room for a node's clock that runs faster than the client's.
+    private static let minElapsed: Instant.TimeAmount = .seconds(43_200)
+
+    /// The idempotency key, which keeps the place across attempts.
+    let key: String = "run-" + String(UInt64.random(in: .min ... .max), radix: 36) + "-\(getpid())"
+    private let limit: Instant.TimeAmount?
+    private let startedAt: Instant
+
+    init(limit: Instant.TimeAmount?, at now: Instant) {
+        self.limit = limit
+        startedAt = now
+    }
+
+    var duration: Instant.TimeAmount { limit ?? Self.serverLimit }
+
+    /// Returns whether to queue again after the server has ended the wait.
+    mutating func restart(at now: Instant) -> Bool {
+        guard limit == nil, now - startedAt >= Self.minElapsed else { return false }
+        self = LockWait(limit: nil, at: now)
+        return true
+    }
+}
+
 /// Acquires a lock, runs a command while holding it, and releases it.
 struct LockedCommandRunner: ~Copyable {
     private let kind: LockKind
@@ -181,20 +207,21 @@ struct LockedCommandRunner: ~Copyable {
     }
 
     private mutating func acquire(under lease: String) throws -> Acquisition {
-        let key = "run-" + String(UInt64.random(in: .min ... .max), radix: 36) + "-\(getpid())"
-        let wait = options.wait?.span ?? .seconds(86_400)
-        let query = query + [("lease", lease), ("wait", "\(wait.milliseconds)ms")]
+        var wait: LockWait = LockWait(limit: options.wait?.span, at: Clock.now())
+        let query = query + [("lease", lease), ("wait", "\(wait.duration.milliseconds)ms")]
         var index = 0
         while true {
             let startedAt = Clock.now()
             let endpoint = acquireClient.endpoints[index]
             let response = try withClientErrors { () throws(ClientError) in
-                try acquireClient.acquire(kind, name, query: query, idempotencyKey: key, at: endpoint)
+                try acquireClient.acquire(kind, name, query: query, idempotencyKey: wait.key, at: endpoint)
             }
             switch response {
             case .held(let token, _): return .token(token)
             case .inVain(let problem):
-                throw CommandFailure(.notAcquired, "\(name) is not available: \(problem)")
+                guard wait.restart(at: Clock.now()) else {
+                    throw CommandFailure(.notAcquired, "\(name) is not available: \(problem)")
+                }
             case .open(let reason):
                 index = (index + 1) % acquireClient.endpoints.count
                 if let number = keepAlive.stopSignal() { return .signal(number) }
