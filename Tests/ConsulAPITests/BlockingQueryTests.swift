@@ -1,8 +1,9 @@
-import ConsulAPI
 import HTTP
 import Primitives
 import Store
 import Testing
+
+@testable import ConsulAPI
 
 @Suite struct BlockingQueryTests {
     private let node = TestNode()
@@ -18,6 +19,16 @@ import Testing
         #expect(query.status == nil)
         node.send(.delete, "kv/a/2")
         #expect(query.text == #"["a/1"]"# && query.index == 5 && node.server.blockedCount == 0)
+    }
+
+    @Test func `queries stay apart when the 32-bit numbers of their topics wrap`() {
+        let first = block("kv/a?")
+        node.server.queries.blocked.lastID = UInt64(UInt32.max)
+        let queries = [first, block("kv/b?"), block("kv/c?")]
+        node.put("kv/c")
+        #expect(queries.map(\.status) == [nil, nil, 200])
+        node.put("kv/a")
+        #expect(queries.map(\.status) == [200, nil, 200])
     }
 
     @Test func `a compacted deletion is not missed, and compaction does not make clients spin`() {

@@ -5,7 +5,7 @@ import Primitives
 /// The open connections, indexed by slot number. Each slot has a generation counter, which distinguishes the
 /// successive connections that use it.
 struct ConnectionTable: ~Copyable {
-    private struct SlotMetadata {
+    struct SlotMetadata {
         var generation: UInt32 = 0
         var isOpen = false
         /// The tick at which this slot is scheduled in the timer wheel. It is kept after the connection
@@ -17,7 +17,7 @@ struct ConnectionTable: ~Copyable {
     // are initialized.
     private var slots: UnsafeMutablePointer<Slot>
     private var capacity = 64
-    private var metadata: [SlotMetadata] = []
+    var metadata: [SlotMetadata] = []
     private var free: [UInt32] = []
     private(set) var count = 0
 

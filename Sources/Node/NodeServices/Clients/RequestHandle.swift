@@ -32,13 +32,13 @@ extension PeerRequestID {
 
 /// Maps handles to HTTP/1.1 connections, each of which serves one request at a time.
 struct RequestHandleTable {
-    private struct Entry {
+    struct Entry {
         var connection: ConnectionID
         var generation: UInt32
         var isOpen: Bool
     }
 
-    private var entries: [Entry?] = []
+    var entries: [Entry?] = []
 
     /// Issues the handle for a new request, which invalidates the previous one in the connection's slot.
     mutating func open(on connection: ConnectionID) -> RequestHandle {

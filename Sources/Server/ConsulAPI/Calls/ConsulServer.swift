@@ -7,7 +7,7 @@ import Store
 package final class ConsulServer {
     private let datacenter: String
     private let executor: CallExecutor
-    private let queries: QueryRunner
+    let queries: QueryRunner
 
     package init(backend: any ConsulBackend, admission: AdmissionControl, datacenter: String) {
         self.datacenter = datacenter

@@ -23,7 +23,7 @@ final class BlockingQueries {
     private var keyTopics: [UInt32: Topic] = [:]
     private var deadlines = TimerHeap<UInt64>()
     private var woken = FIFO<UInt64>()
-    private var lastID: UInt64 = 0
+    var lastID: UInt64 = 0
     /// The changes of keys up to this revision have been examined.
     private var revision = Revision.zero
     /// The sum of the indexes that cover all other topics, when they were last examined.
