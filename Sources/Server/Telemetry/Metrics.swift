@@ -36,6 +36,7 @@ public struct Metrics: Sendable {
 
     /// The maximum number of series in a family.
     public static let seriesLimit = 1000
+    private static let overflowLabel: String = "other"
 
     struct Series: Sendable {
         var labels: [String]
@@ -223,6 +224,19 @@ public struct Metrics: Sendable {
     /// Returns the label values of each series of a family.
     package func labels(in family: Family) -> [[String]] { families[family.index].series.map(\.labels) }
 
+    /// Removes the series with other label values, so that they no longer count towards ``seriesLimit``.
+    /// Their slots are not reused, because ``add(_:since:renaming:)`` compares copies by slot.
+    package mutating func removeSeries(in family: Family, except values: Set<String>) {
+        let all: [Series] = families[family.index].series
+        let kept: [Series] = all.filter { series in
+            series.labels.allSatisfy { values.contains($0) || $0 == Self.overflowLabel }
+        }
+        guard kept.count < all.count else { return }
+        families[family.index].series = kept
+        families[family.index].indexByLabels = Dictionary(
+            uniqueKeysWithValues: zip(kept.map(\.labels), kept.indices))
+    }
+
     package mutating func resetGauges() { gauges = gauges.map { _ in 0 } }
 
     /// Upper bounds in seconds from 50 µs to 10 s, for durations of requests, syncs and round trips.
@@ -244,7 +258,7 @@ public struct Metrics: Sendable {
         if let index = record.indexByLabels[labels] { return record.series[index] }
         var labels = labels
         if record.series.count >= Metrics.seriesLimit - 1 && !labels.isEmpty {
-            labels = labels.map { _ in "other" }
+            labels = labels.map { _ in Self.overflowLabel }
             if let index = record.indexByLabels[labels] { return record.series[index] }
         }
         let created = makeSeries(of: record, labels)

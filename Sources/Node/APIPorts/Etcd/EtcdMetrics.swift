@@ -94,6 +94,8 @@ struct EtcdMetrics {
 
     mutating func set(peers: [NodeStatus.Peer], failedProposals: UInt64) {
         metrics.set(proposalFailures, to: failedProposals)
+        let present: Set<String> = Set(peers.map(\.name))
+        for family in [peerFailures, peerRoundTrips] { metrics.removeSeries(in: family, except: present) }
         for peer in peers {
             metrics.set(metrics.counter(in: peerFailures, [peer.name]), to: peer.failed)
             let histogram: Metrics.Histogram = metrics.histogram(in: peerRoundTrips, [peer.name])

@@ -49,7 +49,7 @@ package final class NodeMetrics {
     private let certificates: CertificateMetrics
     private let consistency: ConsistencyMetrics
     private let namespaces: NamespaceMetrics
-    private var status: StatusMetrics
+    private let status: StatusMetrics
     private let watches: WatchMetrics
     private let gossip: GossipMetrics
     private let clock: ClockMetrics

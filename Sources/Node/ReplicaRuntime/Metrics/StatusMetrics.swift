@@ -116,7 +116,7 @@ struct StatusMetrics {
     ]
 
     private let gauges: [Metrics.Gauge]
-    private var peers: PeerMetrics
+    private let peers: PeerMetrics
 
     init(_ metrics: inout Metrics) {
         var gauges: [Metrics.Gauge] = []
@@ -128,7 +128,7 @@ struct StatusMetrics {
         peers = PeerMetrics(&metrics)
     }
 
-    mutating func set(_ sample: Sample, in metrics: inout Metrics) {
+    func set(_ sample: Sample, in metrics: inout Metrics) {
         for (gauge, definition) in zip(gauges, Self.definitions) {
             metrics.set(gauge, to: definition.value(sample))
         }
@@ -141,7 +141,6 @@ private struct PeerMetrics {
     private let sent, received, failed, roundTrip, lag, isBehind: Metrics.Family
     /// The same metrics under their names from the first release, kept for compatibility.
     private let oldSent, oldReceived, oldFailed: Metrics.Family
-    private var known: Set<String> = []
 
     init(_ metrics: inout Metrics) {
         func family(_ name: String, _ kind: Metrics.Kind, _ help: String) -> Metrics.Family {
@@ -166,7 +165,12 @@ private struct PeerMetrics {
             "1 if a peer lacks entries committed over two seconds ago, or has no vote yet.")
     }
 
-    mutating func set(_ status: NodeStatus, in metrics: inout Metrics) {
+    func set(_ status: NodeStatus, in metrics: inout Metrics) {
+        // The alerts of removed members must clear, and their series must leave room for new members.
+        let present: Set<String> = Set(status.links.map(\.name))
+        for family in [sent, received, failed, roundTrip, lag, isBehind, oldSent, oldReceived, oldFailed] {
+            metrics.removeSeries(in: family, except: present)
+        }
         for link in status.links {
             for family in [sent, oldSent] {
                 metrics.set(metrics.gauge(in: family, [link.name]), to: link.sent)
@@ -182,11 +186,5 @@ private struct PeerMetrics {
             metrics.set(metrics.gauge(in: lag, [link.name]), to: member?.lagEntries ?? 0)
             metrics.set(metrics.gauge(in: isBehind, [link.name]), to: member?.isBehind == true ? 1 : 0)
         }
-        // Reset the gauges of removed members, so that their alerts clear.
-        let present = Set(status.links.map(\.name))
-        for name in known.subtracting(present) {
-            for family in [roundTrip, lag, isBehind] { metrics.set(metrics.gauge(in: family, [name]), to: 0) }
-        }
-        known = present
     }
 }
