@@ -111,6 +111,9 @@ same "what they showed at one time, told now and later" "$(shown)" "$(sleep 0.2;
 same "was not shown later" 3 "$(shown | grep -o true | wc -l)"
 same "what was long ago is not known" state_forgotten "$(curl -s "$(url 1)/participants/p1/state?at=2026-01-01T00:00:00Z" | jq -r .code)"
 
+# How much they have written by now depends on the machine's speed.
+has_read_enough() { json_holds '.state.read > 50' <<<"$(get "$(url 2)/participants/reader/state")"; }
+check "the logged messages keep arriving" within 30 has_read_enough
 touch "$WORK/stop"
 wait "${payers[@]}" "${clerks[@]}"
 read=$(get "$(url 2)/participants/reader/state" | jq .state.read)
