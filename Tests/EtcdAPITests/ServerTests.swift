@@ -61,6 +61,11 @@ private final class Client: CallChannel {
         } while server.hasWork(at: node.keyspace.revision)
     }
 
+    @Test(arguments: [(31_535_999, "31535999"), (31_536_001, "31536000"), (9_000_000_000, "31536000")])
+    func `a lease lasts at most a year`(seconds: Int, granted: String) {
+        #expect(call(.leaseGrant, #"{"TTL":\#(seconds)}"#).messages.first?["TTL"]?.string == granted)
+    }
+
     @Test func `only small and valid KV requests are decoded before admission`() {
         func isDecoded(_ method: EtcdMethod, _ text: String) -> Bool {
             KVRequestDecoder(maxOperations: 1).decode(Array(text.utf8), of: method, .json) != nil

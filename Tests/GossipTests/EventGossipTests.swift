@@ -144,6 +144,16 @@ import Testing
         #expect(node.counters.duplicates == 1 && node.counters.delivered == 1)
     }
 
+    @Test func `an event may be kept for a day`() throws {
+        var node = make()
+        var effects: [EventGossip.Effect] = []
+        _ = try node.publish(topic: "t", body: [], ttl: EventOptions.maxTTL, at: .zero, into: &effects)
+        node.wake(at: .zero + .seconds(86_399), into: &effects)
+        #expect(node.stored.count == 1)
+        node.wake(at: .zero + .seconds(86_400), into: &effects)
+        #expect(node.stored.isEmpty)
+    }
+
     @Test func `an event is not redelivered after it expires from the store`() {
         var node = make()
         _ = receive(.part(part(1)), by: &node)

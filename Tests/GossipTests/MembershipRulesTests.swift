@@ -94,6 +94,19 @@ import Testing
         #expect(single.node.state(of: two) == .suspect)
     }
 
+    @Test func `probes are acknowledged while their sequence number wraps`() {
+        var single = Single(peers: 1)
+        single.receive(.gossip, from: 2)
+        single.node.sequence = .max - 1
+        for number: UInt32 in [.max, 0, 1] {
+            while single.sent.last?.message.body.isPing != true { single.run(until: single.node.deadline) }
+            #expect(single.sent.last?.message.body == .ping(number))
+            single.receive(.ack(number, two), from: 2)
+            single.sent = []
+        }
+        #expect(single.node.state(of: two) == .alive)
+    }
+
     @Test func `a suspected node refutes the suspicion with a higher incarnation`() throws {
         var single = Single()
         single.receive(.ping(1), from: 2, [update(one, .suspect, 4)])

@@ -194,6 +194,14 @@ private final class Certificates {
         #expect(text == (isNode ? "n2, a node true" : "nobody true"))
     }
 
+    @Test func `warnings begin 14 days before a certificate or its authority expires`() throws {
+        let certificates = try Certificates()
+        defer { withExtendedLifetime(certificates) {} }
+        let expiries = try certificates.secrets(asksClients: true).expiries
+        #expect(expiries.map(\.kind) == [.certificate, .authority])
+        #expect(expiries.allSatisfy { $0.time.milliseconds - $0.warningTime.milliseconds == 14 * 86_400_000 })
+    }
+
     @Test func `a reload rejects a certificate that is worse than the current one`() throws {
         let (certificates, others) = (try Certificates(), try Certificates())
         let secrets = try certificates.secrets(asksClients: true)

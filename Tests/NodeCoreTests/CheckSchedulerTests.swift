@@ -40,6 +40,21 @@ import Testing
         #expect(verdicts(at: 25) == ["critical"])
     }
 
+    @Test mutating func `a TTL and the time to deregistration may last 30 days`() {
+        let month: Int = 30 * 86_400
+        var check = HealthCheck()
+        check.status = .passing
+        check.definition.kind = .ttl
+        check.definition.interval = Int64(month) * 1_000
+        check.definition.deregisterAfter = Int64(month) * 1_000
+        scheduler.track([check], of: InstanceKey(), at: time(0))
+        #expect(verdicts(at: month - 1) == [] && verdicts(at: month) == ["critical"])
+        check.status = .critical
+        check.version += 1
+        scheduler.track([check], of: InstanceKey(), at: time(month))
+        #expect(verdicts(at: 2 * month - 1) == [] && verdicts(at: 2 * month) == ["remove"])
+    }
+
     @Test mutating func `failures count on through a warning`() {
         var check = HealthCheck()
         check.status = .passing

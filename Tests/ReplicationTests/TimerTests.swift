@@ -39,6 +39,26 @@ struct LeaderTimerTests {
         #expect(owner.live(.seconds(5)).timerCommands.isEmpty)
     }
 
+    @Test(arguments: [1, 365])
+    func `a long timer fires on time after ten years of uptime, also after a restart`(days: Int) {
+        var owner = ReplicaHarness.alone()
+        owner.now = owner.now + .seconds(3_650 * 86_400)
+        // A jump of the clock counts as an outage, which would extend a lease.
+        var enqueue = Enqueue { $0.queue = "q" }
+        enqueue.message.delay = Int64(days) * 86_400_000
+        let write = Write(
+            token: 1, requestID: ReplicaHarness.request(1), operation: .act(enqueue), deadline: .never)
+        owner.turn(.write(write))
+        owner.settle()
+        owner.now = owner.now + .seconds(days * 86_400 - 100)
+        owner.turn(.timeout)
+        owner.settle()
+        owner.replica.restartTimers(at: owner.now)
+        #expect(owner.live(.seconds(100)).firings.isEmpty)
+        // The recorded remaining time was rounded up.
+        #expect(owner.live(.milliseconds(1)).firings.count == 1)
+    }
+
     @Test func `a wall-clock jump on the leader neither expires nor extends a lease`() {
         var owner = ReplicaHarness.alone()
         owner.grant("a", seconds: 10)

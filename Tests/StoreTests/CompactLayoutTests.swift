@@ -45,6 +45,14 @@ struct CompactLayoutTests {
         #expect(changes.log.byteCount == 256 * 48 && changes.check() == nil)
     }
 
+    @Test(arguments: [(1 << 32, 16), (1 << 32 + 1, 48)] as [(Int64, Int)])
+    func `a chunk that spans more than 49 days is not packed`(time: Int64, eventBytes: Int) {
+        var changes = LoggedChanges()
+        for number in UInt64(1)...255 { changes.add("k\(number)", at: number) }
+        changes.add("last", at: 256, time: time)
+        #expect(changes.log.byteCount == 256 * eventBytes && changes.log[255].time.milliseconds == time)
+    }
+
     @Test func `ascending insertion before another key fills the leaves`() {
         var map = SortedMap<ByWord>()
         map.insert(Word([255]))

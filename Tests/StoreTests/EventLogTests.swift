@@ -17,7 +17,7 @@ struct LoggedChanges {
     var removedCount = 0
     var retained: ArraySlice<Change> { all[removedCount...] }
 
-    mutating func add(_ key: String, at revision: UInt64) {
+    mutating func add(_ key: String, at revision: UInt64, time: Int64? = nil) {
         let bytes = Array(key.utf8)
         let record = bytes.withUnsafeBytes { key in
             Record.make(
@@ -26,7 +26,7 @@ struct LoggedChanges {
         }
         let old = all.last { $0.key == bytes }?.record
         log.append(
-            revision: Revision(revision), time: WallTime(milliseconds: Int64(revision)),
+            revision: Revision(revision), time: WallTime(milliseconds: time ?? Int64(revision)),
             record: .passUnretained(record), superseded: old.map { .passRetained($0) }, isDelete: false)
         all.append(Change(key: bytes, revision: revision, record: record))
     }

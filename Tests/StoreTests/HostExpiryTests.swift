@@ -73,6 +73,26 @@ struct HostExpiryTests {
         #expect(catalogue.store.keyspace.deletedLocks().map(\.awaitedNodes) == [[NodeID(7)]])
     }
 
+    @Test mutating func `only the last 1,000 expired hosts may return`() {
+        let earlier: [ExpiredHost] = (100..<1_099).map { ExpiredHost(id: NodeID($0)) }
+        catalogue.store.keyspace.coordination.set(RowKey(.expiredHosts), earlier)
+        _ = catalogue.run(ExpireHosts { $0.nodes = [NodeID(5)] })
+        #expect(catalogue.store.keyspace.expiredHost(NodeID(100)) != nil)
+        _ = catalogue.run(ExpireHosts { $0.nodes = [NodeID(6)] })
+        #expect(catalogue.store.keyspace.expiredHost(NodeID(100)) == nil && expired == [5, 6])
+    }
+
+    @Test mutating func `the list keeps 64 removed members, and earlier ones stay removed`() {
+        var list: ClusterMembers = catalogue.store.keyspace.memberList
+        for number in 1...ClusterMembers.maxRemovedMembers + 1 {
+            list.lastNumber += 1
+            list.all.append(ClusterMember(id: NodeID(list.lastNumber), name: "h", url: ""))
+            list.remove([NodeID(list.lastNumber)])
+            #expect(list.all.contains { $0.id == NodeID(7) } == (number <= ClusterMembers.maxRemovedMembers))
+        }
+        #expect(list.hasRemoved(NodeID(7)) && list.active.count == 6)
+    }
+
     @Test mutating func `a new host displaces neither a voter nor the last replica`() {
         for host in ["n1", "n4", "n5"] { addHost("after-\(host)", at: host) }
         #expect(names == ["n1", "n2", "n3", "n4", "n6", "after-n5"] && expired == [5])

@@ -121,6 +121,16 @@ extension TimedStore {
         #expect(store.keyspace.coordination.timerCount == 1, "that of the participant's lease")
     }
 
+    @Test func `a message may wait for 30 days`() {
+        var store = TimedStore()
+        store.enter("a")
+        _ = store.send("long", to: ["a"], for: Limits.messageMilliseconds)
+        store.advance(Limits.messageMilliseconds - 1)
+        #expect(store.texts("a") == ["long"])
+        store.advance(1)
+        #expect(store.texts("a") == [] && store.inboxRows == 0)
+    }
+
     @Test func `a wall-clock jump neither expires nor extends a message`() {
         var store = TimedStore()
         store.enter("a")

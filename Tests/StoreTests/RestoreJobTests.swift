@@ -167,6 +167,18 @@ import Testing
         #expect(root.keyspace.deletedLocks().isEmpty)
     }
 
+    @Test mutating func `deleted locks wait a day for a node that is down`() {
+        _ = catalogue.store.apply(.coordinate(.agree(.safeRestore)))
+        var store = TimedStore()
+        store.keyspace = keyspace
+        _ = store.keyspace.takeNotifications()
+        store.apply(.act(DeleteNamespace { $0.name = "orders" }))
+        store.advance(86_399_999)
+        #expect(store.keyspace.deletedLocks().count == 1)
+        store.advance(1)
+        #expect(store.keyspace.deletedLocks().isEmpty)
+    }
+
     @Test mutating func `a live namespace is replaced only after a confirmation and when all seeds exist`()
         throws
     {

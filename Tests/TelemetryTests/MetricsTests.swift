@@ -115,6 +115,15 @@ private func text(_ metrics: Metrics, _ format: Metrics.Format) -> String {
         #expect(lines.last == "x_total{l=\"other\"} 1001")
     }
 
+    @Test func `removed series make room for new ones`() {
+        var metrics = Metrics()
+        let family = metrics.family("x", .counter, help: "", labels: ["l"])
+        for index in 1..<Metrics.seriesLimit { metrics.increment(metrics.counter(in: family, ["\(index)"])) }
+        metrics.removeSeries(in: family, except: ["7", "new"])
+        for label in ["7", "new"] { metrics.increment(metrics.counter(in: family, [label])) }
+        #expect(text(metrics, .prometheus).hasSuffix("counter\nx_total{l=\"7\"} 2\nx_total{l=\"new\"} 1\n"))
+    }
+
     @Test func `an observation on a bound belongs to the bucket below it`() {
         var metrics = Metrics()
         let family = metrics.family("x", .histogram(bounds: [1, 2]), help: "", labels: ["l"])
