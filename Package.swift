@@ -316,6 +316,7 @@ let package = Package(
         tests("JSON"),
         tests("HTTP"),
         tests("DNS"),
+        tests("GRPC"),
         tests("Consensus", exclude: ["Scenarios"]),
         tests("Store"),
         tests("WAL", ["DiskSimulator", "Consensus", "Primitives"]),
