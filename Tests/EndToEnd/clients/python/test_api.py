@@ -211,6 +211,19 @@ class Interruptions(ClusterTest):
                     scope.reschedule(0)
         same(self.cluster.call("GET", "/locks/release")["held"], False)
 
+    async def test_a_wait_outlasts_the_limit_of_the_server(self) -> None:
+        async def take() -> int:
+            async with client.lock("patient") as lock:
+                return lock.token
+
+        async with parley.AsyncClient(self.cluster.urls) as client:
+            self.enterContext(mock.patch("parley._locks._MAX_SERVER_WAIT", 0.2))
+            async with client.lock("patient") as first:
+                waiter = asyncio.create_task(take())
+                await asyncio.sleep(1.5)
+                self.assertFalse(waiter.done())
+            self.assertGreater(await asyncio.wait_for(waiter, DEADLINE), first.token)
+
     async def test_sleep_ends_at_the_loss_without_the_loop(self) -> None:
         async with parley.AsyncClient(self.cluster.urls) as client:
             with self.assertRaises(parley.LostError):
