@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Four threads against one, each with the same share of a core. Needs root for the cgroups. Performance.md has the figures.
+# Four threads against one, each with the same share of a core. Needs root for the cgroups.
 # shellcheck source=lib.sh
 source "$(dirname "$0")/lib.sh"
 export PARLEY_BIN PORT
