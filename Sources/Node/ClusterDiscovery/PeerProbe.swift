@@ -79,15 +79,14 @@ package struct PeerProbe: ~Copyable {
         var call: CurlRequest = viewCall(url, query: "?\(ClusterView.returnParameter)=\(identity)")
         call.headers.append(("Parley-Peer-URL", ownURL))
         guard let response = try? client.perform(call) else { return (0, []) }
-        if keyring.secret == nil ? response.status == 403 : offersNewerSecret(url) {
-            _ = obtainSecret(from: url)
-        }
+        // The member key admits this request, so its status does not show that the secret is missing.
+        if offersNewerSecret(url) { _ = obtainSecret(from: url) }
         return (response.status, response.body)
     }
 
     private mutating func offersNewerSecret(_ url: String) -> Bool {
-        guard case .offer(let offer) = secrets.offer(at: url), let own = keyring.secret else { return false }
-        return offer.summary.epoch > own.summary.epoch
+        guard case .offer(let offer) = secrets.offer(at: url) else { return false }
+        return keyring.secret.map { offer.summary.epoch > $0.summary.epoch } ?? true
     }
 
     /// Downloads a checkpoint to `path` that includes everything that the node at `url` has applied so far.

@@ -150,7 +150,8 @@ def test_host_returns_after_all_voters_were_replaced(cluster, checks, loss):
     wait_until("the host has reported", lambda: admin.get("/placement").body.count(b"memory_limit_bytes") > 1)
     cluster.kill(host)
     if loss == "secret":
-        (host.data_directory / "peer-secret").unlink()
+        for name in ("peer-secret", "member-key"):
+            (host.data_directory / name).unlink()
     else:
         run(cluster, "placement", "set", "--remove-after=3s")
         wait_until("it is removed", lambda: host.name not in cluster.member_names())

@@ -110,13 +110,15 @@ def test_absent_nodes_return_unless_removed(cluster, checks):
 
 
 @pytest.mark.cluster(voters=1, hosts=1, spares=1, shards=0)
-@pytest.mark.parametrize("has_expired", [False, True])
-def test_host_returns_to_unknown_voters_with_a_new_secret(cluster, checks, has_expired):
+@pytest.mark.parametrize("loss", [None, "membership", "secret"])
+def test_host_returns_to_unknown_voters_with_a_new_secret(cluster, checks, loss):
     founder, host = cluster.nodes
     checks.allow_moves()
     old_options = list(cluster.options(host))
     stop_with_known_key(cluster, host)
-    if has_expired:
+    if loss == "secret":
+        (host.data_directory / "peer-secret").unlink()
+    if loss == "membership":
         run(cluster, "placement", "set", "--remove-after=3s")
         wait_until("it expires", lambda: host.name not in cluster.member_names())
     with mock.patch.object(cluster, "options", return_value=[*cluster.options(cluster.spares[0]), "--as=voter"]):
@@ -125,8 +127,8 @@ def test_host_returns_to_unknown_voters_with_a_new_secret(cluster, checks, has_e
     run(cluster, "members", "remove", founder.name, "--wait=30s")
     cluster.kill(founder)
     wait_until_locked_out(cluster, founder)
-    # The leader contacts a member, so only an expired host needs a current `--join`.
-    with mock.patch.object(cluster, "options", return_value=list(cluster.options(host)) if has_expired else old_options):
+    # The leader contacts a member, so only a host with a loss needs a current `--join`.
+    with mock.patch.object(cluster, "options", return_value=list(cluster.options(host)) if loss else old_options):
         cluster.start_nodes(host)
     wait_until("it has the secret", lambda: secret(host) == secret(cluster.voters[0]))
 
