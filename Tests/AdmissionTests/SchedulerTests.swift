@@ -200,6 +200,16 @@ private final class Source {
         #expect(test.node.monitor.overload?.source.source == .address(source))
     }
 
+    @Test func `rejections are not blamed on a source that only hashes passwords`() {
+        for _ in 0..<40 {
+            test.node.passwords.submit(PoolWork { { true } }, for: heavy.call(), owner: test.calls) { _ in }
+            #expect(test.hasher.finishJob())
+        }
+        light.send(20, until: test.now)
+        run(milliseconds: 300)
+        #expect(test.node.monitor.overload?.source.source == .address("light"))
+    }
+
     @Test func `the number of flows is limited, and idle ones are forgotten`() {
         let table = FlowTable(at: .zero)
         let held = table.flow(of: .user("ann"), in: "a")

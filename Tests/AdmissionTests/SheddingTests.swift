@@ -1,4 +1,5 @@
 import Primitives
+import Store
 import Testing
 
 @testable import Admission
@@ -38,6 +39,18 @@ import Testing
         #expect([timely, late, renewal].map(\.outcome) == ["served", "overloaded", "served"])
     }
 
+    @Test(arguments: [100, LeaseTraffic.maxBytes])
+    func `a late renewal is recognized by its operation`(size: Int) {
+        let renewal = node.send {
+            $0.socketWait = .seconds(31)
+            $0.mayWrite = true
+            $0.size = size
+            $0.operation = .act(RevokeLease(id: "a"))
+        }
+        node.scheduler.turn()
+        #expect(renewal.outcome == "served")
+    }
+
     @Test func `calls that expire in their sockets mean overload only if that goes on`() {
         func sendLate() -> [Bool] {
             let calls = (0..<20).map { _ in node.send { $0.socketWait = .seconds(31) } }
@@ -66,6 +79,11 @@ import Testing
         #expect(held.outcome == "waiting")
         advance(reviews: 1)
         #expect(held.outcome == "overloaded")
+    }
+
+    @Test func `an excess call does not occupy a scarce connection`() {
+        overload()
+        #expect(node.send(isScarce: true) { $0.occupiesConnection = true }.outcome == "overloaded")
     }
 
     @Test func `the rejections of a transport are counted`() {

@@ -65,8 +65,11 @@ final class TestNode: AdmissionHost, Frontend {
         keyspace.access.limits[RateLimits.defaultUser, default: RateLimits()].requests = 1
     }
 
-    func send(isEncrypted: Bool = true, _ configure: (TestCall) -> Void = { _ in }) -> TestCall {
-        let call: TestCall = TestCall(client: ClientInfo(address: "192.0.2.1", isEncrypted: isEncrypted))
+    func send(
+        isEncrypted: Bool = true, isScarce: Bool = false, _ configure: (TestCall) -> Void = { _ in }
+    ) -> TestCall {
+        let call: TestCall = TestCall(
+            client: ClientInfo(address: "192.0.2.1", isEncrypted: isEncrypted, isScarce: isScarce))
         configure(call)
         admission.admit(call, from: self)
         return call

@@ -23,9 +23,10 @@ final class ManualExecutor: JobExecutor {
 final class TestScheduler {
     var now = Instant.zero
     let executor = ManualExecutor()
+    let hasher = ManualExecutor()
     private(set) lazy var node = NodeScheduler(
         meter: CostMeter(now: { [unowned self] in now }, cpuTime: { [unowned self] in now - .zero }),
-        memoryLimit: 64 << 20, reads: executor, passwords: ManualExecutor())
+        memoryLimit: 64 << 20, reads: executor, passwords: hasher)
     private(set) lazy var calls = CallScheduler(namespace: "default", node: node)
 
     func turn() {

@@ -68,6 +68,15 @@ private final class Client {
         #expect(client.call(10).map(\.earlierRejections) == [3, 0])
     }
 
+    @Test func `rejections are not charged to another caller, or to a later burst`() {
+        let open = client.overload(open: 5)
+        #expect(client.call(3).isEmpty)
+        #expect(client.call(1, token: "b").map(\.earlierRejections) == [0])
+        client.finish(open)
+        client.now = .zero + .seconds(15)
+        #expect(client.call(1).map(\.earlierRejections) == [0])
+    }
+
     @Test func `a shed call frees no place`() {
         client.finish(client.overload(open: 5).prefix(2), isExcess: true)
         #expect(client.call(3).isEmpty)

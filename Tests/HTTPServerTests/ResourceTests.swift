@@ -71,6 +71,19 @@ import Testing
     }
 
     @Test(arguments: ioThreadCounts)
+    func `the connections beyond half of the limit are scarce`(ioThreads: Int) throws {
+        let server = try TestServer(maxConnections: 4, ioThreads: ioThreads)
+        var clients: [Client] = []
+        for isScarce in [false, false, true, true] {
+            let client = try Client(server)
+            client.send("GET /scarce HTTP/1.1\r\nHost: x\r\n\r\n")
+            #expect(client.expects("\(isScarce)"))
+            clients.append(client)
+        }
+        for client in clients { client.close() }
+    }
+
+    @Test(arguments: ioThreadCounts)
     func `reserved slots admit priority requests when the connection limit is reached`(ioThreads: Int) throws
     {
         let server = try TestServer(

@@ -196,6 +196,9 @@ private struct TestLoop: ~Copyable {
                 to: id, Response(status: 200, body: Array("\(name) \(connectionInfo.isEncrypted)".utf8)),
                 at: now,
                 into: &inbox)
+        case "/scarce":
+            let body = Array("\(server.connectionInfo(of: id).isScarce)".utf8)
+            server.respond(to: id, Response(status: 200, body: body), at: now, into: &inbox)
         case "/stall":
             server.respond(to: id, Response(status: 200, body: Array("stalling".utf8)), at: now, into: &inbox)
             server.flush(at: now, on: poller, into: &inbox)

@@ -141,7 +141,8 @@ package final class AdmissionControl {
         let priority: Priority = CallScheduler.priority(of: call, host: host)
         let isLocalWrite: Bool = call.mayWrite && relay == nil
         let delaysRejection: Bool =
-            !priority.isVital && call.occupiesConnection && scheduler.node.delayed.hasRoom
+            !priority.isVital && call.occupiesConnection && !ticket.client.isScarce
+            && scheduler.node.delayed.hasRoom
         // Rejecting must cost much less than serving, so it comes before anything is allocated.
         if relay == nil, !delaysRejection, scheduler.sheds(flow, priority, isWrite: isLocalWrite) {
             ticket.isExcess = priority == .ordinary

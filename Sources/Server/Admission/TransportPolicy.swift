@@ -6,14 +6,18 @@ package struct ClientInfo: Sendable {
     package let certificateName: String?
     /// Whether the certificate is a node's. It then identifies no user, even one with the same name.
     package let isNode: Bool
+    /// Whether the port was short of connections, so that this one must not be kept busy on purpose.
+    package let isScarce: Bool
 
     package init(
-        address: String, isEncrypted: Bool = false, certificateName: String? = nil, isNode: Bool = false
+        address: String, isEncrypted: Bool = false, certificateName: String? = nil, isNode: Bool = false,
+        isScarce: Bool = false
     ) {
         self.address = address
         self.isEncrypted = isEncrypted
         self.certificateName = certificateName
         self.isNode = isNode
+        self.isScarce = isScarce
     }
 }
 

@@ -12,6 +12,8 @@ final class CallLimit {
     /// It grows by one for this many successes, so the application keeps deciding on a few excess calls.
     private static let successesPerIncrease: Int = 8
 
+    /// The rejections that the caller's next call reports to the application.
+    var rejectedCount: Int = 0
     private var expiry: Instant = .zero
     private let path: [UInt8]
     /// How many of the connection's kept headers, from the first, identify the caller.
@@ -40,6 +42,7 @@ final class CallLimit {
 
     func add(_ stream: GRPCStream) {
         stream.limit = self
+        stream.earlierRejections = exchange(&rejectedCount, with: 0)
         openCount += 1
         freeCount = max(0, freeCount - 1)
     }

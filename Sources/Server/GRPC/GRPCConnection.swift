@@ -58,7 +58,6 @@ public final class GRPCConnection {
     private var isBroken = false
     private let callerHeaders: Int
     private var limits: [CallLimit] = []
-    private var rejectedCount: Int = 0
     private var lastInput: Instant = .zero
 
     /// Creates a connection that keeps the request headers with these lowercase names. The first
@@ -198,7 +197,7 @@ public final class GRPCConnection {
         headers.end()
         let limit: CallLimit? =
             headers.isGRPC ? limits.first { $0.covers(headers.path, headers.metadata) } : nil
-        if limit?.hasRoom == false { return rejectExcess(id) }
+        if let limit, !limit.hasRoom { return rejectExcess(id, over: limit) }
         guard budget.addStream() else {
             nghttp2_submit_rst_stream(session, 0, id, NGHTTP2_REFUSED_STREAM.rawValue)
             return
@@ -209,7 +208,6 @@ public final class GRPCConnection {
         lastAcceptedID = id
         guard stream.isGRPC else { return beginPlain(stream) }
         limit?.add(stream)
-        stream.earlierRejections = exchange(&rejectedCount, with: 0)
         events.append(.opened(stream))
     }
 
@@ -334,8 +332,8 @@ public final class GRPCConnection {
         limits.append(limit)
     }
 
-    private func rejectExcess(_ id: Int32) {
-        rejectedCount += 1
+    private func rejectExcess(_ id: Int32, over limit: CallLimit) {
+        limit.rejectedCount += 1
         nghttp2_submit_response(session, id, Self.excessHeaders, Self.excessHeaders.count, nil)
     }
 

@@ -35,7 +35,7 @@ public final class GRPCStream {
     /// Whether the stream is reset if no message arrives in time.
     public var expectsMessage = false
 
-    /// How many calls the connection has rejected since it last passed one on.
+    /// How many calls of this method and caller the connection has rejected since it last passed one on.
     public internal(set) var earlierRejections: Int = 0
 
     let id: Int32

@@ -14,6 +14,8 @@ struct ArrivalTimes {
     /// The input up to each offset had arrived at its time. Oldest first.
     private var samples: [(offset: Int, time: Instant)] = []
     private(set) var nextSample: Instant = .zero
+    /// Until then, input waited for the connection's own earlier requests, and not because the node was busy.
+    var pausedUntil: Instant = .zero
 
     var hasSamples: Bool { !samples.isEmpty }
 
@@ -26,8 +28,9 @@ struct ArrivalTimes {
 
     /// Returns the wait of the input that was just read, which ends at `offset`.
     mutating func wait(upTo offset: Int, at now: Instant) -> Instant.TimeAmount {
-        let arrival: Instant = samples.first { $0.offset >= offset }?.time ?? now
-        samples.removeAll { $0.offset <= offset }
+        let arrival: Instant = max(pausedUntil, samples.first { $0.offset >= offset }?.time ?? now)
+        // TLS may deliver further records of the input up to this offset.
+        samples.removeAll { $0.offset < offset }
         return now - arrival >= Self.resolution ? now - arrival : .zero
     }
 }

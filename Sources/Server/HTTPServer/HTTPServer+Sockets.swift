@@ -138,7 +138,7 @@ extension HTTPServer {
         if table[index].takeDrainReport() { inbox.append(.drained(table.id(at: index))) }
         let interest = table[index].wantedInterest
         if interest != table[index].interest {
-            table[index].interest = interest
+            table[index].setInterest(interest, at: tickContext.now)
             do throws(SystemError) {
                 try poller.change(table[index].socket, token: token(at: index), to: interest)
             } catch {
@@ -243,7 +243,8 @@ extension HTTPServer {
             var address = SocketAddress(connectedTo: socket)?.host ?? ""
             // A dual-stack socket reports an IPv4 client as an IPv4-mapped address.
             if address.hasPrefix("::ffff:"), address.contains(".") { address.removeFirst("::ffff:".count) }
-            let connectionInfo = ConnectionInfo(address: address)
+            var connectionInfo = ConnectionInfo(address: address)
+            connectionInfo.isScarce = table.count >= maxConnections / 2
             let http =
                 isReserved
                 ? reservedConnection(for: connectionInfo)

@@ -8,7 +8,7 @@ struct Slot: ~Copyable {
     let socket: Descriptor
     var http: Connection
     /// The events that the poller watches for.
-    var interest: Poller.Interest = .read
+    private(set) var interest: Poller.Interest = .read
     /// Whether the socket's buffer is full, so that writing waits for the poller.
     var isBlocked = false
     /// Whether the slot is in the server's list of slots to flush.
@@ -128,7 +128,7 @@ extension Slot {
         let offset: Int = encryption?.receivedBytes ?? receivedBytes
         if arrivals.nextSample <= now {
             // In this order, bytes that arrive between the calls do not look older than they are.
-            let unread: Int = isTunnel ? socket.unreadBytes : 0
+            let unread: Int = socket.unreadBytes
             let arrival: Instant = socket.newestInputAge.map { Clock.now().earlier(by: $0) } ?? now
             arrivals.record(unread: unread, after: offset, arrivedAt: arrival, at: now)
         }
@@ -220,6 +220,11 @@ extension Slot {
         var interest: Poller.Interest = http.wantsRead ? .read : []
         if isBlocked { interest.insert(.write) }
         return interest
+    }
+
+    mutating func setInterest(_ new: Poller.Interest, at now: Instant) {
+        if !interest.contains(.read) { arrivals.pausedUntil = now }
+        interest = new
     }
 
     /// The connection's next timeout.

@@ -12,7 +12,8 @@ extension ClientInfo {
     package init(_ connection: ConnectionInfo) {
         self.init(
             address: connection.address, isEncrypted: connection.isEncrypted,
-            certificateName: connection.certificate?.name, isNode: connection.certificate?.isNode == true)
+            certificateName: connection.certificate?.name, isNode: connection.certificate?.isNode == true,
+            isScarce: connection.isScarce)
     }
 }
 

@@ -58,8 +58,9 @@ package final class CallScheduler {
     }
 
     static func priority(of call: some CallDescription, host: any AdmissionHost) -> Priority {
-        let isSmallWrite: Bool = call.mayWrite && call.size <= maxClassifiedBytes
-        switch isSmallWrite
+        // After a pause of the node, a renewal of any size must not expire in its socket.
+        let isClassified: Bool = call.mayWrite && (call.size <= maxClassifiedBytes || call.socketWait > .zero)
+        switch isClassified
             ? call.callClass(in: call.relayedNamespace == nil ? host.keyspace : nil) : call.declaredClass
         {
         case .probe, .administration: return .control

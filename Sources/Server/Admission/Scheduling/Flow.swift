@@ -10,6 +10,8 @@ package final class Flow {
         var unmetered: Int = 0
         package var rejected: Int = 0
         package var cost: Instant.TimeAmount = .zero
+        /// The part of `cost` that hashed passwords. That has a low priority, and so delays no other flow.
+        var hashingCost: Instant.TimeAmount = .zero
         package var longestWait: Instant.TimeAmount = .zero
         /// The most expensive key prefixes, by sampled cost.
         package private(set) var prefixes: [(prefix: [UInt8], cost: Instant.TimeAmount)] = []
@@ -33,6 +35,7 @@ package final class Flow {
             unmetered += other.unmetered
             rejected += other.rejected
             cost = cost + other.cost
+            hashingCost = hashingCost + other.hashingCost
             longestWait = max(longestWait, other.longestWait)
             for entry in other.prefixes { add(entry.cost, to: entry.prefix) }
         }
@@ -70,7 +73,9 @@ package final class Flow {
     }
 
     var key: FlowTable.Key { FlowTable.Key(namespace: namespace, source: source) }
-    var recentCost: Instant.TimeAmount { previous.cost + current.cost }
+    var recentCost: Instant.TimeAmount {
+        previous.cost + current.cost - previous.hashingCost - current.hashingCost
+    }
     var recentRequests: Int { previous.requests + current.requests }
     var isIdle: Bool { previous.isEmpty && current.isEmpty }
 

@@ -126,7 +126,9 @@ package final class JobPool {
             queue.leaf(of: flow, priority, resource: ObjectIdentifier(self))
                 .charge(cost, factor: priority.costFactor)
             // A password hash is slow on purpose.
-            if self === node.reads, cost >= LoadMonitor.slowCost {
+            if self === node.passwords {
+                flow.current.hashingCost = flow.current.hashingCost + cost
+            } else if cost >= LoadMonitor.slowCost {
                 node.monitor.recordSlow(ticket, of: flow, cost: cost, at: node.now)
             }
             guard let value = result as? Value else { preconditionFailure("a job got another's result") }

@@ -1,15 +1,17 @@
 """Deadlines count from arrival in the socket, and a follower catches up under load. overload/bench.py has the floods."""
 
 import signal
+import socket
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from fixture.checks import Checks
-from fixture.client import Client, StatusError
+from fixture.client import LOOPBACK, Client, StatusError
 from fixture.cluster import ADMIN, Cluster
 from fixture.node import Node
+from fixture.waiting import TIMEOUT_SECONDS
 
 PAUSE_SECONDS = 1
 SYNC_MS = 250
@@ -17,6 +19,9 @@ UPLOADERS = 24
 VALUE_BYTES = 500_000
 MAX_UPLOADS = 60
 MIN_BYTES_PER_SYNC = 2_500_000
+TWO_TLS_RECORDS = 30_000
+PIPELINED_PUTS = 40
+SMALL_VALUE = "v" * 4_000
 
 
 def pause(node: Node) -> threading.Timer:
@@ -35,9 +40,10 @@ def test_time_in_the_socket_counts(cluster: Cluster, threads: int) -> None:
     node = cluster.voters[0]
     native = cluster.client()
     native.put("/kv/app/k", b"old")
-    pause(node)
-    with pytest.raises(StatusError, match="timed out before it was started"):
-        native.put("/kv/app/k?timeout=300ms", b"late")
+    for value in (b"late", bytes(TWO_TLS_RECORDS)):
+        pause(node)
+        with pytest.raises(StatusError, match="timed out before it was started"):
+            native.put("/kv/app/k?timeout=300ms", value)
     gateway = cluster.client(api="etcd")
     gateway.get("/version")
     pause(node)
@@ -47,6 +53,27 @@ def test_time_in_the_socket_counts(cluster: Cluster, threads: int) -> None:
     assert native.get("/kv/app/k").body == b"old"
     time.sleep(PAUSE_SECONDS)
     native.put("/kv/app/k?timeout=800ms", f"idle time does not count with {threads} threads".encode())
+
+
+@pytest.mark.cluster(voters=1, hosts=0, shards=0)
+def test_a_late_renewal_is_served(cluster: Cluster) -> None:
+    cluster.declare_fault()
+    client = cluster.client()
+    client.put("/kv/app/leased?ttl=10s", SMALL_VALUE)
+    pause(cluster.voters[0])
+    client.put("/kv/app/leased?ttl=10s&timeout=500ms", SMALL_VALUE)
+
+
+@pytest.mark.cluster(voters=1, hosts=0, shards=0, tls=False, users=False)
+def test_time_behind_a_pipelined_request_does_not_count(cluster: Cluster) -> None:
+    cluster.client().post("/locks/busy/acquire?ttl=10s")
+    wait = "POST /locks/busy/acquire?wait=3s HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n"
+    put = f"PUT /kv/k?timeout=2s HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(SMALL_VALUE)}\r\n\r\n{SMALL_VALUE}"
+    last = "GET /kv/k HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
+    with socket.create_connection((LOOPBACK, cluster.voters[0].ports["native"]), timeout=TIMEOUT_SECONDS) as connection:
+        connection.sendall((wait + put * PIPELINED_PUTS + last).encode())
+        with connection.makefile() as responses:
+            assert responses.read().count("HTTP/1.1 20") == PIPELINED_PUTS + 1
 
 
 @pytest.mark.cluster(hosts=0, shards=0, backups=False, sync_delay_ms=SYNC_MS)
