@@ -13,13 +13,6 @@ import Testing
         #expect(waits == [700, 0])
     }
 
-    @Test func `all TLS records of one read have its date`() {
-        var times = ArrivalTimes()
-        times.record(unread: 0, after: 20_000, arrivedAt: time(300), at: time(1_000))
-        let waits = [20_000, 20_000, 20_100].map { times.wait(upTo: $0, at: time(1_000)).milliseconds }
-        #expect(waits == [700, 700, 0])
-    }
-
     @Test func `the time behind a connection's own requests does not count`() {
         var times = ArrivalTimes()
         times.pausedUntil = time(900)

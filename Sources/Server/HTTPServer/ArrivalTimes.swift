@@ -29,8 +29,7 @@ struct ArrivalTimes {
     /// Returns the wait of the input that was just read, which ends at `offset`.
     mutating func wait(upTo offset: Int, at now: Instant) -> Instant.TimeAmount {
         let arrival: Instant = max(pausedUntil, samples.first { $0.offset >= offset }?.time ?? now)
-        // TLS may deliver further records of the input up to this offset.
-        samples.removeAll { $0.offset < offset }
+        samples.removeAll { $0.offset <= offset }
         return now - arrival >= Self.resolution ? now - arrival : .zero
     }
 }
