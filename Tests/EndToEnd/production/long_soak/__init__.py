@@ -1,0 +1,12 @@
+"""The soak of ../../long-soak.sh: nine nodes under a light load, with faults for three quarters of the time.
+
+| share of the duration | phase |
+|---|---|
+| up to 5 % | the previous release runs |
+| from 5 % | each node is upgraded to the packaged program |
+| 10 to 70 % | the faults of faults.py, each once per ten minutes, and at least once |
+| 70 to 75 % | the cluster settles |
+| from 75 % | no fault: an election, a warning, an alert, a failed request or a growing resource fails the run |
+
+A phase that takes longer delays the following ones, so a short run exceeds its duration.
+"""
