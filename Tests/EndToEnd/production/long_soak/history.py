@@ -16,6 +16,8 @@ MIN_ANSWERED_SHARE = 0.75
 
 
 class History:
+    """Recording begins at once. `problems` ends it, and waits for the verdict."""
+
     def __init__(self, cluster, binary, namespace, seconds, cleanup):
         self.namespace = namespace
         self._log = cluster.directory / f"check-{namespace}.log"
