@@ -36,7 +36,7 @@ final class PortBinding {
     func violation(by client: ClientInfo) -> TransportPolicy.Violation? {
         context.shared.gate.policy.violation(
             isEncrypted: client.isEncrypted, hasCertificate: client.certificateName != nil,
-            isAuthEnabled: admission?.access.isEnabled ?? context.status.isAuthEnabled)
+            isAuthEnabled: admission?.isAuthEnabled ?? context.status.isAuthEnabled)
     }
 
     func admit<F: Frontend>(_ call: F.Call, from frontend: F) {

@@ -114,6 +114,6 @@ package final class RootComponents: EnvironmentAccess {
     }
 
     private func updateGate() {
-        process.shared.gate.setAuthentication(enabled: replica.services.admission.access.isEnabled)
+        process.shared.gate.setAuthentication(enabled: replica.services.admission.isAuthEnabled)
     }
 }

@@ -48,6 +48,9 @@ package final class AdmissionControl {
         return readiness.isConfirmed && !host.hasFailed
     }
 
+    /// Nil if authentication may have been enabled without the replica's knowledge.
+    package var isAuthEnabled: Bool? { host.access.isEnabled ? true : knowsAuthState ? false : nil }
+
     /// Whether only public diagnostics, such as probes, are served.
     package var isClosed: Bool { requiresAuthentication?() == true && !host.access.isEnabled }
 
@@ -62,7 +65,7 @@ package final class AdmissionControl {
     package func violation(by client: ClientInfo) -> TransportPolicy.Violation? {
         policy.violation(
             isEncrypted: client.isEncrypted, hasCertificate: client.certificateName != nil,
-            isAuthEnabled: host.access.isEnabled)
+            isAuthEnabled: isAuthEnabled)
     }
 
     // MARK: New calls

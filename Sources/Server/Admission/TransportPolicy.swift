@@ -25,6 +25,8 @@ package struct ClientInfo: Sendable {
 package struct TransportPolicy: Sendable {
     package enum Violation: Sendable {
         case unencrypted, noCertificate
+        /// The client has no certificate, and the node does not know yet whether it needs one.
+        case undecided
 
         package var explanation: String {
             switch self {
@@ -32,6 +34,7 @@ package struct TransportPolicy: Sendable {
             case .noCertificate:
                 "The node was started with --tls-client-ca, and the client presented no certificate. Pass "
                     + "--client-cert and --client-key to parley, or --cert and --key to curl."
+            case .undecided: "The node has not caught up with a leader since its start."
             }
         }
     }
@@ -46,9 +49,11 @@ package struct TransportPolicy: Sendable {
     }
 
     package func violation(
-        isEncrypted: Bool, hasCertificate: Bool, isAuthEnabled: @autoclosure () -> Bool
+        isEncrypted: Bool, hasCertificate: Bool, isAuthEnabled: @autoclosure () -> Bool?
     ) -> Violation? {
         if requiresEncryption, !isEncrypted { return .unencrypted }
-        return requiresCertificate && !hasCertificate && !isAuthEnabled() ? .noCertificate : nil
+        guard requiresCertificate, !hasCertificate else { return nil }
+        guard let isAuthEnabled = isAuthEnabled() else { return .undecided }
+        return isAuthEnabled ? nil : .noCertificate
     }
 }

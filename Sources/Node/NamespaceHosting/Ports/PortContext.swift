@@ -13,7 +13,8 @@ package struct PortStatus: Equatable, Sendable {
     package var missingReason: String = ""
     package var isStopping: Bool = false
     package var isDraining: Bool = false
-    package var isAuthEnabled: Bool = false
+    /// Nil until the node knows.
+    package var isAuthEnabled: Bool?
 }
 
 /// Starts a port on its event loop.

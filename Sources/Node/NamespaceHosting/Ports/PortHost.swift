@@ -59,7 +59,7 @@ package final class PortHost {
             group: namespace.flatMap { host.catalogue[$0]?.group },
             missingReason: namespace.map(monitor.reason(forMissing:)) ?? "",
             isStopping: root.environment.isStopping, isDraining: root.environment.isDraining,
-            isAuthEnabled: root.core.keyspace.access.isEnabled)
+            isAuthEnabled: root.services.admission.isAuthEnabled)
     }
 
     // MARK: DNS

@@ -25,6 +25,7 @@ package final class ConnectionAdmission: Sendable {
     private let hasKeys: Bool
     /// Whether every client must authenticate as a user, with a token, a password or a certificate.
     private let isAuthEnabled = Atomic<Bool>(false)
+    private let knowsAuthState: Atomic<Bool> = Atomic(false)
     private let isAuthPending: Atomic<Bool>
     /// Whether every peer must prove that it has the cluster key. Earlier releases send no such proof.
     private let requiresKeyProof = Atomic<Bool>(true)
@@ -101,9 +102,10 @@ package final class ConnectionAdmission: Sendable {
             + "can act as a peer, even with authentication; --cluster-key-file prevents that"
     }
 
-    /// Sets whether user authentication is enabled.
-    package func setAuthentication(enabled isEnabled: Bool) {
-        isAuthEnabled.store(isEnabled, ordering: .relaxed)
+    /// Sets whether user authentication is enabled; nil if the node does not know that yet.
+    package func setAuthentication(enabled isEnabled: Bool?) {
+        isAuthEnabled.store(isEnabled == true, ordering: .relaxed)
+        knowsAuthState.store(isEnabled != nil, ordering: .releasing)
     }
 
     /// The HTTP server's check, which rejects a request before its body is read.
@@ -142,7 +144,8 @@ package final class ConnectionAdmission: Sendable {
         guard request.hasPathPrefix("/peer/"), !lacksEncryption(connectionInfo) else {
             let violation: TransportPolicy.Violation? = policy.violation(
                 isEncrypted: connectionInfo.isEncrypted, hasCertificate: connectionInfo.certificate != nil,
-                isAuthEnabled: isAuthEnabled.load(ordering: .relaxed))
+                isAuthEnabled: knowsAuthState.load(ordering: .acquiring)
+                    ? isAuthEnabled.load(ordering: .relaxed) : nil)
             return violation.flatMap { isProbe(request) ? nil : ProblemCode($0) }
         }
         return admitsPeer(request, from: connectionInfo) || admitsRestoredPeer(request) ? nil : .unprovenPeer

@@ -1,3 +1,4 @@
+import Admission
 import Links
 import NodeCore
 import NodeServices
@@ -17,17 +18,19 @@ struct PeerAuthenticationInputs: Equatable {
     var level = FormatLevel.first
     var mayHaveUnprovenPeers = false
     var isAuthEnabled = false
+    var hasBeenCurrent: Bool = false
     var accessVersion: UInt64 = 0
     var history = HistoryStamp()
     /// Whether the node has been up to date with a leader in the last five seconds.
     var isCurrent = false
 }
 
-/// Keeps the keyring, the peer transport and the datagram policy in sync with the replicated state.
+/// Keeps the keyring, the gate, the peer transport and the datagram policy in sync with the replicated state.
 final class PeerAuthenticator: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let gate: ConnectionAdmission
+    private let admission: AdmissionControl
     private let datagrams: DatagramTransport
     private let peerChannel: any PeerChannel
     private let formatLevels: FormatLevelManager
@@ -37,6 +40,7 @@ final class PeerAuthenticator: LoopComponent {
         environment = services.environment
         core = services.core
         gate = services.gate
+        admission = services.admission
         datagrams = services.datagrams
         peerChannel = services.peerChannel
         self.formatLevels = formatLevels
@@ -54,6 +58,7 @@ final class PeerAuthenticator: LoopComponent {
             level: max(formatLevels.persistedLevel, core.keyspace.agreedLevel),
             mayHaveUnprovenPeers: formatLevels.mayHaveUnprovenPeers,
             isAuthEnabled: core.keyspace.access.isEnabled,
+            hasBeenCurrent: core.currentAsOf != nil,
             accessVersion: core.keyspace.access.version,
             history: core.keyspace.history,
             isCurrent: core.isReady
@@ -68,6 +73,7 @@ final class PeerAuthenticator: LoopComponent {
             keyring.update(RestoreProof(core.keyspace.access, history: inputs.history))
         }
         applied = inputs
+        gate.setAuthentication(enabled: admission.isAuthEnabled)
         keyring.set(localID: memberList.localID, history: inputs.history)
         gate.requireKey(inputs.level >= .provenPeers || !inputs.mayHaveUnprovenPeers)
         let isRequired = inputs.level >= .peerSecret && inputs.isAuthEnabled || gate.awaitsAuthentication

@@ -3,7 +3,11 @@ import Store
 
 extension ProblemCode {
     package init(_ violation: TransportPolicy.Violation) {
-        self = violation == .unencrypted ? .encryptionNeeded : .certificateNeeded
+        switch violation {
+        case .unencrypted: self = .encryptionNeeded
+        case .noCertificate: self = .certificateNeeded
+        case .undecided: self = .noLeader
+        }
     }
 }
 

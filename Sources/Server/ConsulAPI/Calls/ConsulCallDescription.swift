@@ -47,6 +47,7 @@ extension ConsulCall: CallDescription, QueueableCall {
 extension ConsulError {
     init(_ refusal: Refusal) {
         switch refusal {
+        case .transport(.undecided): self = .noLeader
         case .transport(let violation): self.init(403, violation.explanation)
         case .shuttingDown: self = .unavailable("shutting_down: The node is stopping.")
         case .outOfService(let reason), .unavailable(let reason): self = .unavailable(reason)

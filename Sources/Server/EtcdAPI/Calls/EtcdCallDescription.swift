@@ -58,6 +58,7 @@ extension EtcdCall: CallDescription, QueueableCall {
 extension EtcdError {
     init(_ refusal: Refusal) {
         switch refusal {
+        case .transport(.undecided): self = .noLeader
         case .transport(let violation): self.init(.unauthenticated, violation.explanation)
         case .shuttingDown: self = .stopped
         case .outOfService(let reason), .unavailable(let reason): self.init(.unavailable, reason)

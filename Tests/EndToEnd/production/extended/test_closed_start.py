@@ -1,4 +1,4 @@
-"""With --root-password-file, no client is served before authentication is enabled."""
+"""What clients get from a node that has yet to confirm whether authentication is enabled."""
 
 import shutil
 from concurrent.futures import ThreadPoolExecutor
@@ -19,6 +19,7 @@ CALLS = [
     ("etcd", "POST", "/v3/auth/user/add", {"name": "early", "password": PASSWORD}),
     ("consul", "PUT", "/v1/kv/key", b""),
 ]
+READS = {"native": "/kv?count", "etcd": "/metrics", "consul": "/v1/catalog/nodes"}
 
 
 @pytest.mark.cluster(hosts=0, shards=4, users=False, tls=False, backups=False)
@@ -59,3 +60,24 @@ def test_no_anonymous_call_succeeds(cluster, checks, is_new):
     token = client.post("/auth/login", {"user": ADMIN, "password": PASSWORD}).json()["token"]
     client.stream("PUT", "/auth?enabled=false", headers={"Authorization": f"Bearer {token}"}).read()
     client.put("/kv/key", b"")
+
+
+@pytest.mark.cluster(voters=1, hosts=1, shards=0, backups=False)
+def test_a_joining_node_asks_no_user_for_a_certificate(cluster, checks):
+    voter, host = cluster.nodes
+    checks.allow_moves()
+    cluster.extra_options.append(f"--tls-client-ca={cluster.certificates / 'ca.crt'}")
+    for node in cluster.nodes:
+        cluster.kill(node)
+    cluster.start_nodes(voter)
+    shutil.rmtree(host.data_directory)
+
+    def repeat_until_served(api, path):
+        client = cluster.client(host, ADMIN, api=api)
+        # A 4xx status raises, as clients take it to be final.
+        wait_until(f"the {api} port serves", lambda: client.is_available(path))
+
+    with ThreadPoolExecutor(len(READS)) as pool:
+        results = pool.map(repeat_until_served, READS, READS.values())
+        cluster.start_nodes(host)
+        list(results)
