@@ -71,10 +71,10 @@ import Testing
     }
 
     @Test(arguments: ioThreadCounts)
-    func `the connections beyond half of the limit are scarce`(ioThreads: Int) throws {
+    func `the last quarter of the connections is scarce`(ioThreads: Int) throws {
         let server = try TestServer(maxConnections: 4, ioThreads: ioThreads)
         var clients: [Client] = []
-        for isScarce in [false, false, true, true] {
+        for isScarce in [false, false, false, true] {
             let client = try Client(server)
             client.send("GET /scarce HTTP/1.1\r\nHost: x\r\n\r\n")
             #expect(client.expects("\(isScarce)"))

@@ -227,6 +227,9 @@ extension HTTPServer {
     /// its request head.
     private static let reservedHeadTimeout = Instant.TimeAmount.seconds(1)
 
+    /// The last connections within the limit, this part of it, are ``ConnectionInfo/isScarce``.
+    private static let scarceDivisor: Int = 4
+
     /// Accepts a bounded number of pending connections.
     mutating func acceptPending(on poller: borrowing Poller) {
         guard let acceptor else { return }
@@ -244,7 +247,7 @@ extension HTTPServer {
             // A dual-stack socket reports an IPv4 client as an IPv4-mapped address.
             if address.hasPrefix("::ffff:"), address.contains(".") { address.removeFirst("::ffff:".count) }
             var connectionInfo = ConnectionInfo(address: address)
-            connectionInfo.isScarce = table.count >= maxConnections / 2
+            connectionInfo.isScarce = maxConnections - table.count <= maxConnections / Self.scarceDivisor
             let http =
                 isReserved
                 ? reservedConnection(for: connectionInfo)

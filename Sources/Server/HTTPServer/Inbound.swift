@@ -27,7 +27,7 @@ public struct ConnectionInfo: Sendable, Equatable {
     public var certificate: ClientCertificate?
     /// The client's IP address, or an empty string if it is unknown.
     public let address: String
-    /// Whether half of the port's connections were in use when this one was accepted.
+    /// Whether three quarters of the port's connections were in use when this one was accepted.
     public var isScarce: Bool = false
 
     /// Creates the information for a plaintext connection.
