@@ -22,7 +22,7 @@ fi
 
 PARLEY_PROGRAMS=$programs bash "$CHECKOUT/.ci/package" "$WORK/packages" >/dev/null
 # Only unpacked, because its scripts would change this machine. package.sh tests those.
-dpkg --extract "$WORK"/packages/*.deb "$WORK/root"
+dpkg --extract "$WORK"/packages/*.deb "$WORK/installed"
 rm -r "$WORK/packages"
 if [ -z "${OLD_BIN:-}" ]; then
     OLD_BIN=$WORK/old-parley
@@ -36,7 +36,7 @@ ulimit -n "$(ulimit -Hn)"
 # All processes and Nomad's mounts end with these namespaces, and nothing can reach another machine.
 PATH=$tools:$PATH PYTHONPATH=$CHECKOUT/Tests/EndToEnd:$CHECKOUT/Tests/EndToEnd/production \
     unshare --mount --net --pid --fork --kill-child --mount-proc sh -c 'ip link set lo up && exec "$@"' isolated \
-    "$WORK/venv/bin/python" -B -m long_soak "$seconds" "$OLD_BIN" "$WORK/root/usr/bin/parley" "$WORK/logs" &
+    "$WORK/venv/bin/python" -B -m long_soak "$seconds" "$OLD_BIN" "$WORK/installed/usr/bin/parley" "$WORK/logs" &
 PID["soak"]=$!
 check "all checks of the soak hold" wait "${PID[soak]}"
 unset "PID[soak]"
