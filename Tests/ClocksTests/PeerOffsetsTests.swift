@@ -174,6 +174,14 @@ import Testing
         return (one, two, now)
     }
 
+    @Test func `only a removed peer's clock samples are deleted`() throws {
+        var (probes, _, now) = try exchange(7_000)
+        probes.setPeers([NodeID(2), NodeID(3)], at: now)
+        #expect(probes.offsets.latest(of: NodeID(2), at: now) != nil)
+        probes.setPeers([NodeID(3)], at: now)
+        #expect(probes.offsets.latest(of: NodeID(2), at: now) == nil && probes.rows.isEmpty)
+    }
+
     @Test func `probes give two nodes each other's clock offset`() throws {
         let (one, two, now) = try exchange(7_000)
         let shown = clock + now.nanoseconds / 1_000

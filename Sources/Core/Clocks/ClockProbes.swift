@@ -52,6 +52,7 @@ public struct ClockProbes: Sendable {
     public mutating func setPeers(_ peers: [NodeID], at now: Instant) {
         self.peers = peers
         rows = rows.filter { peers.contains($0.key) }
+        offsets.removeAll(except: peers)
         deadline = peers.isEmpty ? .never : now
     }
 

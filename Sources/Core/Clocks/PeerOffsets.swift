@@ -84,6 +84,10 @@ public struct PeerOffsets: Sendable {
         exchanges[peer] = known
     }
 
+    mutating func removeAll(except peers: [NodeID]) {
+        exchanges = exchanges.filter { peers.contains($0.key) }
+    }
+
     /// Returns a peer's time minus this machine's wall-clock time `wall` (microseconds since 1970), or nil if
     /// there was no exchange in the last five minutes.
     public func offset(of peer: NodeID, at now: Instant, wall: Int64) -> OffsetInterval? {
