@@ -8,7 +8,7 @@ import HTTPServer
 /// Names a stream of one I/O thread. Slots are reused with a new generation.
 struct StreamID: Sendable, Equatable {
     let slot: UInt32
-    let generation: UInt32
+    let generation: UInt64
 }
 
 /// A call of the ``ServerStream`` method with the same name, or an instruction for all sessions.

@@ -39,7 +39,7 @@ final class StreamWorker {
     private var blocked: [ConnectionID: [Entry]] = [:]
     /// The connections whose last response was an error. A rejected client must not cost any decoding.
     private var failed: Set<ConnectionID> = []
-    private var generation: UInt32 = 0
+    private var generation: UInt64 = 0
     private var isUrgent: Bool = false
     private var requestCount: Int = 0
     private var requestBytes: Int = 0
@@ -64,7 +64,7 @@ final class StreamWorker {
             freeSlots.append(UInt32(entries.count))
             entries.append(nil)
         }
-        generation &+= 1
+        generation += 1
         let id: StreamID = StreamID(slot: freeSlots.removeLast(), generation: generation)
         let entry: Entry = Entry(id, stream, session.id, UnsentBytes(total: responseBytes))
         entries[Int(id.slot)] = entry
