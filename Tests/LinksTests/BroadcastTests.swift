@@ -213,6 +213,18 @@ import Testing
         #expect(effects.first == .send(to: NodeID(200), bytes: expected.encode()))
     }
 
+    @Test func `a member that returns after a year gets no message delivered twice`() {
+        var node = Broadcast(localID: NodeID(1), process: 9, peers: [NodeID(2)])
+        var effects: [Broadcast.Effect] = []
+        let message = payload(.reliable, 2, 1, process: 9)
+        node.receive(message, from: NodeID(2), at: .zero, into: &effects)
+        effects = []
+        node.peers = []
+        node.peers = [NodeID(2)]
+        node.receive(message, from: NodeID(2), at: .zero + .seconds(365 * 86_400), into: &effects)
+        #expect(effects.isEmpty && node.counters.duplicates == 1)
+    }
+
     @Test func `truncated or corrupt broadcast messages do not disrupt the node`() {
         let entries = [UInt64.max >> 2, 1, 0].enumerated().map { index, count in
             CausalEntry(node: NodeID(UInt64(index + 1)), process: .max, count: count)

@@ -1,3 +1,4 @@
+import ParleyClient
 import Primitives
 import Testing
 
@@ -16,6 +17,20 @@ import Testing
             keys.insert(wait.key)
         }
         #expect(keys.count == 4 && wait.duration == day)
+    }
+
+    @Test func `the library queues again when the server ends a wait of a day`() async throws {
+        let node = try FakeEndpoint(
+            .response(200, body: #"{"id":"1"}"#), .response(409, body: #"{"code":"lock_held"}"#),
+            .response(200, body: "{}"), .response(200, body: #"{"id":"2"}"#),
+            .response(200, body: #"{"token":7}"#))
+        defer { node.stop() }
+        let client = try AsyncParley(.init(endpoints: [node.url]))
+        let token = try await client.withLock("deploy", ttl: .seconds(3600)) { $0.token }
+        let acquisitions = node.lines.filter { $0.contains("/acquire") }
+        #expect(token == 7)
+        #expect(
+            acquisitions == [1, 2].map { "POST /locks/deploy/acquire?lease=\($0)&wait=86400000ms HTTP/1.1" })
     }
 
     @Test func `a wait of a day ends`() {

@@ -114,6 +114,20 @@ import Testing
         #expect(group.keyspace.revision > Revision(1 << 40))
     }
 
+    @Test func `a deleted name keeps one row, whatever its shards and however often it is used`() {
+        var catalogue = Catalogue(nodes: 1)
+        let rows: [Int] = ["a", "a", "b", "c", "b"].map { name in
+            let create = PutNamespace {
+                $0.name = name
+                $0.sharding = Sharding { $0.count = 12 }
+            }
+            _ = catalogue.run(create)
+            _ = catalogue.run(DeleteNamespace { $0.name = name })
+            return catalogue.store.keyspace.coordination.count
+        }
+        #expect(rows.map { $0 - rows[0] } == [0, 0, 1, 2, 2])
+    }
+
     @Test func `shards are created and deleted together`() {
         var catalogue = Catalogue(nodes: 6)
         #expect(
