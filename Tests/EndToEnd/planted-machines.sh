@@ -9,7 +9,7 @@ declare -A finder=(
     [foundsWithoutAll]='by_script disks'
     [cutLogVotes]='by_script regressions/segment-cut'
     [behindPassesForWell]='by_script thin-line'
-    [transportLooksUp]='by_script regressions/dead-name'
+    [transportLooksUp]='by_suite NamedPeerTests'
     [keepsFirstAddress]='by_script regressions/swapped-addresses'
     [keepsMisdirected]='by_suite NamedPeerTests'
     [ignoresAdvertised]='by_script peers'
@@ -36,7 +36,7 @@ declare -A finder=(
 )
 programs=$(bash .ci/build planted)
 work=$(mktemp -d "${TMPDIR:-/tmp}/parley-planted.XXXXXX")
-trap 'rm -rf "$work"' EXIT
+trap 'if [ $? = 0 ]; then rm -rf "$work"; else echo "logs are in $work"; fi' EXIT
 export PARLEY_BIN=$programs/parley TMPDIR=$work
 
 # Ends the script at its first failure, because later checks often wait for their timeouts.
@@ -46,6 +46,9 @@ by_script() {
         if grep -aq ': FAILED: ' "$work/said"; then
             kill $!
             wait $!
+            # The signal may interrupt the script's clean-up, and a node that is still stopping keeps its port.
+            kill -KILL -- "-$!" 2>/dev/null
+            timeout 30 pidwait --pgroup $!
             return 1
         fi
         sleep 1
@@ -67,6 +70,7 @@ for name; do
     by=${finder[$name]:?no test is named for $name}
     if [ -z "${is_sound[$by]:-}" ] && ! passes none "$by"; then
         missed+=("$name")
+        cp "$work/said" "$work/$name.log"
         echo "$name: ${by#* } fails without the bug, too: $(complaint)"
         continue
     fi
