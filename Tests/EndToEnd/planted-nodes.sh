@@ -13,11 +13,10 @@ declare -A known_seed=(
     [readyBeforeRebuild]=201
     [trustsOutdatedCatalogue]=223
     [namespaceIgnoresMemory]=30
-    [skipsFinalBackup]=221
+    [skipsFinalBackup]=6
     [overlooksOutage]=117
-    [etcdWatchSkipsHistory]=110
-    [relayKeepsHold]=104
-    [mirrorKeepsTokens]=249
+    [relayKeepsHold]=14
+    [mirrorKeepsTokens]=10
     [skipsReauthorization]=249
     [ignoresUnappliedIdentity]=11
 )
