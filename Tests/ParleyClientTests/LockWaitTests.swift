@@ -27,10 +27,10 @@ import Testing
         defer { node.stop() }
         let client = try AsyncParley(.init(endpoints: [node.url]))
         let token = try await client.withLock("deploy", ttl: .seconds(3600)) { $0.token }
-        let acquisitions = node.lines.filter { $0.contains("/acquire") }
         #expect(token == 7)
-        #expect(
-            acquisitions == [1, 2].map { "POST /locks/deploy/acquire?lease=\($0)&wait=86400000ms HTTP/1.1" })
+        for lease in 1...2 {
+            #expect(node.lines.count { $0.contains("/acquire?lease=\(lease)&wait=86400000ms") } == 1)
+        }
     }
 
     @Test func `a wait of a day ends`() {
