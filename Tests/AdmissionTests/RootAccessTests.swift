@@ -28,11 +28,12 @@ import Testing
         #expect(node.admission.reauthorize(call) != nil)
     }
 
-    @Test(arguments: [false, true])
-    func `an unknown token is invalid only if the root replica has caught up`(catchesUp: Bool) {
+    @Test(arguments: [false, true], [false, true])
+    func `an unknown token is invalid only if the root replica has caught up`(catchesUp: Bool, isRoot: Bool) {
+        if isRoot { node.rootAccess = nil }
         node.rootAccess?.tokens["t"] = nil
         let call = node.send()
         node.finishReads(catchesUp ? nil : Timeout())
-        #expect(call.outcome == (catchesUp ? "unauthenticated" : "unavailable"))
+        #expect(call.outcome == (catchesUp ? "unauthenticated" : "unverifiedToken"))
     }
 }

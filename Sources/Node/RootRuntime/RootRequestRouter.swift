@@ -58,7 +58,8 @@ final class RootRequestRouter: RequestDelegate {
         case .messages(let handle, let plans, let traits):
             if let failure { return responder.reject(handle, failure, traits) }
             messageSender.send(plans, traits, on: handle, isCurrent: true)
-        case .largeBody(let connection): largeBodies.rejectIfUnauthenticated(on: connection)
+        case .largeBody(let connection):
+            largeBodies.rejectIfUnauthenticated(on: connection, hasCaughtUp: failure == nil)
         default: fatalError("the replica serves its other requests itself")
         }
     }

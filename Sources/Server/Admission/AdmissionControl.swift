@@ -265,11 +265,8 @@ package final class AdmissionControl {
             }
             return true
         }
-        // Only the root replica knows a new login, so another node may still accept it.
-        if case .unauthenticated(.unknownToken) = refusal, progress.failure != nil,
-            host.rootAccess != nil || call.relayedNamespace != nil
-        {
-            frontend.refuse(call, .unavailable("this node does not know the token, and can't reach a quorum"))
+        if case .unauthenticated(.unknownToken) = refusal, progress.failure != nil {
+            frontend.refuse(call, .unverifiedToken)
             return true
         }
         guard case .unauthenticated(.wrongPassword) = refusal, !progress.hasWrongPassword,
