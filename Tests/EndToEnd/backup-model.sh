@@ -11,6 +11,7 @@ export OMITTED_TARGETS=$omitted_from_debug_build
 debug_build
 for first in $(seq 1 100 1000); do
     export BACKUP_SEEDS=$first-$((first + 99))
-    check "seeds $BACKUP_SEEDS" unit_tests --filter BackupModelTests
+    # The model has no crashes, and on a disk it would mostly wait for syncs.
+    TMPDIR=/dev/shm check "seeds $BACKUP_SEEDS" unit_tests --filter BackupModelTests
 done
 summary
