@@ -83,7 +83,7 @@ mkdir "$WORK/logs"
 json "${R[@]}" -X PUT "$a/kv/seen" -d 1 >/dev/null
 told() { [ "$(head -1 "$FILE" 2>/dev/null | jq .lost)" = 3 ] && grep -q '"seen"' "$FILE"; }
 check "and the file tells of it" within 5 told
-check "the log says why" grep -q "cannot write the audit log .*No such file" "$WORK/n1.log"
+check "the log says why" within 5 grep -q "cannot write the audit log .*No such file" "$WORK/n1.log"
 secrets="hidden value|sesame open|wrong guess|${root##*-}"
 check "no value and no secret is in any file" no_match -rE "$secrets" "$WORK/logs" "$WORK/away" "$WORK/followed" "$WORK"/n?.log
 check "nor in a response" omits "$secrets" get "${R[@]}" "$a/audit?wait=0s"

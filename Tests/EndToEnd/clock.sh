@@ -49,7 +49,7 @@ for step in "$l +1y" "$f -30d" "$f +10y" "$l -30d" "$l +10y" "$l +0"; do
         check "the leader's clock really jumped" [ $(($(shown "$l") - $(date +%s))) -gt 30000000 ]
         check "it is taken for wrong" within 10 judged "$l" 1
         check "the others' are not" judged "$f" 0
-        check "the log says so" grep -q "clock is .* ahead of the time that a majority of nodes agree on" "$WORK/n$l.log"
+        check "the log says so" within 5 grep -q "clock is .* ahead of the time that a majority of nodes agree on" "$WORK/n$l.log"
         check "and /clock" [ "$(get "$(url "$l")/clock" | jq '.physical | .synchronized == false and .correction_ms < -30000000000')" = true ]
         same "and /health" fail "$(get "$(url "$l")/health?full" | jq -r '.checks.clock[0].status')"
         check "the time of the last revision is right ($(off "$l") s off)" [ "$(off "$l")" -le 3 ]

@@ -27,7 +27,7 @@ check "(for the other one, too)" within 20 is 2 gossip 3 state dead
 same "and silent" silent "$(about 1 detector 3 diagnosis)"
 start 3 --cluster-key-file "$WORK/key" --enable-faults
 check "a new process of it is alive" within 20 all_alive
-check "the log tells why" grep -q 'n3: .* -> alive, the node started a new process' "$WORK/n1.log"
+check "the log tells why" within 5 grep -q 'n3: .* -> alive, the node started a new process' "$WORK/n1.log"
 
 # A pause.
 deaths=$(get "$(url 2)/gossip" | jq .counters.deaths)

@@ -90,7 +90,7 @@ PID[6]=$!
 is_found() { get "$(url 4)/members/n6" | jq -e ".peer_url == \"http://127.0.0.1:$moved\" and .health == \"ok\"" >/dev/null; }
 check "a node that has moved is found" within 15 is_found
 check "and the list says where it is" grep -q "$moved" <<<"$(members move n6 "http://127.0.0.1:$moved")"
-check "a folder with data joins nothing" grep -q "join is ignored" "$WORK/n6.log"
+check "a folder with data joins nothing" within 5 grep -q "join is ignored" "$WORK/n6.log"
 url() { [ "$1" = 6 ] && echo "http://127.0.0.1:$moved" || echo "http://127.0.0.1:$((PORT + $1 - 1))"; }
 
 touch "$WORK/enough"

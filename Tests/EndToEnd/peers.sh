@@ -49,14 +49,14 @@ caller=00f067aa0ba902b7
 traced() { local header=$1; shift; get -D - -o "$WORK/answer" -H "traceparent: $header" -H "tracestate: shop=1" "$@" | tr -d '\r' | sed -n "s/^traceparent: 00-$trace-\([0-9a-f]\{16\}\)-01\$/\1/p"; }
 span=$(traced "00-$trace-$caller-01" -X PUT "$(url "$following")/kv/traced" -d x)
 check "a traced write on a follower is answered with a span of its own" test -n "$span" -a "$span" != "$caller"
-check "the follower's log names both spans" grep -q "PUT /kv/{key...}: 201 in .* parent_id=$caller .*span_id=$span trace_id=$trace" "$WORK/n$following.log"
-check "the leader's log names the follower's span" grep -q "accepted a write from n$following .*parent_id=$span .*trace_id=$trace" "$WORK/n$leading.log"
+check "the follower's log names both spans" within 5 grep -q "PUT /kv/{key...}: 201 in .* parent_id=$caller .*span_id=$span trace_id=$trace" "$WORK/n$following.log"
+check "the leader's log names the follower's span" within 5 grep -q "accepted a write from n$following .*parent_id=$span .*trace_id=$trace" "$WORK/n$leading.log"
 same "a trace of a later version is understood" 16 "$(traced "cc-$trace-$caller-01-more" -X PUT "$(url "$leading")/kv/traced" -d y | tr -d '\n' | wc -c)"
 no_output "a malformed trace is none" traced "00-$trace-0000000000000000-01" -X PUT "$(url "$following")/kv/traced" -d z
 span=$(traced "00-$trace-$caller-01" "$(url "$following")/messages/n$leading" -d hello)
 inbox=$(get "$(url "$leading")/inbox/n$leading?wait=5s&ack=auto" | jq -c '.items[0] | [.body, .tracestate, (.traceparent | split("-")[1])]')
 same "a message brings its trace along" "[\"hello\",\"shop=1\",\"$trace\"]" "$inbox"
-check "the recipient's log names the sender's span" grep -q "message from .*parent_id=$span .*trace_id=$trace" "$WORK/n$leading.log"
+check "the recipient's log names the sender's span" within 5 grep -q "message from .*parent_id=$span .*trace_id=$trace" "$WORK/n$leading.log"
 
 # timing NODE TARGET CURL-ARGUMENT...: the stages that Server-Timing tells
 timing() { local target; target=$(url "$1")$2; shift 2; get -D - -o "$WORK/answer" "$@" "$target" | tr -d '\r' | sed -n 's/^Server-Timing: //p' | sed 's/;dur=[0-9]*\.[0-9]*//g'; }

@@ -103,7 +103,7 @@ wait_ready
 parley ns create new --shards 8 >/dev/null
 same "a new cluster adopts no old replica" "0 2" "$(parley count --ns new) $(grep -c 'replica of another history' "$WORK/n1.log")"
 check "its doctor reports the other history" within 20 says "backup_location_shared.*$original" get "$(url 1)/doctor"
-check "and so does its log" grep -q "another history ($original)" "$WORK/n1.log"
+check "and so does its log" within 5 grep -q "another history ($original)" "$WORK/n1.log"
 end TERM 1
 check "a restore asks which one to take" says "--history ID: .*$original" restore "$backups"
 check "so does a verification" says "--history ID: .*$original" "$PARLEY_BIN" backup verify "$backups"

@@ -89,7 +89,7 @@ register new/a "$probe" >/dev/null
 check "a new instance passes although the leader can't reach it" within 20 is new/a passing
 sleep 5
 same "and an old one does not change" "$index" "$(index_of web)"
-check "the log names the node" grep -q "failed on n$first, but passed" "$WORK/n$first.log"
+check "the log names the node" within 5 grep -q "failed on n$first, but passed" "$WORK/n$first.log"
 block $second $app
 block $third $app
 check "an instance that no node reaches is removed" within 30 is web/a instance_not_found

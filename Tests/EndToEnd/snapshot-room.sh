@@ -30,5 +30,5 @@ within 600 is_cut_beyond $(($(raft 1 last_index) + 1))
 LD_PRELOAD=$WORK/slow.so start 3 --memory-limit 256MiB
 check "the follower has caught up" within 300 holds_all
 most=$(awk '/VmHWM/ { most = $2 } /RssFile/ { print int((most - $2) / 1024) }' "/proc/${PID[3]}/status")
-check "by loading the snapshot outside its event loop" grep -q "free its state" "$WORK/n3.log"
+check "by loading the snapshot outside its event loop" within 5 grep -q "free its state" "$WORK/n3.log"
 check "within its 256 MiB ($most)" [ "$most" -le 256 ]

@@ -60,5 +60,5 @@ is_ready() { [ "$(status "$(url "$f")/readyz")" = 200 ]; }
 within 300 is_ready || true
 same "the follower gets a new checkpoint in place of the damaged one" 200 "$(status "$(url "$f")/readyz")"
 same "and the two can commit" 201 "$(status -X PUT "$(url "$f")/kv/mended" -d x)"
-check "the damage is told" grep -q 'checkpoint .* is damaged' "$WORK/n$l.log"
+check "the damage is told" within 5 grep -q 'checkpoint .* is damaged' "$WORK/n$l.log"
 check "and counted" [ "$(get "$(url "$l")/metrics" | awk '$1 == "parley_checkpoints_damaged_total" { print $2 }')" -ge 1 ]

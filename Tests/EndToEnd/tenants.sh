@@ -104,4 +104,4 @@ end TERM 1
 start 1 --memory-limit 256MiB
 wait_ready
 same "a stored hash beyond the limit is not computed" 401 "$(status -u big:anything "$a/auth/whoami")"
-check "and the log says so" grep -q "stored hash takes 64 MiB" "$WORK/n1.log"
+check "and the log says so" within 5 grep -q "stored hash takes 64 MiB" "$WORK/n1.log"

@@ -23,7 +23,7 @@ prlimit --nofile=256 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --
 PID[1]=$!
 wait_ready
 same "few descriptors allow only a few threads" 4 "$(io_tasks | wc -l)"
-check "and the log says so" grep -q 'using --threads 5, not 64' "$WORK/n1.log"
+check "and the log says so" within 5 grep -q 'using --threads 5, not 64' "$WORK/n1.log"
 end TERM 1
 
 start 1 --threads 4
