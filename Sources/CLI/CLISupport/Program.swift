@@ -36,7 +36,9 @@ package enum Program {
             root, arguments, warnings: warnings ?? [], contexts: ContextStore(.process),
             output: { Terminal.write($0, to: STDOUT_FILENO) },
             errors: { Terminal.write($0, to: STDERR_FILENO) })
-        exit(code)
+        // The exit handlers would tear down OpenSSL while detached threads may still use it.
+        fflush(nil)
+        _exit(code)
     }
 
     /// This process's arguments, without the program name.

@@ -18,14 +18,6 @@ import RootRuntime
 import TLS
 import WAL
 
-/// How ``runNode(_:admit:onEvent:)`` ended.
-public enum NodeExit: Sendable {
-    /// The node was asked to stop and has shut down gracefully.
-    case stopped
-    /// The node was asked to stop while a thread was still preparing its data directory.
-    case interrupted
-}
-
 /// Runs one node until it has shut down after SIGTERM or SIGINT, or until it fails.
 ///
 /// `report` is called on the node's own thread and must not block. Throws a ``StartError``,
@@ -33,7 +25,7 @@ public enum NodeExit: Sendable {
 public func runNode(
     _ configuration: NodeConfiguration, admit: @escaping JoinHandler,
     onEvent report: @escaping @Sendable (NodeLogEvent) -> Void
-) throws -> NodeExit {
+) throws {
     try RestoreMarker.checkAbsent(in: configuration.dataDirectory)
     SignalSource.ignoreBrokenPipes()
     SignalSource.ignoreChildren()
@@ -49,7 +41,7 @@ public func runNode(
     var isRestart = false
     while true {
         switch try start(configuration, discovery, secrets, isRestart: isRestart, report) {
-        case .exited(let exit): return exit
+        case .exited: return
         case .needsRestart(.reload): Memory.trim()
         case .needsRestart(.rejoin(let url)):
             try withStartError { try RejoinMarker(in: configuration.dataDirectory).write(url: url) }
@@ -74,7 +66,7 @@ public func runNode(
 }
 
 private enum RunOutcome {
-    case exited(NodeExit)
+    case exited
     /// The node is still empty, and must restart to enter the cluster.
     case foundCluster
     case needsRestart(NodeEnvironment.Restart)
@@ -118,7 +110,7 @@ private func start(
         }
     } else if isRestart || !discovery.planner.bootstrapsWithPeers {
         var listener = StartupListener(configuration, discovery, admission)
-        guard let held = try listener.run(&server, &poller) else { return .exited(.interrupted) }
+        guard let held = try listener.run(&server, &poller) else { return .exited }
         inbound = held
     }
     try withStartError {
@@ -331,5 +323,5 @@ private func run(
     _ = directory.path  // Keeps the directory locked until here.
     if let failure { throw failure }
     if let restart = environment.restart { return .needsRestart(restart) }
-    return search.hasFoundCluster && !environment.isStopping ? .foundCluster : .exited(.stopped)
+    return search.hasFoundCluster && !environment.isStopping ? .foundCluster : .exited
 }

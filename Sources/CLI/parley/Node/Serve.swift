@@ -297,16 +297,13 @@ struct Serve: ParsableCommand, LogsWarnings {
         warnings = []
         configuration.tls?.exportToEnvironment()
         do {
-            let exit = try runNode(configuration) { [joining] urls, replaced, reusesURL in
+            try runNode(configuration) { [joining] urls, replaced, reusesURL in
                 try joining.join(
                     through: urls, replacing: replaced, reusesURL: reusesURL, configuration, environment, log)
             } onEvent: {
                 log.info($0)
             }
             _ = lines.flush(within: .seconds(1))
-            // Skip the exit handlers, because they would tear down libraries that a running thread still
-            // uses.
-            if exit == .interrupted { _exit(0) }
         } catch {
             // If the log can't be flushed, exit without an error message, because writing it would block
             // forever too.
