@@ -30,11 +30,28 @@ import Testing
         #expect(outcome() == "notCaughtUp")
         node.hasBeenCurrent = true
         #expect(outcome() == "unauthenticated")
-        #expect(outcome(hasToken: true) == "denied")
+        #expect(outcome(hasToken: true) == "unconfirmedDenial")
         node.setRoles([AccessRole.administrator])
         node.allowOneRequest()
         #expect(outcome(hasToken: true) == "served")
         #expect(outcome(hasToken: true) == "limited")
+    }
+
+    @Test(arguments: [false, true])
+    func `a denial is final only after catching up, and is always audited`(catchesUp: Bool) {
+        let calls = [
+            node.send { $0.credentials = .token(id: "new", secret: TestNode.secret) },
+            node.send { $0.credentials = .password(user: "ann", Redacted([9])) },
+            node.send { $0.permissions = write },
+            node.send(),
+        ]
+        node.admission.authorize(calls[3], write) { if let refusal = $0 { node.refuse(calls[3], refusal) } }
+        node.finishReads(catchesUp ? nil : NoLeader())
+        let final = ["unauthenticated", "unauthenticated", "denied", "denied"]
+        #expect(calls.map(\.outcome) == final.map { catchesUp ? $0 : "unconfirmedDenial" })
+        var records = 0
+        for call in calls { call.conclude(isDenied: catchesUp, count: {}, audit: { records += 1 }) }
+        #expect(records == calls.count)
     }
 
     @Test func `a password check that began before the shutdown is completed`() {

@@ -34,6 +34,6 @@ import Testing
         node.rootAccess?.tokens["t"] = nil
         let call = node.send()
         node.finishReads(catchesUp ? nil : Timeout())
-        #expect(call.outcome == (catchesUp ? "unauthenticated" : "unverifiedToken"))
+        #expect(call.outcome == (catchesUp ? "unauthenticated" : "unconfirmedDenial"))
     }
 }

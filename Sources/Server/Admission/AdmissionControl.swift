@@ -122,7 +122,8 @@ package final class AdmissionControl {
             if exceeded.limit == .connections { frontend.assignConnection(of: call, to: 0) }
             refusal = .limited(exceeded)
         }
-        if let refusal { frontend.refuse(call, refusal) } else { schedule(call, frontend, progress) }
+        guard let refusal else { return schedule(call, frontend, progress) }
+        frontend.refuse(call, progress.failure == nil ? refusal : ticket.refusalWithoutQuorum(refusal))
     }
 
     private func schedule<F: Frontend>(_ call: F.Call, _ frontend: F, _ progress: Progress) {
@@ -265,10 +266,6 @@ package final class AdmissionControl {
             }
             return true
         }
-        if case .unauthenticated(.unknownToken) = refusal, progress.failure != nil {
-            frontend.refuse(call, .unverifiedToken)
-            return true
-        }
         guard case .unauthenticated(.wrongPassword) = refusal, !progress.hasWrongPassword,
             case .password(let user, let password) = call.credentials
         else { return false }
@@ -279,7 +276,8 @@ package final class AdmissionControl {
         host.verify(password, of: user, for: client) { verdict in
             switch verdict {
             case .correct: resume(progress, nil)
-            case .wrong: resume(Progress(isFresh: true, hasWrongPassword: true), nil)
+            case .wrong:
+                resume(Progress(isFresh: true, failure: progress.failure, hasWrongPassword: true), nil)
             case .unchecked(let error): resume(progress, .passwordUnchecked(error))
             }
         }
@@ -351,8 +349,10 @@ package final class AdmissionControl {
         when rule: IdentityRule = .whileAuthIsEnabled, then completion: @escaping (Refusal?) -> Void
     ) {
         guard denial(of: call, required, when: rule) != nil else { return completion(nil) }
-        host.refreshAccess(within: FrontendTraits().refreshTimeout) { [weak self] _ in
-            if let self { completion(denial(of: call, required, when: rule)) }
+        host.refreshAccess(within: FrontendTraits().refreshTimeout) { [weak self] failure in
+            guard let self else { return }
+            let refusal: Refusal? = denial(of: call, required, when: rule)
+            completion(failure == nil ? refusal : refusal.map(call.ticket.refusalWithoutQuorum))
         }
     }
 

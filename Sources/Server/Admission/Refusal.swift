@@ -22,8 +22,8 @@ package enum Refusal {
     case unavailable(String)
     /// No leader has confirmed the replica's state. The error is the host's.
     case notCaughtUp((any Error)?)
-    /// The token is unknown, but the replica could not catch up, so another node may accept it.
-    case unverifiedToken
+    /// The replica would deny the call, but could not catch up, so another node may serve it.
+    case unconfirmedDenial
     case tooManyWaiting
     case overloaded(Overload)
     case unauthenticated(IdentityFailure)

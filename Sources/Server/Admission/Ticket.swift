@@ -44,6 +44,7 @@ open class Ticket {
     package final var auditDetails: AuditDetails = AuditDetails()
     /// Whether the outcome has been counted and audited.
     package private(set) final var isConcluded: Bool = false
+    private final var hasUnconfirmedDenial: Bool = false
 
     /// When the client stops waiting. No work starts for the call afterwards.
     package final var deadline: Instant = .never
@@ -118,12 +119,25 @@ open class Ticket {
         auditDetails.setNames(names)
     }
 
+    /// Clients take a denial as final, so one that newer state could overturn is reported as an outage. It is
+    /// still audited.
+    package final func refusalWithoutQuorum(_ refusal: Refusal) -> Refusal {
+        switch refusal {
+        case .unauthenticated(.unknownToken), .unauthenticated(.wrongPassword), .denied(.denied):
+            hasUnconfirmedDenial = true
+            // Its record must not displace those of changes.
+            auditDetails.isUnchanged = true
+            return .unconfirmedDenial
+        default: return refusal
+        }
+    }
+
     /// Reports the call's outcome once: always to the metrics, and to the audit log if the call is a change
     /// or was denied.
     package final func conclude(isDenied: Bool, count: () -> Void, audit: () -> Void) {
         guard !isConcluded else { return }
         isConcluded = true
         count()
-        if isMutating || isDenied { audit() }
+        if isMutating || isDenied || hasUnconfirmedDenial { audit() }
     }
 }

@@ -67,7 +67,9 @@ package final class AuditRecorder: LoopComponent {
     }
 
     private func makeRecord(of request: InFlightRequest) -> AuditRecord {
-        var record = makeRecord(of: request.audited, from: request.client)
+        var audited: AuditedRequest = request.audited
+        if request.auditDetails.isUnchanged { audited.details.isUnchanged = true }
+        var record = makeRecord(of: audited, from: request.client)
         (record.principal, record.requestID) = (request.principal, request.id)
         if let namespace = request.namespace { record.namespace = namespace }
         return record

@@ -42,17 +42,20 @@ final class LargeBodyScreen: LoopComponent {
     /// Rejects the request that is still arriving, if its credentials are still invalid.
     func rejectIfUnauthenticated(on connection: ConnectionID, hasCaughtUp: Bool) {
         guard permissions.knowsAuthState, let head = unauthenticatedHead(on: connection) else { return }
-        var problem: Problem = Problem(
-            .unauthenticated, "the request has no valid token or client certificate")
-        if !hasCaughtUp, case .token = responder.api.credentials(inHeadOf: head) {
-            problem = .unverifiedToken
-        }
-        let response = responder.api.problem(
-            problem, traits: responder.api.traits(of: head), context: core.responseContext())
         let route = responder.api.planAndRoute(for: head, defersBody: false).route
         let audited = route.map { AuditedRequest.of(head, .deferred($0), on: $0) } ?? AuditedRequest(head)
         let request = InFlightRequest(
             audited: audited, connectionInfo: http.connectionInfo(on: connection), startedAt: now)
+        var problem: Problem = Problem(
+            .unauthenticated, "the request has no valid token or client certificate")
+        if !hasCaughtUp, case .token(let id, _) = responder.api.credentials(inHeadOf: head),
+            id != TokenFormat.recoveryID
+        {
+            problem = HTTPAPI.problem(
+                request.refusalWithoutQuorum(.unauthenticated(.unknownToken)), of: request)
+        }
+        let response = responder.api.problem(
+            problem, traits: responder.api.traits(of: head), context: core.responseContext())
         doctor.recordRejection(problem.code, at: now)
         responder.recordResponse(to: request, response)
         http.rejectArriving(on: connection, response)

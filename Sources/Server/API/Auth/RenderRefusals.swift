@@ -11,12 +11,6 @@ extension ProblemCode {
     }
 }
 
-extension Problem {
-    package static var unverifiedToken: Problem {
-        Problem(.noQuorum, "this node does not know the token, and can't reach a quorum")
-    }
-}
-
 extension HTTPAPI {
     /// Returns the native API's error for a call that was not admitted.
     package static func problem(_ refusal: Refusal, of ticket: Ticket) -> Problem {
@@ -29,7 +23,10 @@ extension HTTPAPI {
             Problem(
                 (error as? Problem)?.code ?? .noLeader,
                 "this node serves no data until it has caught up with a leader after its start")
-        case .unverifiedToken: .unverifiedToken
+        case .unconfirmedDenial:
+            Problem(
+                .noQuorum,
+                "this node does not know the token, password or permission, and can't reach a quorum")
         case .tooManyWaiting: Problem(.overloaded, "too many requests wait for this node to catch up")
         case .overloaded(let overload): Problem(.overloaded, overload.explanation)
         case .unauthenticated(.noCredentials) where ticket.operationName == "POST /auth/login":

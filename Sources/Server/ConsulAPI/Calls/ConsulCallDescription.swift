@@ -51,7 +51,7 @@ extension ConsulError {
         case .transport(let violation): self.init(403, violation.explanation)
         case .shuttingDown: self = .unavailable("shutting_down: The node is stopping.")
         case .outOfService(let reason), .unavailable(let reason): self = .unavailable(reason)
-        case .notCaughtUp, .unverifiedToken: self = .noLeader
+        case .notCaughtUp, .unconfirmedDenial: self = .noLeader
         case .overloaded(let overload): self = .unavailable(overload.explanation)
         case .tooManyWaiting, .passwordUnchecked: self = .rateLimited
         case .limited(let exceeded):

@@ -62,7 +62,7 @@ extension EtcdError {
         case .transport(let violation): self.init(.unauthenticated, violation.explanation)
         case .shuttingDown: self = .stopped
         case .outOfService(let reason), .unavailable(let reason): self.init(.unavailable, reason)
-        case .notCaughtUp, .unverifiedToken: self = .noLeader
+        case .notCaughtUp, .unconfirmedDenial: self = .noLeader
         // Clients retry only this code.
         case .overloaded(let overload): self.init(.unavailable, overload.explanation)
         case .tooManyWaiting, .passwordUnchecked: self = .tooManyRequests

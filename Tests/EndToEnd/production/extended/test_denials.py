@@ -1,0 +1,44 @@
+"""A node without a quorum may have missed a login or a grant, and clients take a denial to be final."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from fixture.client import StatusError
+from fixture.cluster import ADMIN, SHARDED
+
+UNKNOWN_TOKEN = "parley-ab-cd"
+# The ordinary user has no permission for these keys.
+FORBIDDEN = [
+    ("native", "PUT", "/kv/key", b""),
+    ("etcd", "POST", "/v3/kv/put", {"key": "aw=="}),
+    ("consul", "PUT", "/v1/kv/key", b""),
+]
+REQUESTS = [
+    *FORBIDDEN,
+    ("native", "PUT", f"/ns/{SHARDED}/kv/key", b""),
+    # A large body is checked before it is complete.
+    ("native", "PUT", "/kv/key", bytes(200_000), {"Content-Length": "1000000"}),
+]
+
+
+def statuses(cluster, token, requests):
+    def status(request):
+        api, *arguments = request
+        with pytest.raises(StatusError) as error:
+            cluster.client(api=api, token=token).stream(*arguments)
+        return error.value.status
+
+    with ThreadPoolExecutor(len(requests)) as pool:
+        return list(pool.map(status, requests))
+
+
+def test_only_a_node_with_a_quorum_denies_a_request(cluster):
+    assert statuses(cluster, UNKNOWN_TOKEN, REQUESTS) == [401, 401, 403, 401, 401]
+    assert statuses(cluster, None, FORBIDDEN) == [403, 403, 403]
+    for voter in cluster.voters[1:]:
+        cluster.kill(voter)
+    assert statuses(cluster, UNKNOWN_TOKEN, REQUESTS) == [503, 503, 500, 503, 503]
+    assert statuses(cluster, None, FORBIDDEN) == [503, 503, 500]
+    records = cluster.client(user=ADMIN).get("/audit?max=500").json()["items"]
+    changed = [record.get("changed") for record in records if record["status"] in (500, 503)]
+    assert changed == [False] * len(REQUESTS + FORBIDDEN)
