@@ -42,3 +42,20 @@ def test_only_a_node_with_a_quorum_denies_a_request(cluster):
     records = cluster.client(user=ADMIN).get("/audit?max=500").json()["items"]
     changed = [record.get("changed") for record in records if record["status"] in (500, 503)]
     assert changed == [False] * len(REQUESTS + FORBIDDEN)
+
+
+@pytest.mark.cluster(hosts=0, shards=0)
+def test_only_a_node_with_a_quorum_cancels_an_etcd_watch(cluster):
+    def first_message():
+        try:
+            stream = cluster.client(api="etcd").stream("POST", "/v3/watch", {"create_request": {"key": "aw=="}})
+        except StatusError as error:
+            return str(error)
+        return stream.readline().decode()
+
+    assert '"canceled":true' in first_message()
+    for voter in cluster.voters[1:]:
+        cluster.kill(voter)
+    message = first_message()
+    assert "no leader" in message
+    assert "canceled" not in message
