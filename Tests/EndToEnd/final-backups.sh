@@ -75,7 +75,7 @@ block ns-drained
 write drained last
 end TERM 1
 same "an unavailable destination does not prevent a shutdown" 0 "$STATUS"
-check "the log names it" within 5 grep -q 'ns-drained may lack the last writes.*keep the directory' "$WORK/n1.log"
+check "the log names it" grep -q 'ns-drained may lack the last writes.*keep the directory' "$WORK/n1.log"
 unblock ns-drained
 same "SIGTERM backs up the others, without a gap after the move" 20 "$(keys moved)"
 

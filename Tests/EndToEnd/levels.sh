@@ -49,7 +49,7 @@ start 1
 wait "${PID[1]}" && STATUS=0 || STATUS=$?
 unset 'PID[1]'
 same "an identity that was edited is refused" 1 "$STATUS"
-check "by name" within 5 grep -q "identity is damaged: its checksum is wrong" "$WORK/n1.log"
+check "by name" grep -q "identity is damaged: its checksum is wrong" "$WORK/n1.log"
 
 "$PARLEY_BIN" serve --name x --data-dir "$WORK/x" --max-level 99 2>"$WORK/said" && STATUS=0 || STATUS=$?
 same "a level that nobody knows is a wrong option" 2 "$STATUS"

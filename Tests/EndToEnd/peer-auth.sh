@@ -64,7 +64,7 @@ check "with the same secret" within 5 shares_secret 1 2
 
 join 4 4
 wait "${PID[4]}" || true
-check "a new node without a token is told why it can't join" within 5 grep -q unauthenticated "$WORK/n4.log"
+check "a new node without a token is told why it can't join" grep -q unauthenticated "$WORK/n4.log"
 join 4 4 "$token"
 check "with a token it joins" within 20 serves 4
 end KILL 4
