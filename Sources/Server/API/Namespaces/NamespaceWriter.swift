@@ -49,7 +49,7 @@ struct NamespaceWriter {
     func writeGroup(_ entry: Namespace, to json: inout JSONWriter) {
         json.field("name", entry.name)
         writeReplicas(of: [entry], to: &json)
-        if entry.isMoving { json.field("reason", "\(entry.moveReason)") }
+        if entry.hasUnfinishedMove { json.field("reason", "\(entry.moveReason)") }
         json.field("group", entry.group.rawValue)
     }
 
@@ -59,7 +59,7 @@ struct NamespaceWriter {
             return shards.flatMap(\.replicas).filter { isListed($0) && seen.insert($0.node).inserted }
                 .sorted { $0.node < $1.node }.map(\.nodeName)
         }
-        let isMoving = shards.contains(where: \.isMoving)
+        let isMoving = shards.contains(where: \.hasUnfinishedMove)
         let state: String =
             shards.contains(where: \.isRestoring) ? "restoring" : isMoving ? "moving" : "ready"
         json.field("state", shards.allSatisfy(\.isReady) ? state : "creating")
@@ -78,4 +78,9 @@ struct NamespaceWriter {
         json.field("size_bytes", all.reduce(0) { $0 + $1.bytes })
         json.field("requests_per_second", all.reduce(0) { $0 + $1.requestsPerSecond })
     }
+}
+
+extension Namespace {
+    /// Also true in a move's last step, when only the Raft configuration still lists the old replicas.
+    var hasUnfinishedMove: Bool { isMoving || isReady && !isSettled }
 }

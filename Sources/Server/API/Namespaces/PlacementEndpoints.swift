@@ -126,7 +126,7 @@ extension RouteEntry {
         json.endArray()
         json.name("moves")
         json.beginArray()
-        for namespace in namespaces where namespace.isMoving {
+        for namespace in namespaces where namespace.hasUnfinishedMove {
             json.beginObject()
             NamespaceWriter().writeGroup(namespace, to: &json)
             json.endObject()
