@@ -21,9 +21,6 @@ if [ "$seconds" -lt "$MIN_SECONDS" ]; then
 fi
 
 PARLEY_PROGRAMS=$programs bash "$CHECKOUT/.ci/package" "$WORK/packages" >/dev/null
-# Only unpacked, because its scripts would change this machine. package.sh tests those.
-dpkg --extract "$WORK"/packages/*.deb "$WORK/installed"
-rm -r "$WORK/packages"
 if [ -z "${OLD_BIN:-}" ]; then
     OLD_BIN=$WORK/old-parley
     install_release "$PREVIOUS_RELEASE" "$OLD_BIN"
@@ -32,11 +29,25 @@ python3 -m venv "$WORK/venv"
 "$WORK/venv/bin/pip" install --quiet --disable-pip-version-check "$CHECKOUT/openapi/clients/python"
 tools=$(tool kubernetes)/bin:$(tool nomad)/bin:$(tool promtool)/usr/bin
 
+# The package is installed on overlays, and an empty /run hides this machine's systemd. package.sh tests the unit.
+install_and_run() { # install_and_run WORK COMMAND...
+    local directory
+    ip link set lo up
+    mount -t tmpfs -o mode=755 run /run
+    for directory in /etc /usr /var; do
+        mkdir -p "$1"/{upper,work}"$directory"
+        mount -t overlay -o "lowerdir=$directory,upperdir=$1/upper$directory,workdir=$1/work$directory" overlay "$directory"
+    done
+    dpkg --install "$1"/packages/*.deb >"$1/dpkg.log"
+    exec "${@:2}"
+}
+export -f install_and_run
+
 ulimit -n "$(ulimit -Hn)"
-# All processes and Nomad's mounts end with these namespaces, and nothing can reach another machine.
+# All processes and mounts end with these namespaces, and nothing can reach another machine.
 PATH=$tools:$PATH PYTHONPATH=$CHECKOUT/Tests/EndToEnd:$CHECKOUT/Tests/EndToEnd/production \
-    unshare --mount --net --pid --fork --kill-child --mount-proc sh -c 'ip link set lo up && exec "$@"' isolated \
-    "$WORK/venv/bin/python" -B -m long_soak "$seconds" "$OLD_BIN" "$WORK/installed/usr/bin/parley" "$WORK/logs" &
+    unshare --mount --net --pid --fork --kill-child --mount-proc bash -ec 'install_and_run "$@"' isolated "$WORK" \
+    "$WORK/venv/bin/python" -B -m long_soak "$seconds" "$OLD_BIN" /usr/bin/parley "$WORK/logs" &
 PID["soak"]=$!
 check "all checks of the soak hold" wait "${PID[soak]}"
 unset "PID[soak]"
