@@ -33,7 +33,7 @@ class ReplicaAdapter: EnvironmentAccess {
     /// Calls `then` when the replica has applied all committed writes, or with the reason why it can't.
     final func readIndex(before deadline: Instant, then: @escaping (ProblemCode?) -> Void) {
         wake()
-        core.step(.read(token: core.pending.insert(.continuation(then)), deadline: deadline))
+        core.requestReadIndex(token: core.pending.insert(.continuation(then)), deadline: deadline)
     }
 
 }

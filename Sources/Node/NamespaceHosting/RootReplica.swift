@@ -119,7 +119,7 @@ package final class RootReplica: EnvironmentAccess {
     /// the reason why that can't be confirmed.
     package func catchUp(then completion: @escaping (ProblemCode?) -> Void) {
         let token = core.pending.insert(.continuation(completion))
-        core.step(.read(token: token, deadline: now + Self.catchUpTimeout))
+        core.requestReadIndex(token: token, deadline: now + Self.catchUpTimeout)
         needsTurn = true
     }
 }

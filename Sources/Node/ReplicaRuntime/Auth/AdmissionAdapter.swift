@@ -86,12 +86,13 @@ package final class AdmissionAdapter: AdmissionHost {
     }
 
     private func register(_ completion: @escaping ((any Error)?) -> Void) -> UInt64 {
-        core.pending.insert(.continuation { code in completion(code.map { Problem($0) }) })
+        let detail: String? = core.isRemoved ? core.policy.removalDetail : nil
+        return core.pending.insert(.continuation { code in completion(code.map { Problem($0, detail) }) })
     }
 
     private func read(_ token: UInt64, within timeout: Instant.TimeAmount) {
         onInput()
-        core.step(.read(token: token, deadline: now + timeout))
+        core.requestReadIndex(token: token, deadline: now + timeout)
     }
 
     package func recordUse(ofToken id: String) { shared.recordUse(ofToken: id) }

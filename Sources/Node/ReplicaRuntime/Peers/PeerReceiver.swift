@@ -148,10 +148,9 @@ package final class PeerReceiver: EnvironmentAccess {
 
     private func recordAdvertisedURL(_ url: ArraySlice<UInt8>?, by peer: NodeID) {
         let url = url.flatMap { MemberList.isValidClientURL($0) ? String(decoding: $0, as: UTF8.self) : nil }
-        guard memberList.advertisedURL(of: peer) != url, let known = memberList.member(peer) else { return }
+        guard memberList.advertisedURL(of: peer) != url else { return }
         if isPlanted(.ignoresAdvertised) { return }
         environment.memberList.advertise(url, for: peer)
-        if core.leaderHint?.name == known.name { core.leaderHint?.url = url ?? known.url }
     }
 
     /// Handles a transport report that no injected fault has intercepted.

@@ -122,7 +122,7 @@ final class LeadershipHandler: EnvironmentAccess {
         if leader?.name != core.leaderHint?.name || transition.to == .leader {
             core.leaderSince = leader == nil ? nil : wall
         }
-        core.leaderHint = leader.map { ResponseContext.Leader(name: $0.name, url: $0.clientURL) }
+        core.leaderID = transition.leader
         var reason = transition.reason.description
         for member in memberList.members {
             for word in ["leader", "from", "by"] where reason.hasSuffix("\(word) \(member.id)") {

@@ -20,7 +20,12 @@ import TLS
     /// Whether this node may vote yet, and the state of the startup checks that decide this.
     package var eligibility: VoteEligibility
     package var pending = RequestTable()
-    package var leaderHint: ResponseContext.Leader?
+    /// The leader according to the last transition that was handled.
+    var leaderID: NodeID? {
+        didSet { updateLeaderHint() }
+    }
+    /// Its name and URL. They are cached, because every response has them.
+    package private(set) var leaderHint: ResponseContext.Leader?
     package var leaderSince: WallTime?
     /// Why client requests are rejected; nil while the node is in service. Updated from `node.outOfService`
     /// at the end of each event loop iteration.
@@ -44,6 +49,13 @@ import TLS
             replica: replica,
             incarnation: Entropy.seed())
         requestIDs = RequestIDGenerator(seed: seed)
+        environment.onMemberListChange = { [weak self] in self?.updateLeaderHint() }
+    }
+
+    private func updateLeaderHint() {
+        leaderHint = leaderID.flatMap(memberList.member).map {
+            ResponseContext.Leader(name: $0.name, url: $0.clientURL)
+        }
     }
 
     // These are inlined, so that reading one field does not copy the whole value.
@@ -59,6 +71,11 @@ import TLS
     package func step(_ event: NodeEvent) {
         guard let sharedAllowance else { return node.step(event, at: now, wall: logTime) }
         sharedAllowance.meter(&node) { $0.step(event, at: now, wall: logTime) }
+    }
+
+    /// Requests a read index. A removed node never gets one, so its request expires at once.
+    package func requestReadIndex(token: UInt64, deadline: Instant) {
+        step(.read(token: token, deadline: isRemoved ? now : deadline))
     }
 
     /// The peers that this replica never contacts first. Two hosts need nothing from each other in the root

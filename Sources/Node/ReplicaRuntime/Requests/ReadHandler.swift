@@ -153,7 +153,7 @@ final class ReadHandler: LoopComponent {
             attempt(plan, on: handle, consistency: .stale, since: now)
         case .now, .later:
             let token = core.pending.insert(.read(handle, plan, since: now))
-            core.step(.read(token: token, deadline: now + plan.freshness.timeout))
+            core.requestReadIndex(token: token, deadline: now + plan.freshness.timeout)
         case .never: break
         }
     }
@@ -371,7 +371,7 @@ final class ReadHandler: LoopComponent {
         let handle = waiter.handle
         if plan.freshness.level == .linearizable, !environment.isStopping, staleness.permanentOutage == nil {
             let token = core.pending.insert(.read(handle, plan, since: now))
-            return core.step(.read(token: token, deadline: now + staleness.minTimeout))
+            return core.requestReadIndex(token: token, deadline: now + staleness.minTimeout)
         }
         // A node that is shutting down skips the ReadIndex round, and only checks its own lag.
         let maxLag = plan.freshness.level == .linearizable ? .zero : waiter.cause.maxLag

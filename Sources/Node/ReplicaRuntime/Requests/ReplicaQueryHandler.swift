@@ -55,7 +55,7 @@ package final class ReplicaQueryHandler: EnvironmentAccess {
         switch plan.freshness.level {
         case .linearizable:
             let token = core.pending.insert(.local(handle, plan))
-            core.step(.read(token: token, deadline: now + plan.freshness.timeout))
+            core.requestReadIndex(token: token, deadline: now + plan.freshness.timeout)
         case .stale:
             attempt(plan, on: handle)
         }

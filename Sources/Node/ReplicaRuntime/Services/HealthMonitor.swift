@@ -156,7 +156,7 @@ package final class HealthMonitor: LoopComponent {
                 guard let self, epoch == self.epoch else { return }
                 if failure == nil, now < deadline { commitVerdicts(in: term) } else { restart() }
             })
-        core.step(.read(token: token, deadline: deadline))
+        core.requestReadIndex(token: token, deadline: deadline)
     }
 
     private func commitVerdicts(in term: Term) {

@@ -83,7 +83,7 @@ package final class HeartbeatHandler: LoopComponent {
         for heartbeat in heartbeats {
             let token = core.pending.insert(
                 .continuation { [weak self, now] in self?.finish(heartbeat, sentAt: now, failure: $0) })
-            core.step(.read(token: token, deadline: heartbeat.deadline))
+            core.requestReadIndex(token: token, deadline: heartbeat.deadline)
         }
     }
 

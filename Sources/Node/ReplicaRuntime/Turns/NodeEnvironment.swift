@@ -38,7 +38,10 @@ import Store
     var wall: WallTime
     /// The wall-clock time to use for log entries.
     var logTime: WallTime
-    @usableFromInline package var memberList: MemberList
+    @usableFromInline package var memberList: MemberList {
+        didSet { onMemberListChange() }
+    }
+    var onMemberListChange: () -> Void = {}
     let policy: ReplicaPolicy
     /// The number of replicas in the process, which share its memory.
     package var replicaCount = 1

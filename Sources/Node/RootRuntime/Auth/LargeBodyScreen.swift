@@ -35,7 +35,8 @@ final class LargeBodyScreen: LoopComponent {
         for connection in http.takeLargeBodies() where unauthenticatedHead(on: connection) != nil {
             // Catch up with the leader before rejecting, because the token may have just been created through
             // another node.
-            core.step(.read(token: core.pending.insert(.largeBody(connection)), deadline: now + .seconds(5)))
+            core.requestReadIndex(
+                token: core.pending.insert(.largeBody(connection)), deadline: now + .seconds(5))
         }
     }
 

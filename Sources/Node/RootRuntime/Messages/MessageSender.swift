@@ -73,7 +73,7 @@ final class MessageSender: EnvironmentAccess {
         }
         if !isCurrent, unknownRecipient(in: plan) != nil {
             let token = core.pending.insert(.message(handle, plan))
-            return core.step(.read(token: token, deadline: now + .seconds(5)))
+            return core.requestReadIndex(token: token, deadline: now + .seconds(5))
         }
         do throws(LinkRejection) {
             let record = try post(plan, by: user, tracer.trace(of: handle))
@@ -125,7 +125,7 @@ final class MessageSender: EnvironmentAccess {
             guard let name = unknownRecipient(in: plan) else { continue }
             guard isCurrent else {
                 let token = core.pending.insert(.messages(handle, plans, traits))
-                return core.step(.read(token: token, deadline: now + .seconds(5)))
+                return core.requestReadIndex(token: token, deadline: now + .seconds(5))
             }
             let response = responder.api.unknownRecipient(
                 name, at: index, traits: traits, context: core.responseContext())

@@ -2,6 +2,7 @@
 
 import hmac
 import re
+import shutil
 from http import HTTPStatus
 from unittest import mock
 
@@ -147,3 +148,31 @@ def test_secret_stays_while_an_older_release_may_run(cluster, checks):
         with mock.patch.object(cluster, "options", return_value=options):
             cluster.start_nodes(node)
     wait_until_locked_out(cluster, removed)
+
+
+@pytest.mark.cluster(hosts=1, shards=0)
+def test_removed_node_rejects_a_login_with_the_cause(cluster, checks):
+    (removed,) = cluster.hosts
+    checks.allow_moves()
+    cluster.declare_fault()
+    run(cluster, "members", "remove", removed.name, "--wait=30s")
+    wait_until("it learns of its removal", lambda: has_logged(removed, "this node was removed"))
+    with pytest.raises(StatusError, match="status 503.*removed from the cluster"):
+        cluster.client(removed, user=None).post("/auth/jwt", {"jwt": "a.b.c"})
+    cluster.kill(removed)
+
+
+@pytest.mark.cluster(hosts=0, spares=1, shards=0)
+def test_founder_with_a_new_disk_names_a_leader_that_joined_later(cluster, checks):
+    founder = cluster.voters[1]
+    (leader,) = cluster.spares
+    checks.allow_moves()
+    cluster.declare_fault()
+    with mock.patch.object(cluster, "options", return_value=[*cluster.options(leader), "--as=voter"]):
+        cluster.add_hosts(1)
+    run(cluster, "members", "remove", cluster.voters[2].name, "--wait=30s")
+    run(cluster, "transfer", leader.name)
+    cluster.kill(founder)
+    shutil.rmtree(founder.data_directory)
+    cluster.start_nodes(founder)
+    assert cluster.client(founder, ADMIN).get("/leader").json()["name"] == leader.name
