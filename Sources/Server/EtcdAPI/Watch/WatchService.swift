@@ -138,8 +138,6 @@ final class WatchService {
         executor.admission.authorize(stream.call, Self.permissions(toWatch: request.range)) {
             [self] refusal in
             guard !stream.call.isFinished else { return }
-            // Clients reopen a stream that ends, but never a watch that is cancelled.
-            if case .unconfirmedDenial? = refusal { return stream.call.refuse(.unconfirmedDenial) }
             stream.isAuthorizing = false
             if let reason = reserve(request, on: stream, unless: refusal) {
                 Self.refuseWatch(on: stream.call, executor.replica.header, reason)

@@ -1,9 +1,11 @@
 """A node without a quorum may have missed a login or a grant, and clients take a denial to be final."""
 
+import itertools
+import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from fixture.client import StatusError
+from fixture.client import StatusError, lines
 from fixture.cluster import ADMIN, SHARDED
 
 UNKNOWN_TOKEN = "parley-ab-cd"
@@ -45,17 +47,16 @@ def test_only_a_node_with_a_quorum_denies_a_request(cluster):
 
 
 @pytest.mark.cluster(hosts=0, shards=0)
-def test_only_a_node_with_a_quorum_cancels_an_etcd_watch(cluster):
-    def first_message():
-        try:
-            stream = cluster.client(api="etcd").stream("POST", "/v3/watch", {"create_request": {"key": "aw=="}})
-        except StatusError as error:
-            return str(error)
-        return stream.readline().decode()
+def test_forbidden_etcd_watch_does_not_end_the_others(cluster):
+    """Go's client gives up all watches of a stream that ends with "no leader"."""
 
-    assert '"canceled":true' in first_message()
+    def responses():
+        # The keys "app/k" and "k".
+        requests = [json.dumps({"create_request": {"key": key}}) for key in ("YXBwL2s=", "aw==", "YXBwL2s=")]
+        stream = cluster.client(api="etcd").stream("POST", "/v3/watch", "\n".join(requests).encode())
+        return [json.loads(line)["result"].get("cancel_reason") for line in itertools.islice(lines(stream), len(requests))]
+
+    assert responses() == [None, "rpc error: code = PermissionDenied desc = etcdserver: permission denied", None]
     for voter in cluster.voters[1:]:
         cluster.kill(voter)
-    message = first_message()
-    assert "no leader" in message
-    assert "canceled" not in message
+    assert responses() == [None, "rpc error: code = Unavailable desc = etcdserver: no leader", None]
