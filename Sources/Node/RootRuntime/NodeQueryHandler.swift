@@ -65,6 +65,8 @@ package final class NodeQueryHandler: EnvironmentAccess {
                         "/startupz needs a leader, so this pod would restart without a quorum: probe /livez"))
             }
             return false
+        // Its peers reject it, so it would report an outage of a healthy cluster.
+        case .doctor where core.isRemovedFromCluster: responder.reject(handle, .noLeader, plan.traits)
         case .doctor: diagnostics.endpoint.serve(plan.traits, on: handle)
         case .clusterMetrics: diagnostics.metrics.serve(plan.traits, on: handle)
         case .top(let query): serve(query, plan.traits, on: handle)

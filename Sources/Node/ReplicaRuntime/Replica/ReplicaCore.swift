@@ -65,6 +65,8 @@ import TLS
     /// When the replica was last known to be up to date.
     package var currentAsOf: Instant? { node.replica.currentAsOf }
     package var isRemoved: Bool { node.isRemoved }
+    /// Unlike a replica that has just moved away, such a node goes on running with a state that only ages.
+    package var isRemovedFromCluster: Bool { isRemoved && !policy.isMovable }
 
     /// Passes an event to the node. The resulting effects are performed at the end of the event loop
     /// iteration.

@@ -124,7 +124,7 @@ final class ReadHandler: LoopComponent {
         _ freshness: ReadConsistency, _ traits: RequestTraits, on handle: RequestHandle
     ) -> ReadPath {
         switch freshness.level {
-        case .linearizable where core.isRemoved:
+        case .linearizable where core.isRemoved, .stale where core.isRemovedFromCluster:
             responder.reject(
                 handle, .noLeader, traits,
                 detail: policy.removalDetail)

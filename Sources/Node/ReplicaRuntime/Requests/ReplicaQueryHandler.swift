@@ -101,7 +101,7 @@ package final class ReplicaQueryHandler: EnvironmentAccess {
             return responder.reject(handle, .noLeader, plan.traits, isExpected: true)
         // Also report no leader if there is no quorum. A learner never campaigns, so it may still remember a
         // leader that is long gone.
-        case .leader where core.leaderHint == nil || quorum.failureReason != nil:
+        case .leader where core.leaderHint == nil || quorum.failureReason != nil || core.isRemovedFromCluster:
             return responder.reject(handle, .noLeader, plan.traits, isExpected: true)
         case .transitions(let limit, _): status.transitions = trail.newest(limit, of: .raft)
         case .metricsHistory: status.metricsHistory = sampler.history

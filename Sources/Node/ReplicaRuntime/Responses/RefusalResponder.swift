@@ -22,6 +22,7 @@ package struct RefusalResponder {
         if case .notCaughtUp = refusal, let cause = quorum.detail(for: problem.code) {
             problem.detail = "\(cause); \(problem.detail)"
         }
+        if case .unconfirmedDenial = refusal, core.isRemoved { problem.detail = core.policy.removalDetail }
         var traits: RequestTraits = traits
         switch refusal {
         // An event stream would report these with status 200, and its client would not fail over.

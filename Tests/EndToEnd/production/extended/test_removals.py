@@ -151,14 +151,24 @@ def test_secret_stays_while_an_older_release_may_run(cluster, checks):
 
 
 @pytest.mark.cluster(hosts=1, shards=0)
-def test_removed_node_rejects_a_login_with_the_cause(cluster, checks):
+def test_removed_node_rejects_requests_with_the_cause(cluster, checks):
     (removed,) = cluster.hosts
     checks.allow_moves()
     cluster.declare_fault()
     run(cluster, "members", "remove", removed.name, "--wait=30s")
     wait_until("it learns of its removal", lambda: has_logged(removed, "this node was removed"))
-    with pytest.raises(StatusError, match="status 503.*removed from the cluster"):
-        cluster.client(removed, user=None).post("/auth/jwt", {"jwt": "a.b.c"})
+    admin = cluster.client(removed, ADMIN)
+    requests = [
+        (cluster.client(removed, user=None), "POST", "/auth/jwt", {"jwt": "a.b.c"}),
+        (cluster.client(removed, token="parley-ab-cd"), "GET", "/kv/app/key"),
+        (admin, "GET", "/kv?consistency=stale"),
+        (admin, "GET", "/leader"),
+        (admin, "GET", "/doctor"),
+    ]
+    for client, *request in requests:
+        with pytest.raises(StatusError, match="status 503.*removed from the cluster"):
+            client.request(*request)
+    cluster.parley("doctor", f"--endpoints={cluster.url(removed)},{cluster.url(cluster.voters[0])}")
     cluster.kill(removed)
 
 
