@@ -1,3 +1,4 @@
+import API
 import Diagnostics
 import NamespaceRuntime
 import NodeCore
@@ -45,7 +46,7 @@ final class NamespaceMonitor: EnvironmentAccess {
         counts.failedBackups = replicas.count(where: \.hasFailedBackup) + host.finalBackups.failures.count
         counts.backupLag = host.backupLag
         counts.quiescent = host.loops.all.count(where: \.status.isQuiescent)
-        counts.moving = host.catalogue.values.count(where: \.isMoving)
+        counts.moving = host.catalogue.values.count(where: \.hasUnfinishedMove)
         counts.relayed = relay.client.callCount
         counts.unavailablePorts = ports.checks.count
         counts.full = sizeLimits.checks.count(where: \.rejectsWrites)

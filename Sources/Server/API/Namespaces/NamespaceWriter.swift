@@ -1,6 +1,6 @@
 import JSON
 import Primitives
-import Store
+package import Store
 
 /// What a shard's replicas report about it.
 package struct ShardStatus: Sendable {
@@ -82,5 +82,5 @@ struct NamespaceWriter {
 
 extension Namespace {
     /// Also true in a move's last step, when only the Raft configuration still lists the old replicas.
-    var hasUnfinishedMove: Bool { isMoving || isReady && !isSettled }
+    package var hasUnfinishedMove: Bool { isMoving || isReady && !isSettled }
 }
