@@ -57,7 +57,8 @@ for i in "$first" "$other"; do
     ca -gencrl -crldays 30 >>"$certs/ca$i.pem"
     signal HUP "$i"
 done
-within 10 grep -q 'SIGHUP: .*reloaded' "n$first.log"
+# Responses carry entries too, and a node rechecks the connections that it has accepted twice a second.
+within 10 grep -q 'closing the TLS connections of' "n$first.log"
 check "the others accept a write after a revocation" get -o /dev/null -X PUT -d 1 "$(url "$first")/kv/secret"
 sleep 0.5
 same "the revoked node does not get it" 404 "$(status "$(url "$revoked")/kv/secret?consistency=stale")"
