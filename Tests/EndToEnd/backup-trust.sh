@@ -93,7 +93,8 @@ same "the new history's backup has only its own changes" "good paid" "$(get "$(u
 for node in 11 13; do
     check "backups of n$node count as failed" within 20 metric_is $node failed 1
     check "its log says why" within 5 grep -q "no backup in .*may not have the cluster's current state" "$WORK/n$node.log"
-    check "and so does the doctor" within 10 is_found $node
 done
+check "and so does the doctor" within 10 is_found 11
+check "which on a removed node names the removal" grep -q "was removed from the cluster" <<<"$(curl -s -m 10 "$(url 13)/doctor")"
 NODES="11 12 13" start 12
 check "they resume with the majority" within 20 metric_is 11 failed 0
