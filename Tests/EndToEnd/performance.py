@@ -80,8 +80,47 @@ def overload(text):
     return table(["request", "capacity, per second", "at twice that", "at five times"], [[name, *rows[name]] for name in sorted(rows)])
 
 
+def spread(text, name, field):
+    return with_range([result[field] for result in map(json.loads, text.splitlines()) if result["name"] == name])
+
+
+def threads(text):
+    return f"With four, the main thread takes {spread(text, 'main_thread', 'percent')} % of a leader's CPU time for puts over TLS."
+
+
+def shards(text):
+    rows = [
+        ("put rate of 48 shards against one, on three nodes", "puts", "ratio"),
+        ("put rate of 12 nodes and 48 shards against 3 and one, each node with 10 % of a core", "scale_out", "ratio"),
+        ("CPU time of a relayed put against a direct one", "relayed_put", "ratio"),
+        ("opening 1,000 merged watches on 48 shards, s", "watches", "seconds"),
+        ("slowest read while 200 shards are created, with 20 ms syncs, ms", "creation", "max_ms"),
+    ]
+    return table(["measurement", "result"], [[title, spread(text, name, field)] for title, name, field in rows])
+
+
+def distance(text):
+    rows = {}
+    for result in map(json.loads, text.splitlines()):
+        rows.setdefault(result["title"], {}).setdefault(result["system"], []).append(result["rate"])
+    return table(["puts per second", *SYSTEMS], [[title, *(with_range(row[system]) for system in SYSTEMS)] for title, row in rows.items()])
+
+
+def restores(text):
+    namespace, site = map(json.loads, text.splitlines())
+    if not site["new"]["serves"]:
+        sys.exit("the restored site does not serve")
+    rows = [
+        ("a namespace, among nine busy ones, s", namespace["seconds"]),
+        ("their p99 before, ms", namespace["before_ms"]["p99"]),
+        ("their p99 meanwhile, ms", namespace["during_ms"]["p99"]),
+        ("a lost site of six nodes and 48 shards, from a bucket 50 ms away, s", site["new"]["seconds"]),
+    ]
+    return table(["restoring 1 GB", "result"], [[title, number(value)] for title, value in rows])
+
+
 def main(part, results, page):
-    render = {each.__name__: each for each in (throughput, size, kubernetes, failover, overload)}[part]
+    render = {each.__name__: each for each in (throughput, size, kubernetes, failover, overload, threads, shards, distance, restores)}[part]
     block = f"<!-- {part} -->\n{render(Path(results).read_text())}\n\n<!-- end -->"
     text, count = re.subn(f"<!-- {part} -->.*?<!-- end -->", lambda _: block, Path(page).read_text(), flags=re.DOTALL)
     if count != 1:

@@ -1,4 +1,4 @@
-"""shard_costs.py DIRECTORY PORT PROGRAM MEASUREMENT: prints what shards cost on the production fixture."""
+"""shard_costs.py DIRECTORY PORT PROGRAM MEASUREMENT: prints what shards, relays and the main thread cost on the production fixture."""
 
 import contextlib
 import json
@@ -66,6 +66,17 @@ def relayed_put():
         return compare("server_cpu_us_per_request", bench(cluster, "one", cluster.hosts), bench(cluster, "one", leader))
 
 
+def main_thread():
+    def nanoseconds(thread):
+        return int((thread / "schedstat").read_text().split()[0])
+
+    with running(hosts=0, shards=0) as cluster:
+        leader = cluster.leader()
+        bench(cluster, "default", [leader])
+        threads = Path(f"/proc/{leader.process.pid}/task")
+        return {"percent": 100 * nanoseconds(threads / str(leader.process.pid)) / sum(map(nanoseconds, threads.iterdir()))}
+
+
 def watches():
     with running(hosts=3) as cluster, ThreadPoolExecutor(WATCHES) as pool:
         clients = [cluster.client(cluster.nodes[index % len(cluster.nodes)]) for index in range(WATCHES)]
@@ -119,5 +130,5 @@ def scale_out():
 
 if __name__ == "__main__":
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    measurements = {each.__name__: each for each in (puts, puts_without_tls, relayed_put, watches, creation, scale_out)}
+    measurements = {each.__name__: each for each in (puts, puts_without_tls, relayed_put, main_thread, watches, creation, scale_out)}
     print(json.dumps(measurements[sys.argv[4]]()))

@@ -1,4 +1,4 @@
-"""site_restore.py DIRECTORY PORT NEW OLD: loses the production fixture, and prints how each program restores it."""
+"""site_restore.py DIRECTORY PORT NEW [OLD]: loses the production fixture, and prints how each program restores it."""
 
 import contextlib
 import json
@@ -144,14 +144,16 @@ def restore(cluster, name, binary, timeout):
     return figures
 
 
-def main(directory, port, new, old):
+def main(directory, port, new, old=None):
     endpoint, _, bucket_port = os.environ["AWS_ENDPOINT_URL"].rpartition(":")
     os.environ["AWS_ENDPOINT_URL"] = f"{endpoint}:{start_delay_proxy(int(bucket_port))}"
     cluster = Cluster(Settings(shards=SHARDS, backups=False), new, Path(directory), int(port))
     try:
         fill(cluster)
-        figures = restore(cluster, "new", new, TIMEOUT_SECONDS)
-        print(json.dumps({"new": figures, "old": restore(cluster, "old", old, figures["seconds"] * TARGET_RATIO)}))
+        figures = {"new": restore(cluster, "new", new, TIMEOUT_SECONDS)}
+        if old:
+            figures["old"] = restore(cluster, "old", old, figures["new"]["seconds"] * TARGET_RATIO)
+        print(json.dumps(figures))
     finally:
         cluster.stop()
 
