@@ -26,6 +26,13 @@ rejected() { curl -s -m 5 -w '\n%{http_code}' "$@" | tr '\n' ' ' | grep -q 'out_
 has_ended() { ! kill -0 "$1" 2>/dev/null; }
 is_led_by_another() { local l; l=$(leader); [ -n "$l" ] && [ "$l" != "$1" ]; }
 last_index() { get "$(url 1)/raft/log?limit=1000" | jq '[.. | .index? | numbers] | max'; }
+position() { echo "$(last_index) $(get "$(url 1)/members" | jq .revision)"; }
+compares_without_writing() {
+    local before count
+    before=$(position)
+    count=$(metric 1 parley_state_comparisons_total)
+    verifies 1 && [ "$(metric 1 parley_state_comparisons_total)" -gt "$count" ] && [ "$(position)" = "$before" ]
+}
 repair() { end TERM "$1"; mv "$WORK/n$1" "$WORK/aside$1"; start "$1"; wait_ready; }
 
 # Nothing is compared while n3 holds the level back, so a diverged node can become the leader.
@@ -78,10 +85,8 @@ check "and verify succeeds" within 5 verifies 1
 same "with one index and one digest for three members" "3 1" \
     "$(grep -c ' agrees$' "$WORK/verify") $(awk '/ agrees$/ { print $2, $3 }' "$WORK/verify" | sort -u | wc -l)"
 
-before="$(last_index) $(get "$(url 1)/members" | jq .revision)" count=$(metric 1 parley_state_comparisons_total)
-verifies 1
-check "a comparison is counted" [ "$(metric 1 parley_state_comparisons_total)" -gt "$count" ]
-same "and changes neither the log nor the revision" "$before" "$(last_index) $(get "$(url 1)/members" | jq .revision)"
+# The repaired node publishes its new member key at about this time. A comparison that wrote would fail every attempt.
+check "a comparison is counted, and changes neither the log nor the revision" within 5 compares_without_writing
 
 end TERM 3
 same "verify fails while a member is down" 5 "$(verify 1)"
