@@ -15,11 +15,12 @@ import Testing
     }
 
     /// Fills the queue of the test's user with slow jobs, until it sheds.
-    private func overload() {
+    private func overload(requiring requirement: Requirement? = nil) {
         let call = AnyQueueableCall(node.send(), isOpen: { true }, refuse: { _ in })
+        let clock = node.scheduler
         for _ in 0..<5 {
             for _ in 0..<30 {
-                node.scheduler.calls.enqueue(call, .ordinary) { [clock = node.scheduler] in
+                clock.calls.enqueue(call, .ordinary, requiring: requirement) {
                     clock.now = clock.now + .milliseconds(2)
                 }
             }
@@ -79,6 +80,20 @@ import Testing
         #expect(held.outcome == "waiting")
         advance(reviews: 1)
         #expect(held.outcome == "overloaded")
+    }
+
+    @Test(arguments: [(100, "served"), (1_000, "overloaded")])
+    func `of the late writes of an overloading client, only small ones are parsed`(size: Int, outcome: String)
+    {
+        overload(requiring: Requirement(on: node.scheduler.calls.writes) { true })
+        let renewal = node.send {
+            $0.socketWait = .seconds(31)
+            $0.mayWrite = true
+            $0.size = size
+            $0.operation = .act(RevokeLease(id: "a"))
+        }
+        advance(reviews: 1)
+        #expect(renewal.outcome == outcome)
     }
 
     @Test func `an excess call does not occupy a scarce connection`() {

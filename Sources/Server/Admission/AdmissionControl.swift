@@ -142,7 +142,7 @@ package final class AdmissionControl {
         {
             return scheduler.begin(ticket) { frontend.serve(call) }
         }
-        let priority: Priority = CallScheduler.priority(of: call, host: host)
+        let priority: Priority = scheduler.priority(of: call, in: flow, relay: relay, host: host)
         let isLocalWrite: Bool = call.mayWrite && relay == nil
         let delaysRejection: Bool =
             !priority.isVital && call.occupiesConnection && !ticket.client.isScarce

@@ -28,6 +28,7 @@ struct Backlog {
 
     var count: Int { jobs.count - head }
     var oldest: Job? { count == 0 ? nil : jobs[head] }
+    var isOverloaded: Bool { capacity != nil }
 
     /// Decides on an arriving job.
     mutating func admits() -> Bool {
