@@ -12,7 +12,8 @@ struct SnapshotDownload {
         let failure: CommandFailure
     }
 
-    private static let maxSnapshots: Int = 5
+    private static let maxSnapshots: Int = 10
+    private static let backoffStepMilliseconds: Int = 500
 
     let size: UInt64, revision: UInt64
     /// The node's description of the snapshot.
@@ -47,7 +48,12 @@ struct SnapshotDownload {
                     if let spool { try spool.append(chunk) } else { try emit(chunk) }
                 }
             } catch let interruption as Interruption {
-                if !hasBegun, attempts < maxSnapshots { continue }
+                if !hasBegun, attempts < maxSnapshots {
+                    // Nodes that join together would keep replacing each other's snapshots.
+                    let pause: Int = Int.random(in: 0...backoffStepMilliseconds * attempts)
+                    CurrentThread.sleep(for: .milliseconds(pause))
+                    continue
+                }
                 var failure: CommandFailure = interruption.failure
                 if hasBegun, let directory {
                     failure.message +=
