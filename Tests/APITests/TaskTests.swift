@@ -10,6 +10,15 @@ import Testing
         try fixture.answer(.post, "/tasks", ["Content-Type": "application/json"], body: body)
     }
 
+    @Test(arguments: [FormatLevel.taskControl, .taskFailures], ["provisional-claim", "wait=1"])
+    func `a claim is provisional on request, if the level allows it`(level: FormatLevel, prefer: String)
+        throws
+    {
+        let plan = try write(.post, "/tasks/claim?worker=w", ["Prefer": prefer])
+        let claim = try #require(plan.operation(at: .zero, level: level).action as? ClaimTasks)
+        #expect(claim.isProvisional == (level == .taskFailures && prefer == "provisional-claim"))
+    }
+
     @Test(arguments: [FormatLevel.taskControl, .storedTraces])
     func `tasks and messages carry the caller's trace if the level allows it`(level: FormatLevel) throws {
         var fixture = Fixture()

@@ -40,6 +40,44 @@ struct TaskFailureTests {
         }
     }
 
+    @Test(arguments: [nil, 500] as [Int64?])
+    mutating func `a lost provisional claim costs no attempt, ten times`(timeLimit: Int64?) throws {
+        let id = store.add {
+            $0.maximumAttempts = 2
+            $0.timeLimit = timeLimit
+        }
+        // The removal of a worker marks the task, which reaching its time limit does not.
+        _ = store.task(RegisterWorker(worker: "w", timeToLive: 60_000, capacity: 1, labels: []))
+        #expect(try claimProvisionally().attempt == 1)
+        _ = store.task(RemoveWorker(worker: "w"))
+        for _ in 0...Limits.lostProvisionalClaims {
+            let claim = try claimProvisionally()
+            #expect(claim.attempt == 2 && claim.needsIsolation)
+            store.advance(claim.timeout + 1)
+        }
+        #expect(store.keyspace.task(id)?.status == .failed(.timedOut))
+    }
+
+    @Test mutating func `a heartbeat makes a provisional claim count`() throws {
+        let id = store.add { $0.maximumAttempts = 2 }
+        store.advance(try claimProvisionally().timeout + 1)
+        let claim = try claimProvisionally()
+        _ = store.task(HeartbeatTask(id, token: claim.token))
+        store.advance(claim.timeout + 1)
+        #expect(store.keyspace.task(id)?.status == .failed(.timedOut))
+    }
+
+    private mutating func claimProvisionally() throws -> ClaimedTask {
+        var action = ClaimTasks(worker: "w", kinds: [], maximum: 1)
+        action.isProvisional = true
+        var writer = ByteWriter()
+        action.encode(into: &writer)
+        let decoded: ClaimTasks = Coordination.decode(writer.take())
+        var tasks: [ClaimedTask] = []
+        if case .coordinated(.task(.claimed(let claimed))) = store.task(decoded) { tasks = claimed }
+        return try #require(tasks.first)
+    }
+
     @Test mutating func `a bulk cancellation spares other kinds and later tasks`() {
         let other = store.add("other")
         let first = store.add()

@@ -8,6 +8,9 @@ package final class TaskIsolation: Sendable {
         var serialUntil: ContinuousClock.Instant?
     }
 
+    /// A worker that sends this header with its claims must send a heartbeat before it runs an isolated task.
+    /// If another task crashes the worker before that, the claim costs no attempt.
+    package static let claimHeader: (name: String, value: String) = ("Prefer", "provisional-claim")
     package static let pollMilliseconds: Int = 50
     /// How long the other tasks get to finish. It is short, because every worker may wait for the same task.
     private static let maxWait: Duration = .seconds(5)

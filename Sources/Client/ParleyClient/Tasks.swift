@@ -90,11 +90,19 @@ extension ClusterClient {
         for worker: String, kinds: [String], wait: Instant.TimeAmount, idempotencyKey: String,
         at endpoint: Endpoint
     ) throws(ClientError) -> TaskClaimResult {
+        try claimTask(
+            for: worker, kinds: kinds, wait: wait, headers: [("Idempotency-Key", idempotencyKey)],
+            at: endpoint)
+    }
+
+    package mutating func claimTask(
+        for worker: String, kinds: [String], wait: Instant.TimeAmount,
+        headers: [(name: String, value: String)], at endpoint: Endpoint
+    ) throws(ClientError) -> TaskClaimResult {
         var query: [(name: String, value: String?)] = [("worker", worker)]
         if !kinds.isEmpty { query.append(("kinds", kinds.joined(separator: ","))) }
         if wait > .zero { query.append(("wait", "\(wait.milliseconds)ms")) }
-        let request = ParleyRequest(
-            "POST", "/tasks/claim", query: query, headers: [("Idempotency-Key", idempotencyKey)])
+        let request = ParleyRequest("POST", "/tasks/claim", query: query, headers: headers)
         switch sendWithRetries(request, to: endpoint) {
         case .failed(let reason, _): return .open("\(endpoint): \(reason)")
         case .answered(let response) where response.status == 204: return .none

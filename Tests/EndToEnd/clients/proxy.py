@@ -17,12 +17,15 @@ Fault = Literal["drop", "throttle", "cut"]
 class Proxy(ThreadingHTTPServer):
     """Forwards to the first node, and applies one of `faults` to each request until none is left."""
 
-    def __init__(self, faults: list[Fault]) -> None:
+    def __init__(self, faults: list[Fault], blocked: str | None = None) -> None:
         super().__init__(("127.0.0.1", PORT + 5), _Handler)
         self.url = f"http://127.0.0.1:{PORT + 5}/parley"
         self.faults = faults
         self.arrivals: list[float] = []
         self.cuts = 0
+        # Requests with this text in their path never reach the node.
+        self.blocked = blocked
+        self.has_blocked = False
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
     def __exit__(self, *_: object) -> None:
@@ -37,6 +40,9 @@ class _Handler(BaseHTTPRequestHandler):
         self.server.arrivals.append(time.monotonic())
         fault = self.server.faults.pop(0) if self.server.faults else None
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if self.server.blocked and self.server.blocked in self.path:
+            self.server.has_blocked = True
+            return
         if fault == "throttle":
             self.wfile.write(b"HTTP/1.0 429 Too Many Requests\r\nRetry-After: 1\r\nContent-Length: 0\r\n\r\n")
             return

@@ -117,7 +117,9 @@ struct WorkerSlot: ~Copyable {
         let (name, kinds) = (settings.name, settings.kinds)
         let endpoint = claimClient.endpoints[endpointIndex]
         return try withClientErrors { () throws(ClientError) in
-            try claimClient.claimTask(for: name, kinds: kinds, wait: wait, idempotencyKey: key, at: endpoint)
+            try claimClient.claimTask(
+                for: name, kinds: kinds, wait: wait,
+                headers: [("Idempotency-Key", key), TaskIsolation.claimHeader], at: endpoint)
         }
     }
 
@@ -216,7 +218,7 @@ struct WorkerSlot: ~Copyable {
             self.task = task
             deadline = task.timeLimit.map { Clock.now() + $0 } ?? .never
             (renewAt, validUntil) = (requestedAt, requestedAt + task.timeout)
-            renewAt = requestedAt + interval
+            if !task.needsIsolation { renewAt = requestedAt + interval }
         }
     }
 

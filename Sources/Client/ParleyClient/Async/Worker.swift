@@ -49,7 +49,8 @@ extension AsyncParley {
             throw UsageError("a worker needs task kinds that are not empty and have no comma, not \(kinds)")
         }
         let claim = ParleyRequest(
-            "POST", "/tasks/claim", query: [("worker", name), ("kinds", kinds.joined(separator: ","))])
+            "POST", "/tasks/claim", query: [("worker", name), ("kinds", kinds.joined(separator: ","))],
+            headers: [TaskIsolation.claimHeader])
         let worker = TaskRunner(client: self, claimRequest: fenced(claim), grace: grace, handler: handler)
         try await WorkerListing(name: name, sender: sender).run {
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -121,7 +122,7 @@ private struct TaskRunner: Sendable {
         do {
             try Task.checkCancellation()
             let result: [UInt8] = try await delayingCancellation(by: grace) {
-                try await renewal.run { try await handler(task) }
+                try await renewal.run(renewingFirst: claim.needsIsolation) { try await handler(task) }
             }.bytes
             guard result.count <= TaskReport.maxResultBytes else {
                 throw AsyncParley.FinalFailure(

@@ -13,6 +13,8 @@ struct Parameters {
     /// Whether the request has `Prefer: redirect`, which asks a follower to redirect to the leader instead of
     /// forwarding.
     var prefersRedirect = false
+    /// Whether the request has `Prefer: provisional-claim`. Earlier releases would reject a parameter.
+    var prefersProvisionalClaim: Bool = false
 
     init() {}
 

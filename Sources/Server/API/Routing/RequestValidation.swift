@@ -183,6 +183,7 @@ extension HTTPAPI {
         {
             switch String(decoding: preference.filter { $0 != 32 && $0 != 9 }, as: UTF8.self).lowercased() {
             case "redirect": parameters.prefersRedirect = true
+            case "provisional-claim": parameters.prefersProvisionalClaim = true
             case "return=minimal": traits.flags.insert(.minimal)
             case let other where other.hasPrefix("wait="):
                 parameters.preferredWait = parseDuration(Array(other.utf8.dropFirst(5)))

@@ -65,11 +65,17 @@ public struct WritePlan: Sendable {
     /// The setting that a PUT or PATCH writes.
     package var setting: Setting?
 
-    /// Like ``operation(at:)``, but also stores the caller's trace if the cluster's format level allows it.
+    /// Like ``operation(at:)``, but with the caller's trace and preferences if the format level allows them.
     public func operation(at revision: Revision, level: FormatLevel) -> Store.Operation {
-        guard let trace, level >= .storedTraces else { return operation(at: revision) }
-        let traced: Store.Operation = unfenced(at: revision).storing(traceparent: trace.traceparent)
-        return fences.isEmpty ? traced : .fenced(fences, traced)
+        var operation: Store.Operation = unfenced(at: revision)
+        if let trace, level >= .storedTraces { operation = operation.storing(traceparent: trace.traceparent) }
+        if case .task(let info) = responseKind, info.claim?.isProvisional == true, level >= .taskFailures,
+            var claim: ClaimTasks = operation.action as? ClaimTasks
+        {
+            claim.isProvisional = true
+            operation = .act(claim)
+        }
+        return fences.isEmpty ? operation : .fenced(fences, operation)
     }
 
     /// Returns the operation to commit. `revision` is this node's current revision, from which a "keep N

@@ -13,6 +13,7 @@ struct TaskRequestInfo: Sendable {
         var kinds: [String]
         var wantsItems: Bool
         var wait: Instant.TimeAmount?
+        var isProvisional: Bool
     }
 
     /// The claim's parameters, or nil if the request does not claim tasks.
@@ -64,7 +65,7 @@ extension HTTPAPI {
         let kinds = try names(.kinds, parameters, maximum: Store.Limits.taskKinds)
         let claim = TaskRequestInfo.Claim(
             worker: worker, kinds: kinds, wantsItems: maximum ?? 1 > 1,
-            wait: try waitOrPreferredWait(parameters))
+            wait: try waitOrPreferredWait(parameters), isProvisional: parameters.prefersProvisionalClaim)
         let action = ClaimTasks(worker: worker, kinds: kinds, maximum: Int(maximum ?? 1))
         return .write(
             try write(.operation(.act(action)), .task(TaskRequestInfo(claim: claim)), request))

@@ -6,6 +6,7 @@ from typing import Any
 
 from harness import Context, scenario
 from nodes import eventually, same
+from proxy import Proxy
 
 
 def add(test: Context, sleep_ms: int, *, fail: bool = False, **options: int) -> str:
@@ -94,6 +95,23 @@ def bad_tasks_harm_only_themselves(test: Context) -> None:
     failed = tasks_in("failed")
     print(f"{restarts} restarts; causes: {sorted({task['cause'] for task in failed})}")
     same([task["id"] for task in failed], bad_ids)
+
+
+@scenario()
+def isolated_attempt_counts_only_once_it_has_started(test: Context) -> None:
+    task = add(test, 600000, max_attempts=2, timeout_ms=4000)
+    test.cluster.call("POST", "/tasks/claim?worker=lost")
+    other = add(test, 600000, priority=1, timeout_ms=600000)
+    with Proxy([], blocked="/release") as proxy:
+        busy = test.driver(endpoints=proxy.url)
+        same(busy.start("work", kind="nap", worker="busy", slots=2).first(1), [{"started": other}])
+        eventually("the busy worker to release the task", lambda: proxy.has_blocked)
+        busy.kill()
+    same(reaches(test, task, "ready")["attempts"], 1)
+    idle = test.driver()
+    same(idle.start("work", kind="nap", worker="idle").first(1), [{"started": task}])
+    idle.kill()
+    same(reaches(test, task, "failed")["attempts"], 2)
 
 
 @scenario()

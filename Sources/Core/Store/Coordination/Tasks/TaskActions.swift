@@ -110,6 +110,12 @@ package struct ClaimTasks: TaskAction {
     package var worker = "", maximum = 1
     /// The task kinds to claim, sorted and unique. Empty means any kind.
     package var kinds: [String] = []
+    /// Whether the attempt of a task that needs isolation counts only from its first heartbeat. A busy worker
+    /// releases such a task, but one of its other tasks may crash it before that.
+    package var isProvisional: Bool = false
+    /// No encoded name starts with this byte, so other claims keep the older format.
+    private static let provisionalTag: UInt8 = 0
+
     package init() {}
     package init(worker: String, kinds: [String], maximum: Int) {
         (self.worker, self.kinds, self.maximum) = (worker, kinds, maximum)
@@ -121,6 +127,19 @@ package struct ClaimTasks: TaskAction {
         try f("max", &maximum, .number(1...Int64(Limits.taskClaims)))
     }
 
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        isProvisional = reader.rest.first == Self.provisionalTag
+        if isProvisional { _ = try reader.byte() }
+        try fields(&reader)
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        if isProvisional { writer.byte(Self.provisionalTag) }
+        var copy: ClaimTasks = self
+        copy.fields(&writer)
+    }
+
+    package var requiredLevel: FormatLevel { isProvisional ? .taskFailures : .first }
     package var permission: RequiredPermission { RequiredPermission(.acquire, .tasks) }
 
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
@@ -135,8 +154,7 @@ package struct ClaimTasks: TaskAction {
 
     package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> TaskOutcome {
         let time = state.lastTime
-        return .claimed(
-            state.coordination.claimTasks(for: worker, kinds: kinds, maximum: maximum, id: request, at: time))
+        return .claimed(state.coordination.claimTasks(self, id: request, at: time))
     }
 }
 

@@ -125,6 +125,9 @@ extension TaskRecord: BinaryCodable {
         guard !reader.isAtEnd else { return }
         backoff = try reader.next()
         hasLostWorker = try reader.bool()
+        guard !reader.isAtEnd else { return }
+        isProvisional = try reader.bool()
+        lostProvisionalClaims = try reader.byte()
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -148,6 +151,9 @@ extension TaskRecord: BinaryCodable {
         guard timeLimit != nil || retryableEntry != 0 || hasFailureFields else { return }
         writer.values(timeLimit, limitTimer, retryableEntry)
         if hasFailureFields { writer.values(backoff, hasLostWorker) }
+        guard hasLostWorker, isProvisional || lostProvisionalClaims > 0 else { return }
+        writer.values(isProvisional)
+        writer.byte(lostProvisionalClaims)
     }
 }
 

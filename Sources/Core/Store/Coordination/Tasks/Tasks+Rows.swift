@@ -219,6 +219,7 @@ extension Coordination {
         removeFromFinishedIndex(&task)
         task.lane = enterLane(task.kind, task.labels)
         (task.attempts, task.due, task.finishedAt) = (0, time, nil)
+        task.lostProvisionalClaims = 0
         // A completed dependency may still be notifying its dependents, which must not unblock this task.
         for other in task.after { remove(.dependents(other).followed(by: task.id.number)) }
         for other in blockers { set(.dependents(other).followed(by: task.id.number)) }
@@ -257,13 +258,11 @@ extension Coordination {
 
     /// Claims ready tasks that match the requested kinds and the worker's labels, by highest priority and
     /// then earliest due time.
-    mutating func claimTasks(
-        for name: String, kinds: [String], maximum: Int, id: RequestID, at time: WallTime
-    ) -> [ClaimedTask] {
-        let worker = worker(name)
-        let available = min(maximum, worker.map(freeCapacity) ?? maximum)
+    mutating func claimTasks(_ action: ClaimTasks, id: RequestID, at time: WallTime) -> [ClaimedTask] {
+        let worker = worker(action.worker)
+        let available = min(action.maximum, worker.map(freeCapacity) ?? action.maximum)
         guard available > 0 else { return [] }
-        var heads = lanes(of: kinds, for: worker).compactMap { first(.readyTasks($0))?.key }
+        var heads = lanes(of: action.kinds, for: worker).compactMap { first(.readyTasks($0))?.key }
         var (claimed, byteCount): ([ClaimedTask], Int) = ([], 0)
         while claimed.count < available,
             let index = heads.indices.min(by: { heads[$0].isBefore(heads[$1]) })
@@ -275,8 +274,7 @@ extension Coordination {
             let payload = task.parts.contains(.payload) ? bytes(.part(.payload, of: task.id)) ?? [] : []
             byteCount += payload.count
             if !claimed.isEmpty, byteCount > Limits.receiveBytes { break }
-            claimed.append(
-                claim(&task, payload, for: name, isRegistered: worker != nil, id: id, at: time))
+            claimed.append(claim(&task, payload, by: action, isRegistered: worker != nil, id: id, at: time))
             guard claimed.count < available else { break }
             if let next = first(.readyTasks(task.lane))?.key {
                 heads[index] = next
@@ -313,25 +311,28 @@ extension Coordination {
     }
 
     private mutating func claim(
-        _ task: inout TaskRecord, _ payload: [UInt8], for worker: String, isRegistered: Bool, id: RequestID,
-        at time: WallTime
+        _ task: inout TaskRecord, _ payload: [UInt8], by action: ClaimTasks, isRegistered: Bool,
+        id: RequestID, at time: WallTime
     ) -> ClaimedTask {
         let claim = TaskClaim(
-            token: nextNumber(), worker: worker,
+            token: nextNumber(), worker: action.worker,
             deadline: WallTime(milliseconds: time.milliseconds + task.timeout),
             timer: arm(.task(.claim(task.id.number)), milliseconds: task.timeout),
             isRegistered: isRegistered, request: id)
         task.attempts += 1
+        let needsIsolation: Bool =
+            task.hasLostWorker && task.attempts >= min(task.maximumAttempts, Limits.firstIsolatedAttempt)
+        task.isProvisional =
+            action.isProvisional && needsIsolation
+            && task.lostProvisionalClaims < Limits.lostProvisionalClaims
         transition(&task, to: .claimed(claim), .claimed)
-        if isRegistered { set(RowKey(.workerClaim, worker, task.id.number)) }
+        if isRegistered { set(RowKey(.workerClaim, action.worker, task.id.number)) }
         let trace: [UInt8]? =
             task.parts.contains(.traceparent) ? bytes(.part(.traceparent, of: task.id)) : nil
         return ClaimedTask(
             id: task.id, kind: task.kind, payload: payload, attempt: task.attempts,
             maximumAttempts: task.maximumAttempts, token: claim.token, deadline: claim.deadline,
-            timeout: task.timeout, timeLimit: task.timeLimit,
-            needsIsolation: task.hasLostWorker
-                && task.attempts >= min(task.maximumAttempts, Limits.firstIsolatedAttempt),
+            timeout: task.timeout, timeLimit: task.timeLimit, needsIsolation: needsIsolation,
             traceparent: trace.map { String(decoding: $0, as: UTF8.self) })
     }
 
@@ -341,6 +342,7 @@ extension Coordination {
         restartTimer(of: &claim, on: task)
         claim.deadline = WallTime(milliseconds: time.milliseconds + task.timeout)
         task.status = .claimed(claim)
+        task.isProvisional = false
         set(.task(task.id), task)
         return claim.deadline
     }
@@ -354,6 +356,10 @@ extension Coordination {
     /// Takes a task back from a worker that stopped responding. The task returns to its old queue position,
     /// or fails if no attempts remain.
     private mutating func reclaim(_ task: inout TaskRecord, _ cause: TaskCause, at time: WallTime) {
+        if task.isProvisional {
+            task.lostProvisionalClaims += 1
+            return undoClaim(of: &task, cause)
+        }
         guard task.attempts < task.maximumAttempts else {
             return finish(&task, .failed(cause == .timedOut ? .timedOut : .workerGone), cause, at: time)
         }

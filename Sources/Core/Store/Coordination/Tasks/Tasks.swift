@@ -168,6 +168,10 @@ public struct TaskRecord: Sendable, Equatable {
     package internal(set) var backoff: TaskBackoff?
     /// Whether a worker has vanished during an attempt, which this task or one beside it may have caused.
     var hasLostWorker: Bool = false
+    /// Whether the current attempt counts only from its first heartbeat.
+    var isProvisional: Bool = false
+    /// How many provisional claims have ended without a heartbeat or report.
+    var lostProvisionalClaims: UInt8 = 0
 
     /// The status without its associated data.
     public var state: TaskState {
@@ -374,4 +378,6 @@ extension Limits {
     static let retryableTaskTicks: UInt64 = 7 * 24 * finishedTaskTicks
     /// Isolation reduces a worker's throughput, so one lost machine should not cause it.
     static let firstIsolatedAttempt: UInt32 = 3
+    /// Further claims count at once, because a worker may also crash on receiving the task.
+    static let lostProvisionalClaims: UInt8 = 10
 }

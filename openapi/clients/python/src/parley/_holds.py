@@ -36,6 +36,8 @@ class Hold:
         # When the last successful grant or renewal was sent. The cluster's timer started later.
         self._sent_at = sent_at
         self._deadline = math.inf
+        # Whether it must be renewed before its first use.
+        self._is_provisional = False
         self._ended = threading.Event()
         self._reason = ""
 
@@ -104,6 +106,7 @@ class Claim(Hold):
         self.token: int = fields["token"]
         self.traceparent: str | None = fields.get("traceparent")
         self._needs_isolation: bool = fields.get("isolate", False)
+        self._is_provisional = self._needs_isolation
         self._deadline = now() + fields.get("time_limit_ms", math.inf) / 1000
 
 
@@ -135,7 +138,7 @@ async def renewing(
 async def _confirm(transport: Transport, hold: Hold, request: Request) -> None:
     """Renews a grant that arrived after a wait or a failover, since its remaining time is unknown."""
     for _ in range(2):  # The first renewal may be delayed by a failover too.
-        if hold._until_renewal > 0:
+        if hold._until_renewal > 0 and not hold._is_provisional:
             break
         sent_at = now()
         try:
@@ -146,6 +149,7 @@ async def _confirm(transport: Transport, hold: Hold, request: Request) -> None:
             hold._end(str(error))
             break
         hold._sent_at = sent_at
+        hold._is_provisional = False
     hold.check()
 
 

@@ -7,6 +7,9 @@ from contextlib import asynccontextmanager
 
 from ._holds import now
 
+# The attempt of an isolated task then counts only from its first heartbeat, which precedes its handler.
+# If another task crashes the worker before that, the claim costs no attempt.
+CLAIM_PREFERENCE = "provisional-claim"
 _POLL_SECONDS = 0.05
 # How long the other tasks get to finish. It is short, because every worker may wait for the same task.
 _MAX_WAIT = 5.0

@@ -47,6 +47,7 @@ class Request:
     # Renewals are safe to repeat, and have no key, so that they do not fill the cluster's response cache.
     is_renewal: bool = False
     traceparent: str | None = None
+    prefer: str | None = None
     id: str = field(default_factory=lambda: uuid.uuid4().hex)
 
     @property
@@ -229,6 +230,8 @@ class Transport:
             headers["Authorization"] = f"Bearer {token}"
         if request.idempotency_key:
             headers["Idempotency-Key"] = request.idempotency_key
+        if request.prefer:
+            headers["Prefer"] = request.prefer
         # Nodes ignore an invalid trace too, so it must not fail the write.
         if request.traceparent and re.fullmatch("[!-~]+", request.traceparent):
             headers["traceparent"] = request.traceparent

@@ -11,7 +11,7 @@ from . import _sigterm
 from ._encoding import segment, to_json
 from ._errors import APIError, FinalError, OutcomeUnknownError, ParleyError, UnavailableError
 from ._holds import Claim, now, renewing
-from ._isolation import Isolation
+from ._isolation import CLAIM_PREFERENCE, Isolation
 from ._retry import is_transient
 from ._transport import POLL_SECONDS, Request, Transport
 
@@ -138,7 +138,7 @@ class Worker:
         sent_at = now()
         try:
             response = await self._transport.send(
-                Request("POST", "/tasks/claim", self._query, wait=POLL_SECONDS)
+                Request("POST", "/tasks/claim", self._query, wait=POLL_SECONDS, prefer=CLAIM_PREFERENCE)
             )
         except (APIError, UnavailableError, OutcomeUnknownError) as error:
             if isinstance(error, APIError) and not is_transient(error):
