@@ -82,18 +82,22 @@ import Testing
         #expect(held.outcome == "overloaded")
     }
 
-    @Test(arguments: [(100, "served"), (1_000, "overloaded")])
-    func `of the late writes of an overloading client, only small ones are parsed`(size: Int, outcome: String)
+    @Test(arguments: [100, 1_000], [false, true])
+    func `of the late writes of an overloading client, only small ones are parsed`(size: Int, isRelayed: Bool)
     {
-        overload(requiring: Requirement(on: node.scheduler.calls.writes) { true })
+        let room = Requirement(on: isRelayed ? node.scheduler as AnyObject : node.scheduler.calls.writes) {
+            true
+        }
+        overload(requiring: room)
         let renewal = node.send {
+            $0.relayRequirement = isRelayed ? room : nil
             $0.socketWait = .seconds(31)
             $0.mayWrite = true
             $0.size = size
             $0.operation = .act(RevokeLease(id: "a"))
         }
         advance(reviews: 1)
-        #expect(renewal.outcome == outcome)
+        #expect(renewal.outcome == (size == 100 ? "served" : "overloaded"))
     }
 
     @Test func `an excess call does not occupy a scarce connection`() {
