@@ -1,4 +1,4 @@
-"""Memory levels off once the caches are full. The light load of the long soak needs days to fill them."""
+"""Memory levels off once the caches are full. This load is heavier than that of the long soak."""
 
 import base64
 import statistics

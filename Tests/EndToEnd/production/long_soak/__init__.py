@@ -4,8 +4,8 @@
 |---|---|
 | up to 5 % | the previous release runs |
 | from 5 % | each node is upgraded to the packaged program |
-| 10 to 70 % | the faults of faults.py, each once per ten minutes, and at least once |
-| 70 to 75 % | the cluster settles |
+| 10 to 60 % | the faults of faults.py, each once per ten minutes, and at least once |
+| 60 to 75 % | the caches are filled, and the cluster settles |
 | from 75 % | no fault: an election, a warning, an alert, a failed request or a growing resource fails the run |
 
 A phase that takes longer delays the following ones, so a short run exceeds its duration.

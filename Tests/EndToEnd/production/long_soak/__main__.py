@@ -8,7 +8,7 @@ from pathlib import Path
 from fixture import logs
 from fixture.waiting import poll
 
-from . import growth
+from . import caches, growth
 from .alerts import Prometheus
 from .clients import create_loads
 from .cluster import APPS, DEFAULT, SoakCluster
@@ -19,7 +19,7 @@ from .report import Report, announce
 # Shares of the duration.
 UPGRADE_START = 0.05
 FAULTS_START = 0.1
-FAULTS_END = 0.7
+FAULTS_END = 0.6
 QUIET_START = 0.75
 SECONDS_PER_ROUND = 600
 CLIENT_START_SECONDS = 180
@@ -71,6 +71,8 @@ class Soak:
     def _inject_faults(self):
         cluster = self._cluster
         growth.sample_until(cluster, self._time_at(UPGRADE_START))
+        # From here on leader transfers count as elections, as in the quiet phase. The faults may cause no other.
+        log_start = cluster.log_positions()
         self._faults.upgrade(self._new_binary)
         cluster.wait_until_healthy()
         faults = self._faults.round() * self._rounds
@@ -81,7 +83,7 @@ class Soak:
             fault()
             cluster.wait_until_healthy()
         # A changed log message must not blind the check of the quiet phase.
-        found = logs.violations(dict.fromkeys(cluster.nodes, 0), cluster.log_positions())
+        found = logs.violations({node: log_start.get(node, 0) for node in cluster.nodes}, cluster.log_positions())
         for kind in ("election", "error"):
             if not any(text.startswith(f"{kind}:") for text in found):
                 yield f"the logs show no {kind}"
@@ -90,6 +92,8 @@ class Soak:
         cluster = self._cluster
         check = self.report.check
         cluster.close_clients()
+        # After the faults, because a replaced host changes the groups' shares of memory.
+        check("the caches are full", caches.fill(cluster))
         announce("settling")
         growth.sample_until(cluster, max(self._time_at(QUIET_START), time.monotonic() + MIN_SETTLE_SECONDS))
         seconds = (1 - QUIET_START) * self._seconds

@@ -24,13 +24,15 @@ GRANTS = [
     {"resource": "services", "actions": ["admin"]},
 ]
 REQUEST_SECONDS = 30
+# The caches are shares of this limit, and must be full within minutes.
+MEMORY_LIMIT = "512MiB"
 
 
 class SoakCluster(Cluster):
     """A new host takes over the ports of the one that it replaces, so the clients' endpoints never change."""
 
     def __init__(self, binary, directory, spares):
-        settings = Settings(hosts=HOSTS, spares=spares, isolated=True, shards=SHARD_COUNTS[SHARDED])
+        settings = Settings(hosts=HOSTS, spares=spares, isolated=True, shards=SHARD_COUNTS[SHARDED], memory_limit=MEMORY_LIMIT)
         super().__init__(settings, binary, directory, FIRST_PORT)
         self.ca = self.certificates / "ca.crt"
         # kube-apiserver can authenticate to etcd only with a certificate.

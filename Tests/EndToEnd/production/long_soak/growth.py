@@ -15,8 +15,8 @@ DESCRIPTORS = "descriptors"
 CONNECTIONS = "connections"
 PEER_CONNECTIONS = "connections to peers"
 DISK = "disk (KiB)"
-# The allowed growth as a factor and an amount, as in ../../soak.py. The log grows and shrinks by segments of 64 MiB.
-ALLOWANCES = {MEMORY: (1.1, 4 * KIB), DESCRIPTORS: (1, 10), CONNECTIONS: (1, 10), DISK: (1, 72 * KIB)}
+# The allowed growth. The clients keep adding keys, and the log grows and shrinks by segments of 64 MiB.
+ALLOWANCES = {MEMORY: 3 * KIB, DESCRIPTORS: 10, CONNECTIONS: 10, DISK: 72 * KIB}
 
 
 def _figures(usage):
@@ -51,11 +51,10 @@ def _medians(rows, resource):
 
 
 def growth(samples, resource):
-    factor, amount = ALLOWANCES[resource]
     medians = {name: _medians(rows, resource) for name, rows in samples.items()}
     say(f"{resource}: " + ", ".join(f"{name} {first} to {last}" for name, (first, last) in medians.items()))
     for name, (first, last) in medians.items():
-        if last > first * factor + amount:
+        if last > first + ALLOWANCES[resource]:
             yield f"{name} has grown from {first} to {last}"
 
 
