@@ -23,7 +23,7 @@ class Proxy(ThreadingHTTPServer):
         self.faults = faults
         self.arrivals: list[float] = []
         self.cuts = 0
-        # Requests with this text in their path never reach the node.
+        # Requests with this text in their path get 503.
         self.blocked = blocked
         self.has_blocked = False
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
@@ -42,6 +42,7 @@ class _Handler(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         if self.server.blocked and self.server.blocked in self.path:
             self.server.has_blocked = True
+            self.wfile.write(b"HTTP/1.0 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n")
             return
         if fault == "throttle":
             self.wfile.write(b"HTTP/1.0 429 Too Many Requests\r\nRetry-After: 1\r\nContent-Length: 0\r\n\r\n")

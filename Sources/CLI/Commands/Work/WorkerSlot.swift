@@ -129,10 +129,17 @@ struct WorkerSlot: ~Copyable {
     /// completion.
     private mutating func work(on task: TaskClaim, since requestedAt: Instant) -> Int32? {
         var claimState = Claim(task, since: requestedAt)
-        // If the response was delayed, the claim may already have expired.
-        if let reason = heartbeatIfDue(&claimState) {
-            log("the claim on task \(task.id) was lost: \(reason)")
-            return ExitStatus.lost.rawValue
+        while true {
+            if let reason = heartbeatIfDue(&claimState) {
+                log("the claim on task \(task.id) was lost: \(reason)")
+                return ExitStatus.lost.rawValue
+            }
+            if claimState.isConfirmed { break }
+            pause(until: claimState.renewAt)
+            if control.isStopping {
+                _ = report(.release, of: task)
+                return nil
+            }
         }
         var variables = [
             ("PARLEY_TASK_ID", task.id), ("PARLEY_TASK_KIND", task.kind),
@@ -206,8 +213,10 @@ struct WorkerSlot: ~Copyable {
         let task: TaskClaim
         /// The time of the next heartbeat.
         var renewAt: Instant
-        /// The time until which the claim is certain not to have expired.
+        /// The time until which the claim is certain not to have expired, or when to give up confirming it.
         var validUntil: Instant
+        /// False until the first heartbeat if the claim is provisional, or a long poll hides its age.
+        var isConfirmed: Bool = true
         /// When the attempt reaches its time limit.
         let deadline: Instant
         var interval: Instant.TimeAmount {
@@ -218,7 +227,12 @@ struct WorkerSlot: ~Copyable {
             self.task = task
             deadline = task.timeLimit.map { Clock.now() + $0 } ?? .never
             (renewAt, validUntil) = (requestedAt, requestedAt + task.timeout)
-            if !task.needsIsolation { renewAt = requestedAt + interval }
+            renewAt = requestedAt + interval
+            let now: Instant = Clock.now()
+            guard task.needsIsolation || now >= renewAt else { return }
+            isConfirmed = false
+            renewAt = now
+            validUntil = now + task.timeout
         }
     }
 
@@ -238,6 +252,7 @@ struct WorkerSlot: ~Copyable {
                 }
                 claimState.validUntil = requestedAt + claimState.task.timeout
                 claimState.renewAt = requestedAt + claimState.interval
+                claimState.isConfirmed = true
             } catch {
                 if case .refused(let problem) = error, problem.status != 429 { return "\(problem)" }
                 reason = "\(error)"

@@ -115,6 +115,27 @@ def isolated_attempt_counts_only_once_it_has_started(test: Context) -> None:
 
 
 @scenario()
+def isolated_task_waits_for_its_first_heartbeat(test: Context) -> None:
+    task = add(test, 0, max_attempts=2, timeout_ms=4000)
+    test.cluster.call("POST", "/tasks/claim?worker=lost")
+    with Proxy([], blocked="/heartbeat") as proxy:
+        worker = test.driver(endpoints=proxy.url).start("work", kind="nap", worker="w")
+        eventually("a heartbeat", lambda: proxy.has_blocked)
+        time.sleep(5)
+        same(worker.events(), [])
+        proxy.blocked = None
+        same(reaches(test, task, "completed")["attempts"], 2)
+
+
+@scenario()
+def task_may_arrive_later_in_a_poll_than_its_timeout(test: Context) -> None:
+    test.driver().start("work", kind="nap", worker="w")
+    reaches(test, add(test, 0), "completed")
+    time.sleep(2.3)
+    reaches(test, add(test, 0, max_attempts=1, timeout_ms=2000), "completed")
+
+
+@scenario()
 def cancelled_task_interrupts_its_handler(test: Context) -> None:
     worker = test.driver().start("work", kind="nap", worker="w")
     task = add(test, 600000, timeout_ms=5000)
