@@ -40,6 +40,23 @@ import Testing
         #expect([timely, late, renewal].map(\.outcome) == ["served", "overloaded", "served"])
     }
 
+    @Test(arguments: [false, true]) func `a late put with a TTL is relayed, since it may renew`(hasTTL: Bool)
+    {
+        let put = node.send {
+            $0.socketWait = .seconds(31)
+            $0.mayWrite = true
+            $0.relayedNamespace = "orders"
+            $0.operation =
+                hasTTL
+                ? .leasedPut(
+                    key: [1], value: [], guard: nil, returnPrevious: false,
+                    lease: .dedicated(milliseconds: 1_000))
+                : .put(key: [1], value: [], guard: nil, returnPrevious: false)
+        }
+        node.scheduler.turn()
+        #expect(put.outcome == (hasTTL ? "served" : "overloaded"))
+    }
+
     @Test(arguments: [100, LeaseTraffic.maxBytes])
     func `a late renewal is recognized by its operation`(size: Int) {
         let renewal = node.send {

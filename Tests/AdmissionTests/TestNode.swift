@@ -14,6 +14,7 @@ final class TestCall: Ticket, CallDescription {
     var operation: Operation?
     var permissions: [RequiredPermission] = []
     var isDiagnostic: Bool = false
+    var relayedNamespace: String?
     var relayRequirement: Requirement?
     var mayWrite = false
     var socketWait: Instant.TimeAmount = .zero

@@ -162,7 +162,13 @@ package final class AdmissionControl {
         }
         // A late renewal, probe or long poll is still of use.
         let unread: Instant.TimeAmount = call.socketWait
-        let mayBeLate: Bool = priority.isVital || unread > .zero && call.declaredClass != .ordinary
+        // Only a namespace's replica can tell whether a put or a registration renews.
+        var mayBeRelayedRenewal: Bool {
+            call.relayedNamespace != nil && call.mayWrite
+                && scheduler.mayFollowPause(call, in: flow, relay: relay) && call.mayBeRenewal
+        }
+        let mayBeLate: Bool =
+            priority.isVital || unread > .zero && (call.declaredClass != .ordinary || mayBeRelayedRenewal)
         job.deadline = call.startDeadline(at: mayBeLate ? now + unread : now)
         if !mayBeLate { job.queuedAt = now.earlier(by: unread) }
         job.wasReadLate = unread > .zero && job.deadline <= now

@@ -57,18 +57,21 @@ package final class CallScheduler {
         node.admissionBudget = node.admissionBudget - cost
     }
 
+    /// After a pause of the node, a renewal of any size must not expire in its socket. But parsing the
+    /// excess of an overload would keep the node behind for good.
+    func mayFollowPause(_ call: some CallDescription, in flow: Flow, relay: Requirement?) -> Bool {
+        let resource: ObjectIdentifier = relay?.resource ?? ObjectIdentifier(writes)
+        return call.socketWait > .zero
+            && !node.queue.leaf(of: flow, .ordinary, resource: resource).backlog.isOverloaded
+    }
+
     /// `relay` is what the call waits for if another node serves it.
     func priority(of call: some CallDescription, in flow: Flow, relay: Requirement?, host: any AdmissionHost)
         -> Priority
     {
-        // After a pause of the node, a renewal of any size must not expire in its socket. But parsing the
-        // excess of an overload would keep the node behind for good.
-        var mayFollowPause: Bool {
-            let resource: ObjectIdentifier = relay?.resource ?? ObjectIdentifier(writes)
-            return call.socketWait > .zero
-                && !node.queue.leaf(of: flow, .ordinary, resource: resource).backlog.isOverloaded
-        }
-        let isClassified: Bool = call.mayWrite && (call.size <= Self.maxClassifiedBytes || mayFollowPause)
+        let isClassified: Bool =
+            call.mayWrite
+            && (call.size <= Self.maxClassifiedBytes || mayFollowPause(call, in: flow, relay: relay))
         switch isClassified
             ? call.callClass(in: call.relayedNamespace == nil ? host.keyspace : nil) : call.declaredClass
         {
