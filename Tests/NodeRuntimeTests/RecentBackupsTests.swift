@@ -12,7 +12,7 @@ import Testing
     init() throws { directory = try TemporaryDirectory() }
 
     /// Backs up a group of `shop` that was active a moment ago.
-    private func backUp(group: UInt64, hasServed: Bool, isClosed: Bool) throws {
+    private func backUp(group: UInt64, hasServed: Bool, isClosed: Bool, parent: UInt64? = nil) throws {
         var log = TestLog(label: "shop", writer: group, identity: HistoryID(group), cluster: ClusterID(group))
         log.start = (Clock.wallTime().milliseconds - log.time(10).milliseconds) / 1_000 + Int64(group)
         let destination = try BackupDirectory("\(directory.path)/ns-shop")
@@ -22,6 +22,7 @@ import Testing
         let entry = Namespace { ($0.name, $0.group, $0.isRestoring) = ("shop", GroupID(group), !hasServed) }
         let manifest = BackupManifest {
             ($0.node, $0.history, $0.cluster) = (log.node, HistoryID(group), log.cluster)
+            $0.parent = parent.map { HistoryID($0) }
             $0.store = StoreDescription(entry, among: [entry], in: ClusterLineage { $0.id = HistoryID(1) })
         }
         try manifest.write(to: destination)
@@ -34,6 +35,18 @@ import Testing
     private func plannedHistories() throws -> [HistoryID?]? {
         try RecentBackups(namespace: "shop", at: .latest, isDeleted: true)
             .tryPlan(in: try BackupRepository(directory.path) { _ in nil })?.stores.map(\.history)
+    }
+
+    @Test func `a plan names the deleted namespace only if its name was created again`() throws {
+        func warning() throws -> String? {
+            try BackupRepository(directory.path) { _ in nil }.plan(namespace: "shop", at: .latest).warning
+        }
+        try backUp(group: 2, hasServed: true, isClosed: true)
+        #expect(try warning() == nil)
+        try backUp(group: 3, hasServed: true, isClosed: true, parent: 2)
+        #expect(try warning() == nil)
+        try backUp(group: 4, hasServed: true, isClosed: false)
+        #expect(try warning()?.hasSuffix("--history \(HistoryID(3))") == true)
     }
 
     @Test func `a namespace that is deleted just after its restore is not taken from the earlier history`()

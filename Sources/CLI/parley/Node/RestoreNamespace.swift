@@ -75,6 +75,7 @@ struct RestoreNamespace: ParsableCommand {
         do throws(BackupReadError) {
             plan = try backups.plan(in: repository)
         } catch { throw CommandFailure(error) }
+        if let warning = plan.warning { Terminal.write("parley: warning: \(warning)\n", to: STDERR_FILENO) }
         // The nodes check this only when they receive the data.
         if job.dryRun {
             try plan.checkOrigin(of: source) { () throws(CommandFailure) in try session.liveGroups() }

@@ -53,6 +53,8 @@ package struct NamespacePlan: Sendable {
     package let stores: [StorePlan]
     /// The last activity of each history of this name that has no final backup, whether or not it was chosen.
     var openHistories: [WallTime] = []
+    /// Names a deleted namespace that the operator may have meant.
+    package internal(set) var warning: String?
 }
 
 /// Reads namespaces from a directory, a bucket or a single file. Its calls block, and it writes nothing.

@@ -17,6 +17,7 @@ struct NamespaceSearch {
             name == Namespace.defaultName ? index.roots : try index.histories(of: [name, "\(name).0"])
         var plan: NamespacePlan = try plan(among: histories)
         plan.openHistories = histories.filter { !$0.isClosed }.map(\.end)
+        plan.warning = warningOfReusedName(plan, among: histories)
         let used: [HistoryID] = plan.stores.flatMap { [$0.history, $0.clusterHistory] }.compactMap(\.self)
         let isKnown: Bool = plan.stores.allSatisfy { $0.clusterHistory != nil }
         for id in index.choice.required
@@ -25,6 +26,20 @@ struct NamespaceSearch {
                 .notFound, "--history \(id) is no history of '\(name)': see parley backup list")
         }
         return plan
+    }
+
+    /// A tool may have created a deleted namespace again, empty, before the operator restores it.
+    private func warningOfReusedName(_ plan: NamespacePlan, among histories: [BackupHistory]) -> String? {
+        guard let chosen = histories.first(where: { $0.id == plan.stores.first?.history }),
+            let manifest = chosen.manifest, manifest.parent == nil, !index.choice.required.contains(chosen.id)
+        else { return nil }
+        let earlier: [BackupHistory] = histories.filter {
+            $0.clusterHistory == chosen.clusterHistory && $0.hasServed && chosen.replaces($0)
+        }
+        return HistoryChoice.newest(of: earlier).last.map {
+            "'\(name)' was deleted and created again, and these are the backups of the new namespace; for "
+                + "the deleted one, use --from \(index.files.location) --history \($0.id)"
+        }
     }
 
     private func plan(among histories: [BackupHistory]) throws(BackupReadError) -> NamespacePlan {

@@ -54,6 +54,7 @@ package struct SeedLoader: Sendable {
             restoring: target, from: plan.stores.map { ($0.name, $0.cluster, $0.stateBytes) },
             settings: plan.settings)
         if case .time(let time) = source.time { job.time = time }
+        if let warning = plan.warning { job.warnings.append(warning) }
         return (job, plan.stores.map(\.bytes))
     }
 

@@ -4,6 +4,7 @@ import base64
 import contextlib
 import datetime
 import itertools
+import json
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 
@@ -21,6 +22,7 @@ MANY_LOCKS = 300
 # More than the sockets can buffer.
 DOWNLOAD_MIB = 24
 REPORT_SECONDS = 5
+KEYS = 20
 
 
 def run(cluster, *arguments):
@@ -223,4 +225,18 @@ def test_shard_is_not_reverted_from_another_layout(cluster, layout):
     cluster.create_namespace("lost", shards=2)
     with pytest.raises(ChildProcessError, match="divides its keys differently"):
         run(cluster, "revert", "--ns=lost.1", "--all", f"--from={cluster.backup_directory}", f"--to={before}", "--yes")
+    cluster.delete_namespace("lost")
+
+
+@pytest.mark.parametrize("shards", [1, 3])
+def test_warning_leads_to_the_deleted_namespace_of_a_reused_name(cluster, shards):
+    admin = cluster.client(user=ADMIN)
+    create_and_back_up(cluster, shards=shards)
+    for number in range(KEYS):
+        admin.put(f"/ns/lost/kv/{number}", b"1")
+    cluster.delete_namespace("lost")
+    cluster.create_namespace("lost", shards=shards)
+    (warning,) = json.loads(run(cluster, "ns", "restore", "lost", "--dry-run", "--json"))["warnings"]
+    run(cluster, "ns", "restore", "lost", "--confirm=lost", *warning.partition(" use ")[2].split())
+    assert admin.get("/ns/lost/kv?count").json()["count"] == KEYS
     cluster.delete_namespace("lost")
