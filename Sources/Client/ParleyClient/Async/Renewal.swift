@@ -45,14 +45,16 @@ final class Renewal: Sendable {
         }
     }
 
+    /// Renews a provisional grant, or one whose time is unknown after a long wait.
+    func confirm(isProvisional: Bool = false) async throws {
+        if isProvisional || .now >= sentAt + interval { try await renew(until: .now + validity) }
+    }
+
     /// Runs `body`, and throws ``AsyncParley/LostError`` unless the resource was held throughout.
-    func run<Output: Sendable>(
-        renewingFirst: Bool = false, _ body: @escaping @Sendable () async throws -> Output
-    ) async throws -> Output {
+    func run<Output: Sendable>(_ body: @escaping @Sendable () async throws -> Output) async throws -> Output {
         defer { state.withLock { $0.hasEnded = true } }
         try Task.checkCancellation()
-        // After a long wait, the time of the grant is unknown.
-        if renewingFirst || .now >= sentAt + interval { try await renew(until: .now + validity) }
+        try await confirm()
         // These are not child tasks, because renewal must continue until a cancelled `body` has returned.
         let work = Task { try await body() }
         let renewing = Task(executorPreference: TransferThread.shared) { [self] in

@@ -118,11 +118,15 @@ private struct TaskRunner: Sendable {
         let renewal = Renewal(
             of: "the task \(claim.id)", request("/heartbeat"), sender, ttl: ttl, sentAt: sentAt,
             timeLimit: claim.timeLimit?.duration)
+        do { try await renewal.confirm(isProvisional: claim.needsIsolation) } catch {
+            // The handler has not run, so the attempt must not count.
+            return try await report(request("/release"), until: sentAt + ttl)
+        }
         var outcome: ParleyRequest
         do {
             try Task.checkCancellation()
             let result: [UInt8] = try await delayingCancellation(by: grace) {
-                try await renewal.run(renewingFirst: claim.needsIsolation) { try await handler(task) }
+                try await renewal.run { try await handler(task) }
             }.bytes
             guard result.count <= TaskReport.maxResultBytes else {
                 throw AsyncParley.FinalFailure(
