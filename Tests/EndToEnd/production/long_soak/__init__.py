@@ -8,5 +8,6 @@
 | 60 to 75 % | the caches are filled, and the cluster settles |
 | from 75 % | no fault: an election, a warning, an alert, a failed request or a growing resource fails the run |
 
-A phase that takes longer delays the following ones, so a short run exceeds its duration.
+A phase that takes longer delays the following ones, so a short run exceeds its duration. Filling the caches takes 10 to 20
+minutes on two cores.
 """

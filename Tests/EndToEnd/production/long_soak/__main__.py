@@ -23,8 +23,8 @@ FAULTS_END = 0.6
 QUIET_START = 0.75
 SECONDS_PER_ROUND = 600
 CLIENT_START_SECONDS = 180
-# A node counts as unhealthy for 15 s after an outage, and then takes back its groups.
-MIN_SETTLE_SECONDS = 30
+# The history of filling the caches expires after five minutes. The memory that this frees must not hide a leak.
+MIN_SETTLE_SECONDS = 420
 
 
 class Soak:

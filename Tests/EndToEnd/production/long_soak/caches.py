@@ -16,7 +16,7 @@ KEYS = 240
 VALUE = b"v" * (2 * KIB)
 CONNECTIONS = 60
 BENCH_OPTIONS = ["--no-load", "--keys=1000", "--connections=256", "--duration=5s"]
-FILL_SECONDS = 900
+FILL_SECONDS = 1800
 
 
 def fill(cluster):
