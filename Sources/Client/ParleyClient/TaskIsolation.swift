@@ -37,8 +37,7 @@ package final class TaskIsolation: Sendable {
         state.withLock { $0.serialUntil = now + Self.maxWait }
     }
 
-    /// Returns whether a claimed task may run. If not, it must be released, because a crash during a wait
-    /// would cost it an attempt.
+    /// Returns whether a claimed task may run. If not, it must be released for another worker.
     package func admit(needsIsolation: Bool, at now: ContinuousClock.Instant = .now) -> Bool {
         state.withLock { state in
             let isAlone: Bool = state.active == 1

@@ -71,7 +71,7 @@ class Soak:
     def _inject_faults(self):
         cluster = self._cluster
         growth.sample_until(cluster, self._time_at(UPGRADE_START))
-        # From here on leader transfers count as elections, as in the quiet phase. The faults may cause no other.
+        # From here on leader transfers count as elections, as in the quiet phase. The faults might cause no real one.
         log_start = cluster.log_positions()
         self._faults.upgrade(self._new_binary)
         cluster.wait_until_healthy()

@@ -34,7 +34,7 @@ class Isolation:
             self._active -= 1
 
     def admit(self, *, needs_isolation: bool) -> bool:
-        """A task that may not run must be released, since a crash during a wait would cost it an attempt."""
+        """A task that may not run must be released for another worker."""
         is_alone = self._active == 1
         if not needs_isolation:
             if is_alone:
