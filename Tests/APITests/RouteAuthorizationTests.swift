@@ -142,6 +142,18 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
         #expect(urgent.isDisjoint(with: others + ["listKeys", "sendMessage", "receiveMessages", "openAPI"]))
     }
 
+    @Test(arguments: [
+        (HTTP.Method.put, "/kv/a?timeout=1s&ttl=5s", true), (.put, "/kv/a", false),
+        (.put, "/kv/ttl?lease=ttl", false), (.post, "/txn", false), (.put, "/workers/w", true),
+        (.put, "/participants/p", true), (.post, "/groups/g/join", true), (.put, "/services/s/i", true),
+        (.post, "/services/s/i/warn", true), (.post, "/locks/l/acquire?ttl=5s", false),
+    ])
+    func `registrations and puts with a TTL may renew`(method: HTTP.Method, target: String, mayRenew: Bool) {
+        let request = request(method, target)
+        #expect(api.route(of: request) != nil)
+        #expect(api.hasRenewalRoute(request, on: api.route(of: request)) == mayRenew)
+    }
+
     @Test func `credentials are read from the body only on login`() {
         for (target, isLogin) in [("/auth/login", true), ("/auth/tokens", false)] {
             let request = request(.post, target, body: #"{"user":"zoe","password":"secret words"}"#)

@@ -154,9 +154,8 @@ import Testing
         _ = node.send()
         let call: TestCall = node.send {
             $0.metering = .relaying(defersRenewals: defers)
-            $0.operation = .leasedPut(
-                key: [1], value: [], guard: nil, returnPrevious: false, lease: .dedicated(milliseconds: 1_000)
-            )
+            $0.mayWrite = true
+            $0.hasRenewalRoute = true
         }
         #expect(call.outcome == (defers ? "served" : "limited"))
         #expect(call.deferredLimit.flatMap { LimitExceeded("\($0)") }?.limit == (defers ? .requests : nil))

@@ -40,21 +40,33 @@ import Testing
         #expect([timely, late, renewal].map(\.outcome) == ["served", "overloaded", "served"])
     }
 
-    @Test(arguments: [false, true]) func `a late put with a TTL is relayed, since it may renew`(hasTTL: Bool)
-    {
+    @Test(arguments: [false, true])
+    func `a late write that may renew is relayed, although other writes are shed`(hasRenewalRoute: Bool) {
+        let room = Requirement(on: node.scheduler) { true }
+        overload(requiring: room)
         let put = node.send {
             $0.socketWait = .seconds(31)
             $0.mayWrite = true
-            $0.relayedNamespace = "orders"
-            $0.operation =
-                hasTTL
-                ? .leasedPut(
-                    key: [1], value: [], guard: nil, returnPrevious: false,
-                    lease: .dedicated(milliseconds: 1_000))
-                : .put(key: [1], value: [], guard: nil, returnPrevious: false)
+            $0.relayedNamespace = "default"
+            $0.relayRequirement = room
+            $0.hasRenewalRoute = hasRenewalRoute
         }
-        node.scheduler.turn()
-        #expect(put.outcome == (hasTTL ? "served" : "overloaded"))
+        advance(reviews: 1)
+        #expect(put.outcome == (hasRenewalRoute ? "served" : "overloaded"))
+    }
+
+    @Test func `a flood of late writes that may renew is not relayed`() {
+        let room = Requirement(on: node.scheduler) { true }
+        overload(requiring: node.scheduler.calls.requirement(ofPossibleRenewal: room))
+        let put = node.send {
+            $0.socketWait = .seconds(31)
+            $0.mayWrite = true
+            $0.relayedNamespace = "default"
+            $0.relayRequirement = room
+            $0.hasRenewalRoute = true
+        }
+        advance(reviews: 1)
+        #expect(put.outcome == "overloaded")
     }
 
     @Test(arguments: [100, LeaseTraffic.maxBytes])
@@ -62,6 +74,7 @@ import Testing
         let renewal = node.send {
             $0.socketWait = .seconds(31)
             $0.mayWrite = true
+            $0.hasRenewalRoute = true
             $0.size = size
             $0.operation = .act(RevokeLease(id: "a"))
         }
@@ -99,22 +112,18 @@ import Testing
         #expect(held.outcome == "overloaded")
     }
 
-    @Test(arguments: [100, 1_000], [false, true])
-    func `of the late writes of an overloading client, only small ones are parsed`(size: Int, isRelayed: Bool)
-    {
-        let room = Requirement(on: isRelayed ? node.scheduler as AnyObject : node.scheduler.calls.writes) {
-            true
-        }
-        overload(requiring: room)
+    @Test(arguments: [100, LeaseTraffic.maxBytes], [false, true])
+    func `an overloading client's large write is parsed only on a renewal route`(size: Int, hasRoute: Bool) {
+        overload(requiring: Requirement(on: node.scheduler.calls.writes) { true })
         let renewal = node.send {
-            $0.relayRequirement = isRelayed ? room : nil
             $0.socketWait = .seconds(31)
             $0.mayWrite = true
+            $0.hasRenewalRoute = hasRoute
             $0.size = size
             $0.operation = .act(RevokeLease(id: "a"))
         }
         advance(reviews: 1)
-        #expect(renewal.outcome == (size == 100 ? "served" : "overloaded"))
+        #expect(renewal.outcome == (size == 100 || hasRoute ? "served" : "overloaded"))
     }
 
     @Test func `an excess call does not occupy a scarce connection`() {

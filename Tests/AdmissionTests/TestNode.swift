@@ -17,6 +17,7 @@ final class TestCall: Ticket, CallDescription {
     var relayedNamespace: String?
     var relayRequirement: Requirement?
     var mayWrite = false
+    var hasRenewalRoute = false
     var socketWait: Instant.TimeAmount = .zero
     var occupiesConnection = false
     /// `served`, or the name of the refusal.

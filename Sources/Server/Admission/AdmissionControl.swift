@@ -142,7 +142,7 @@ package final class AdmissionControl {
         {
             return scheduler.begin(ticket) { frontend.serve(call) }
         }
-        let priority: Priority = scheduler.priority(of: call, in: flow, relay: relay, host: host)
+        let priority: Priority = scheduler.priority(of: call, host: host)
         let isLocalWrite: Bool = call.mayWrite && relay == nil
         let delaysRejection: Bool =
             !priority.isVital && call.occupiesConnection && !ticket.client.isScarce
@@ -162,10 +162,11 @@ package final class AdmissionControl {
         }
         // A late renewal, probe or long poll is still of use.
         let unread: Instant.TimeAmount = call.socketWait
-        // Only a namespace's replica can tell whether a put or a registration renews.
+        let renewalRelay: Requirement? = relay.flatMap {
+            call.mayBeRenewal ? scheduler.requirement(ofPossibleRenewal: $0) : nil
+        }
         var mayBeRelayedRenewal: Bool {
-            call.relayedNamespace != nil && call.mayWrite
-                && scheduler.mayFollowPause(call, in: flow, relay: relay) && call.mayBeRenewal
+            renewalRelay.map { !scheduler.isOverloaded(flow, waitingFor: $0) } ?? false
         }
         let mayBeLate: Bool =
             priority.isVital || unread > .zero && (call.declaredClass != .ordinary || mayBeRelayedRenewal)
@@ -176,7 +177,7 @@ package final class AdmissionControl {
         if isLocalWrite {
             job.requirement = scheduler.writeRequirement(of: flow, priority)
         } else if !priority.isVital {
-            job.requirement = relay
+            job.requirement = renewalRelay ?? relay
         }
         ticket.isSuspended = true
         scheduler.node.enqueue(job, in: scheduler.node.queue)
@@ -313,7 +314,7 @@ package final class AdmissionControl {
             return call.callClass(in: nil).isRateLimitExempt
         }
         ticket.deferredLimit = exceeded
-        return call.mayBeRenewal
+        return call.mayBeRenewal || call.callClass(in: nil).isRateLimitExempt
     }
 
     /// Applies the current limits to an open call. Returns the number of its account, which is 0 if its

@@ -65,6 +65,9 @@ package protocol CallDescription {
     var readinessTimeout: Instant.TimeAmount { get }
     /// Whether the call may write, judging by its method.
     var mayWrite: Bool { get }
+    /// Whether the write may be a renewal with a sizeable body, such as a repeated registration. The body
+    /// must not be parsed to find out.
+    var hasRenewalRoute: Bool { get }
     /// How long the call may wait for its turn, besides the deadline of its ticket.
     var queueTimeout: Instant.TimeAmount { get }
     /// How long the call lay unread in its socket, which counts as time in the queue.
@@ -83,6 +86,7 @@ extension CallDescription {
     package var cacheableToken: (slot: Int, text: ArraySlice<UInt8>)? { nil }
     package var isDiagnostic: Bool { false }
     package var mayWrite: Bool { false }
+    package var hasRenewalRoute: Bool { false }
     package var queueTimeout: Instant.TimeAmount { FairQueue.defaultMaxWait }
     package var socketWait: Instant.TimeAmount { .zero }
     package var occupiesConnection: Bool { false }
@@ -102,16 +106,6 @@ extension CallDescription {
         min(ticket.deadline, now + (max(CallScheduler.minTimeout, queueTimeout) - socketWait))
     }
 
-    /// Whether there is a state in which the call's operation is a renewal.
-    var mayBeRenewal: Bool { size <= LeaseTraffic.maxBytes && operation?.mayBeRenewal == true }
-}
-
-extension Operation {
-    fileprivate var mayBeRenewal: Bool {
-        switch self {
-        case .fenced(_, let inner), .typed(_, let inner): inner.mayBeRenewal
-        case .leasedPut(_, _, _, false, .dedicated): true
-        default: action is RegisterInstance || LeaseTraffic.includes(self, in: nil)
-        }
-    }
+    /// Whether only the body and the state can tell the call from a renewal.
+    var mayBeRenewal: Bool { mayWrite && size <= LeaseTraffic.maxBytes && hasRenewalRoute }
 }

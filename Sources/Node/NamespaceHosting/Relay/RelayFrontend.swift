@@ -22,6 +22,7 @@ struct UnroutedCall: CallDescription {
     /// `NamespaceRouter` has checked that the node's catalogue and permissions are recent enough.
     var exposure: Exposure { .nothing }
     var mayWrite: Bool { !request.method.isSafe }
+    var hasRenewalRoute: Bool { api.hasRenewalRoute(request, on: api.route(of: request)) }
     var queueTimeout: Instant.TimeAmount { api.timeout(of: request) }
     var socketWait: Instant.TimeAmount { request.socketWait }
     var occupiesConnection: Bool { true }

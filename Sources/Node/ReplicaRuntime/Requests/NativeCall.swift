@@ -24,6 +24,7 @@ struct NativeCall: CallDescription {
     var declaredClass: CallClass { route == nil ? .ordinary : api.declaredClass(of: request, on: route) }
     var operation: Store.Operation? { completePlan.operation }
     var mayWrite: Bool { !request.method.isSafe }
+    var hasRenewalRoute: Bool { api.hasRenewalRoute(request, on: route) }
     var queueTimeout: Instant.TimeAmount { api.timeout(of: request) }
     var socketWait: Instant.TimeAmount { request.socketWait }
     /// A relayed call, which is unmetered, shares its channel.

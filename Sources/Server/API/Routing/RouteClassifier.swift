@@ -10,9 +10,16 @@ enum RouteClassifier {
     private static let releases: [String] = [
         "release", "resign", "leave", "ack", "nack", "complete", "fail", "cancel", "assignment",
     ]
+    /// Repeating one of these renews what it has registered.
+    private static let registrations: Set<String> = [
+        "/workers/{worker}", "/participants/{participant}", "/groups/{group}/join",
+        "/services/{service}/{instance}", "/services/{service}/{instance}/warn",
+    ]
     private static let probes: [String] = ["/livez", "/readyz", "/startupz", "/health"]
 
     static func onlyRenews(_ pattern: String) -> Bool { renewals.contains { pattern.hasSuffix("}/\($0)") } }
+
+    static func registers(_ pattern: String) -> Bool { registrations.contains(pattern) }
 
     static func callClass(_ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization)
         -> CallClass
@@ -45,6 +52,13 @@ extension HTTPAPI {
     package func declaredClass(of request: HTTP.Request, on route: RouteIndex?) -> CallClass {
         let declared: CallClass = route?.entry.callClass ?? .ordinary
         return declared == .ordinary && longestWait(of: request) > .zero ? .waiter : declared
+    }
+
+    /// Whether a write may be a repeated registration or an unchanged put with a TTL.
+    package func hasRenewalRoute(_ request: HTTP.Request, on route: RouteIndex?) -> Bool {
+        guard let entry = route?.entry else { return false }
+        guard entry.id == .putKey else { return RouteClassifier.registers(entry.pattern) }
+        return !request.query.isEmpty && (try? Query(parsing: request.query))?[Parameter.ttl.rawValue] != nil
     }
 
     package static func identityRule(_ method: HTTP.Method, _ route: RouteIndex?) -> IdentityRule {

@@ -4,7 +4,7 @@ package import Primitives
 package final class CallScheduler {
     /// A timeout of zero means not to wait for a leader, and must not fail on a node that is merely busy.
     package static let minTimeout: Instant.TimeAmount = .milliseconds(100)
-    /// Classifying a larger request would cost as much as serving it.
+    /// Parsing every larger write of an overload would keep the node behind for good.
     private static let maxClassifiedBytes: Int = 512
     private static let minBulkBytes: Int = 64 << 10
     /// The estimated cost of logging, replicating and applying a write.
@@ -57,21 +57,8 @@ package final class CallScheduler {
         node.admissionBudget = node.admissionBudget - cost
     }
 
-    /// After a pause of the node, a renewal of any size must not expire in its socket. But parsing the
-    /// excess of an overload would keep the node behind for good.
-    func mayFollowPause(_ call: some CallDescription, in flow: Flow, relay: Requirement?) -> Bool {
-        let resource: ObjectIdentifier = relay?.resource ?? ObjectIdentifier(writes)
-        return call.socketWait > .zero
-            && !node.queue.leaf(of: flow, .ordinary, resource: resource).backlog.isOverloaded
-    }
-
-    /// `relay` is what the call waits for if another node serves it.
-    func priority(of call: some CallDescription, in flow: Flow, relay: Requirement?, host: any AdmissionHost)
-        -> Priority
-    {
-        let isClassified: Bool =
-            call.mayWrite
-            && (call.size <= Self.maxClassifiedBytes || mayFollowPause(call, in: flow, relay: relay))
+    func priority(of call: some CallDescription, host: any AdmissionHost) -> Priority {
+        let isClassified: Bool = call.mayWrite && call.size <= Self.maxClassifiedBytes || call.mayBeRenewal
         switch isClassified
             ? call.callClass(in: call.relayedNamespace == nil ? host.keyspace : nil) : call.declaredClass
         {
@@ -79,6 +66,16 @@ package final class CallScheduler {
         case .renewal: return .renewal
         case .ordinary, .watch, .waiter: return call.size < Self.minBulkBytes ? .ordinary : .bulk
         }
+    }
+
+    /// Returns the requirement of a relayed write that may be a renewal, which only a replica can tell. With
+    /// a resource of its own, the write is not shed with its flow's other writes.
+    func requirement(ofPossibleRenewal relay: Requirement) -> Requirement {
+        Requirement(on: node, isMet: relay.isMet)
+    }
+
+    func isOverloaded(_ flow: Flow, waitingFor requirement: Requirement) -> Bool {
+        node.queue.leaf(of: flow, .ordinary, resource: requirement.resource).backlog.isOverloaded
     }
 
     /// Whether a new call must be rejected, because its flow is under sustained overload.

@@ -28,6 +28,14 @@ extension ConsulCall: CallDescription, QueueableCall {
         }
     }
 
+    package var hasRenewalRoute: Bool {
+        switch route {
+        case .registerService?, .updateCheck?: true
+        case .key?: has("release")
+        default: false
+        }
+    }
+
     package var operation: Operation? { (try? action()).map { .act($0) } }
 
     private func action() throws(ConsulError) -> (any Action)? {

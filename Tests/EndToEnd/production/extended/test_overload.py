@@ -22,6 +22,11 @@ MIN_BYTES_PER_SYNC = 2_500_000
 TWO_TLS_RECORDS = 30_000
 PIPELINED_PUTS = 40
 SMALL_VALUE = "v" * 4_000
+# The largest writes that are not bulk work, and so share a queue with small ones.
+ORDINARY_VALUE_BYTES = 60_000
+FLOODERS = 600
+FLOOD_SECONDS = 8
+FLOOD_TIMEOUT = "2s"
 
 
 def pause(node: Node) -> threading.Timer:
@@ -106,3 +111,28 @@ def test_a_follower_catches_up_during_uploads(cluster: Cluster, checks: Checks) 
     best = max(sum(0 <= other - start < 2 for other in finished) for start in finished) * VALUE_BYTES / 2
     print(f"{best / 1e6:.1f} MB/s at best, and {len(finished)} uploads")
     assert best * SYNC_MS / 1000 > MIN_BYTES_PER_SYNC
+
+
+@pytest.mark.cluster(hosts=0, shards=0, backups=False, sync_delay_ms=SYNC_MS)
+def test_renewals_overtake_their_clients_writes(cluster: Cluster, checks: Checks) -> None:
+    checks.keep_data()
+    cluster.declare_fault()
+    leader = cluster.leader()
+    client = cluster.client(leader)
+    client.put("/kv/app/leased?ttl=1m", SMALL_VALUE)
+    deadline = time.monotonic() + FLOOD_SECONDS
+
+    def flood(writer: Client) -> int:
+        rejections = 0
+        while time.monotonic() < deadline:
+            try:
+                writer.put(f"/kv/app/flood?timeout={FLOOD_TIMEOUT}", bytes(ORDINARY_VALUE_BYTES))
+            except StatusError as error:
+                rejections += "overloaded" in str(error)
+        return rejections
+
+    with ThreadPoolExecutor(FLOODERS) as pool:
+        rejections = pool.map(flood, [cluster.client(leader) for _ in range(FLOODERS)])
+        while time.monotonic() < deadline:
+            client.put(f"/kv/app/leased?ttl=1m&timeout={FLOOD_TIMEOUT}", SMALL_VALUE)
+    assert sum(rejections) > 0
