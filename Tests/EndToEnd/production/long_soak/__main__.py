@@ -19,7 +19,7 @@ from .report import Report, announce
 # Shares of the duration.
 UPGRADE_START = 0.05
 FAULTS_START = 0.1
-FAULTS_END = 0.6
+FAULTS_END = 0.5
 QUIET_START = 0.75
 SECONDS_PER_ROUND = 600
 CLIENT_START_SECONDS = 180
