@@ -161,6 +161,13 @@ import Testing
         #expect(call.deferredLimit.flatMap { LimitExceeded("\($0)") }?.limit == (defers ? .requests : nil))
     }
 
+    @Test func `a node that is about to enable authentication does not report it as off`() {
+        node.keyspace.access.isEnabled = false
+        #expect(node.admission.isAuthEnabled == false)
+        node.admission.requiresAuthentication = { true }
+        #expect(node.admission.isAuthEnabled == nil)
+    }
+
     @Test func `an open call ends with its permission or its token`() {
         node.setRoles([AccessRole.administrator])
         let writer: TestCall = node.send { $0.permissions = write }

@@ -48,8 +48,10 @@ package final class AdmissionControl {
         return readiness.isConfirmed && !host.hasFailed
     }
 
-    /// Nil if authentication may have been enabled without the replica's knowledge.
-    package var isAuthEnabled: Bool? { host.access.isEnabled ? true : knowsAuthState ? false : nil }
+    /// Nil if authentication may have been enabled without the replica's knowledge, or is about to be.
+    package var isAuthEnabled: Bool? {
+        host.access.isEnabled ? true : knowsAuthState && !isClosed ? false : nil
+    }
 
     /// Whether only public diagnostics, such as probes, are served.
     package var isClosed: Bool { requiresAuthentication?() == true && !host.access.isEnabled }
