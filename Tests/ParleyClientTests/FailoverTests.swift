@@ -304,14 +304,16 @@ import Testing
         #expect((nodes[0].report == nil) == isForeign)
     }
 
-    @Test func `status reports rejected credentials as such, not as an unavailable cluster`() throws {
-        let body = #"{"code":"unauthenticated","status":401,"detail":"the token was revoked"}"#
-        let node = try FakeEndpoint(.response(401, body: body), .response(401, body: body))
+    @Test(arguments: [(401, "unauthenticated"), (400, "cross_shard")])
+    func `status reports a rejection as such, not as an unavailable cluster`(status: Int, code: String) throws
+    {
+        let body = #"{"code":"\#(code)","status":\#(status),"detail":"rejected"}"#
+        let node = try FakeEndpoint(.response(status, body: body), .response(status, body: body))
         defer { node.stop() }
         var client = try client(node.url)
         let error = #expect(throws: ClientError.self) { try client.status() }
         guard case .refused(let problem) = error else { throw try #require(error) }
-        #expect(problem.code == "unauthenticated")
+        #expect(problem.code == code)
     }
 }
 

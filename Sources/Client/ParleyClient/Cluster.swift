@@ -115,7 +115,7 @@ extension ClusterClient {
     }
 
     /// Queries each endpoint and each member in turn for its own status. Throws only if no node reports it:
-    /// ``ClientError/refused(_:)`` if the credentials are the cause.
+    /// ``ClientError/refused(_:)`` if the credentials or a sharded namespace are the cause.
     public mutating func status() throws(ClientError) -> [NodeStatus] {
         var nodes: [NodeStatus] = []
         var fallbacks: [Int: Endpoint] = [:]
@@ -129,7 +129,11 @@ extension ClusterClient {
             }
         } catch {
             // Without the member list, query only the endpoints.
-            if case .refused(let problem) = error, [401, 403].contains(problem.status) { denial = error }
+            if case .refused(let problem) = error,
+                [401, 403].contains(problem.status) || problem.code == "cross_shard"
+            {
+                denial = error
+            }
         }
         let unlisted = endpoints.filter { endpoint in !nodes.contains { $0.endpoint == endpoint } }
         nodes += unlisted.map { NodeStatus(name: "", endpoint: $0) }
