@@ -38,15 +38,22 @@ import Testing
     }
 
     @Test func `a plan names the deleted namespace only if its name was created again`() throws {
-        func warning() throws -> String? {
-            try BackupRepository(directory.path) { _ in nil }.plan(namespace: "shop", at: .latest).warning
+        func warning(requiring histories: [HistoryID] = []) throws -> String? {
+            var repository = try BackupRepository(directory.path) { _ in nil }
+            repository.choice.required = histories
+            return try repository.plan(namespace: "shop", at: .latest).warning
         }
         try backUp(group: 2, hasServed: true, isClosed: true)
         #expect(try warning() == nil)
         try backUp(group: 3, hasServed: true, isClosed: true, parent: 2)
         #expect(try warning() == nil)
-        try backUp(group: 4, hasServed: true, isClosed: false)
+        try backUp(group: 4, hasServed: true, isClosed: true)
         #expect(try warning()?.hasSuffix("--history \(HistoryID(3))") == true)
+        try backUp(group: 5, hasServed: true, isClosed: true, parent: 4)
+        #expect(try warning()?.hasSuffix("--history \(HistoryID(3))") == true)
+        try backUp(group: 6, hasServed: true, isClosed: false, parent: 3)
+        #expect(try warning() == nil)
+        #expect(try warning(requiring: [HistoryID(4)])?.hasSuffix("--history \(HistoryID(3))") == true)
     }
 
     @Test func `a namespace that is deleted just after its restore is not taken from the earlier history`()

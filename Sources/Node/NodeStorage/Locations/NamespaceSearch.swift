@@ -30,16 +30,23 @@ struct NamespaceSearch {
 
     /// A tool may have created a deleted namespace again, empty, before the operator restores it.
     private func warningOfReusedName(_ plan: NamespacePlan, among histories: [BackupHistory]) -> String? {
-        guard let chosen = histories.first(where: { $0.id == plan.stores.first?.history }),
-            let manifest = chosen.manifest, manifest.parent == nil, !index.choice.required.contains(chosen.id)
-        else { return nil }
+        guard let created = origin(of: plan.stores.first?.history, among: histories) else { return nil }
         let earlier: [BackupHistory] = histories.filter {
-            $0.clusterHistory == chosen.clusterHistory && $0.hasServed && chosen.replaces($0)
+            $0.clusterHistory == created.clusterHistory && $0.hasServed && created.replaces($0)
         }
         return HistoryChoice.newest(of: earlier).last.map {
-            "'\(name)' was deleted and created again, and these are the backups of the new namespace; for "
-                + "the deleted one, use --from \(index.files.location) --history \($0.id)"
+            "'\(name)' was deleted and created again before these backups; for the earlier namespace, "
+                + "use --from \(index.files.location) --history \($0.id)"
         }
+    }
+
+    /// Follows a history's restores back to the one that began empty; nil if that is not among `histories`.
+    private func origin(of id: HistoryID?, among histories: [BackupHistory]) -> BackupHistory? {
+        guard let history = histories.first(where: { $0.id == id }), let manifest = history.manifest else {
+            return nil
+        }
+        return manifest.parent == nil
+            ? history : origin(of: manifest.parent, among: histories.filter { $0.id != id })
     }
 
     private func plan(among histories: [BackupHistory]) throws(BackupReadError) -> NamespacePlan {

@@ -236,6 +236,8 @@ def test_warning_leads_to_the_deleted_namespace_of_a_reused_name(cluster, shards
         admin.put(f"/ns/lost/kv/{number}", b"1")
     cluster.delete_namespace("lost")
     cluster.create_namespace("lost", shards=shards)
+    # An operator may read the warning only after restoring the wrong namespace.
+    run(cluster, "ns", "restore", "lost", "--confirm=lost")
     (warning,) = json.loads(run(cluster, "ns", "restore", "lost", "--dry-run", "--json"))["warnings"]
     run(cluster, "ns", "restore", "lost", "--confirm=lost", *warning.partition(" use ")[2].split())
     assert admin.get("/ns/lost/kv?count").json()["count"] == KEYS
