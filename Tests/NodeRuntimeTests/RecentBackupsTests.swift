@@ -39,7 +39,7 @@ import Testing
 
     @Test func `a plan names the deleted namespace only if its name was created again`() throws {
         func warning(requiring histories: [HistoryID] = []) throws -> String? {
-            var repository = try BackupRepository(directory.path) { _ in nil }
+            let repository = try BackupRepository(directory.path) { _ in nil }
             repository.choice.required = histories
             return try repository.plan(namespace: "shop", at: .latest).warning
         }
