@@ -60,8 +60,9 @@ def size(text):
 
 
 def kubernetes(text):
-    limits = {system["name"]: system["max_kubernetes_nodes"] for system in json.loads(text)["systems"]}
-    cells = [number(limits[system]) if limits[system] else "fails the first step" for system in SYSTEMS]
+    results = [json.loads(line) for line in text.splitlines()]
+    # A system that fails the first step has no count.
+    cells = [with_range([result["nodes"] or 0 for result in results if result["name"] == system]) for system in SYSTEMS]
     return table(["", *SYSTEMS], [["largest Kubernetes cluster, in nodes", *cells]])
 
 

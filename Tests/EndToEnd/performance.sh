@@ -34,13 +34,26 @@ start_clusters() {
     for i in $NODES; do start_etcd "$i"; start_member "$i"; done
     wait_for_writes
 }
+remove_clusters() {
+    end_all
+    rm -rf "$WORK"/{n,etcd}?
+    # Freeing those files must not delay the next measurement's syncs.
+    sync
+}
 report() { # report PART ARGUMENT...
     "$PARLEY_BIN" bench report --output "$WORK/$1" --etcd "$peer_endpoints" "${@:2}" && cp "$WORK/$1/report.json" "$WORK/$1.json"
 }
 
 throughput() { start_clusters && report throughput --endpoints "$(endpoints)" && cp "$WORK/throughput/throughput.svg" "$(dirname "$PAGE")"; }
 size() { start_clusters && report size grow-keys --endpoints "$(endpoints)" --keys 1000000 --max-keys 1000000; }
-kubernetes() { start_clusters && report kubernetes kubernetes --endpoints "$(etcd_endpoints)"; }
+kubernetes() {
+    local round
+    for ((round = 0; round < rounds; round++)); do
+        start_clusters && report series kubernetes --endpoints "$(etcd_endpoints)" || return
+        jq -c '.systems[] | {name, nodes: .max_kubernetes_nodes}' "$WORK/series.json" | tee -a "$WORK/kubernetes.json"
+        remove_clusters
+    done
+}
 
 leads() { json_holds '.leader == .header.member_id' <<<"$(get "$1/v3/maintenance/status" -d '{}')"; } # leads URL
 time_failover() { # time_failover SYSTEM PROCESS_PREFIX NUMBER_SUFFIX START_FUNCTION
@@ -90,8 +103,5 @@ restores() {
 regenerate() { "$1" && python3 -B "$(dirname "$0")/performance.py" "$1" "$WORK/$1.json" "$PAGE"; }
 for part in $PARTS; do
     check "the table '$part' is written" regenerate "$part"
-    end_all
-    rm -rf "$WORK"/{n,etcd}?
-    # Freeing those files must not delay the next part's syncs.
-    sync
+    remove_clusters
 done
