@@ -40,33 +40,22 @@ import Testing
         #expect([timely, late, renewal].map(\.outcome) == ["served", "overloaded", "served"])
     }
 
-    @Test(arguments: [false, true])
-    func `a late write that may renew is relayed, although other writes are shed`(hasRenewalRoute: Bool) {
+    @Test(arguments: [false, true], [false, true])
+    func `a late relayed write is served if it may renew, unless such writes are shed`(
+        mayRenew: Bool, areRenewalsShed: Bool
+    ) {
         let room = Requirement(on: node.scheduler) { true }
-        overload(requiring: room)
+        let renewals = node.scheduler.calls.requirement(ofPossibleRenewal: room)
+        overload(requiring: areRenewalsShed ? renewals : room)
         let put = node.send {
             $0.socketWait = .seconds(31)
             $0.mayWrite = true
             $0.relayedNamespace = "default"
             $0.relayRequirement = room
-            $0.hasRenewalRoute = hasRenewalRoute
+            $0.hasRenewalRoute = mayRenew
         }
         advance(reviews: 1)
-        #expect(put.outcome == (hasRenewalRoute ? "served" : "overloaded"))
-    }
-
-    @Test func `a flood of late writes that may renew is not relayed`() {
-        let room = Requirement(on: node.scheduler) { true }
-        overload(requiring: node.scheduler.calls.requirement(ofPossibleRenewal: room))
-        let put = node.send {
-            $0.socketWait = .seconds(31)
-            $0.mayWrite = true
-            $0.relayedNamespace = "default"
-            $0.relayRequirement = room
-            $0.hasRenewalRoute = true
-        }
-        advance(reviews: 1)
-        #expect(put.outcome == "overloaded")
+        #expect(put.outcome == (mayRenew && !areRenewalsShed ? "served" : "overloaded"))
     }
 
     @Test(arguments: [100, LeaseTraffic.maxBytes])
