@@ -21,6 +21,8 @@ from load import grpc, http, key_range, protobuf
 CPU_PERCENT = 12
 SECONDS = 10
 USERS = 500
+# A request has 1 s from its scheduled time, so a generator that is late would be measured instead of the nodes.
+MAX_GENERATOR_LAG_MS = 500
 FILTER = "".join(sys.argv[2:])
 
 
@@ -142,10 +144,12 @@ def open_loop():
                 wait = load.start(6 * SECONDS, load.open_loop, ports, capacity * factor, request, SECONDS)
                 quiet = quiet_client(cluster, cluster.etcd[0], SECONDS)
                 counts = wait()
+                if counts["lag_ms"] > MAX_GENERATOR_LAG_MS:
+                    sys.exit(f"{name}: the load generator fell {counts['lag_ms']} ms behind {capacity * factor:.0f} requests per second")
                 time.sleep(2)
                 report(
                     f"{name}, {factor} times", capacity=capacity, offered=round(counts["sent"] / SECONDS / capacity, 1),
-                    goodput=round(counts["ok"] / SECONDS / capacity, 2),
+                    goodput=round(counts["ok"] / SECONDS / capacity, 2), generator_lag_ms=counts["lag_ms"],
                     renewals_lost=counts["renewals"] - counts["renewed"], quiet_failed=sum(status != 200 for status, _ in quiet),
                     quiet_max=max(milliseconds for _, milliseconds in quiet),
                     after_ms=max(quiet_client(cluster, port, 0.1)[0][1] for port in cluster.etcd),

@@ -3,12 +3,15 @@
 import asyncio
 import collections
 import contextlib
+import gc
 import multiprocessing
 import ssl
 import struct
 import time
 
 DATA, HEADERS, RESET, SETTINGS, PING, WINDOW = 0, 1, 3, 4, 6, 8
+FRAME_HEADER = struct.Struct(">IBI")
+MAX_FRAME = 16_384
 BACKOFF = 0.2
 RENEWALS_PER_SECOND = 5
 MAX_CONNECTIONS = 15_000
@@ -102,7 +105,7 @@ class GRPC(Connection):
     def frame(self, kind, flags, stream, data=b""):
         if not self.output:
             asyncio.get_running_loop().call_soon(self.flush)
-        self.output += (struct.pack(">IBI", len(data) << 8 | kind, flags, stream), data)
+        self.output += (FRAME_HEADER.pack(len(data) << 8 | kind, flags, stream), data)
 
     def flush(self):
         if not self.transport.is_closing():
@@ -113,12 +116,17 @@ class GRPC(Connection):
         self.last += 2
         stream = self.last
         self.calls[stream] = done
-        self.frame(HEADERS, 4, stream, request[0])
-        self.push(stream, memoryview(request[1]))
+        headers, message = request
+        self.frame(HEADERS, 4, stream, headers)
+        if len(message) <= min(MAX_FRAME, self.initial, self.credit[0]):
+            self.frame(DATA, 1, stream, message)
+            self.credit[0] -= len(message)
+        else:
+            self.push(stream, memoryview(message))
         return lambda: (self.frame(RESET, 0, stream, b"\0\0\0\x08"), self.finish(stream, False))
 
     def push(self, stream, data):
-        while (count := min(len(data), 16_384, self.credit[0], self.initial + self.credit[stream])) > 0:
+        while (count := min(len(data), MAX_FRAME, self.credit[0], self.initial + self.credit[stream])) > 0:
             self.frame(DATA, count == len(data), stream, data[:count])
             self.credit[0] -= count
             self.credit[stream] -= count
@@ -127,14 +135,17 @@ class GRPC(Connection):
             self.unsent[stream] = data
 
     def data_received(self, data):
-        self.input += data
-        while len(self.input) >= 9:
-            word, flags, stream = struct.unpack_from(">IBI", self.input)
-            end = 9 + (word >> 8)
-            if len(self.input) < end:
+        data = bytes(self.input) + data
+        size = len(data)
+        start = 0
+        while (payload := start + FRAME_HEADER.size) <= size:
+            word, flags, stream = FRAME_HEADER.unpack_from(data, start)
+            end = payload + (word >> 8)
+            if size < end:
                 break
-            self.handle(word & 255, flags, stream, self.input[9:end])
-            del self.input[:end]
+            self.handle(word & 255, flags, stream, data[payload:end])
+            start = end
+        self.input[:] = data[start:]
 
     def handle(self, kind, flags, stream, data):
         if kind == DATA:
@@ -187,6 +198,8 @@ async def open_loop(counts, ports, rate, request, seconds):
     await asyncio.sleep(1)
     pending = collections.OrderedDict()
     connecting = set()
+    # Scanning the pending requests for cycles would take much of this process's time.
+    gc.disable()
     start = time.monotonic()
 
     def send(connection, number):
@@ -205,6 +218,7 @@ async def open_loop(counts, ports, rate, request, seconds):
             send(await asyncio.wait_for(HTTP.open(ports[number % len(ports)]), 1), number)
 
     while time.monotonic() < start + seconds:
+        counts["lag_ms"] = max(counts["lag_ms"], round((time.monotonic() - start - counts["sent"] / rate) * 1_000))
         for number in range(counts["sent"], int((time.monotonic() - start) * rate)):
             counts["sent"] += 1
             if idle:
