@@ -1,5 +1,7 @@
 import API
+import Clocks
 import HTTP
+import Links
 import Primitives
 import Replication
 import Store
@@ -57,6 +59,30 @@ import Wire
         let conflict = try send("other", to: "n1", fields: key)
         #expect(harness.transport.responses[conflict]?.problem == .idempotencyKeyReused)
         #expect(reader.depth(of: "n1") == 1)
+    }
+
+    @Test func `a global snapshot omits the clock of a logged message that was sent after it`() throws {
+        let links = harness.datagrams.links
+        let now = harness.environment.now
+        let id = try #require(links.beginSnapshot(without: [], at: now))
+        let sentAt: UInt64 = 1_000
+        var message = OutgoingMessage(
+            to: [.init(inbox: "n1", isNode: true)], sender: "n1", channel: "c", body: [1], timeToLive: 60_000)
+        let marker = GlobalSnapshotStamp(node: id.origin, process: links.snapshots.process, snapshots: [id])
+        message.context = LoggedContext(Stamp(lamport: sentAt), marker).encoded()
+        harness.commit(.act(SendLoggedMessage(message)))
+
+        let (request, _) = try harness.request(.get, "/inbox/n1")
+        guard case .local(let plan) = request.plan, case .inbox(let query) = plan.view else {
+            throw UnexpectedPlan()
+        }
+        #expect(reader.next(in: "n1", query, limit: 1).logged.count == 1)
+
+        let snapshot = GlobalSnapshot(
+            try #require(links.endSnapshot(id, at: now)), harness.environment.memberList, [],
+            at: harness.environment.wall)
+        #expect(try #require(snapshot.processes.first?.state?.stamp.lamport) < sentAt)
+        #expect(try #require(harness.services.clocks.stamp.lamport) > sentAt)
     }
 
     @Test func `only messages for local inboxes are stored`() {

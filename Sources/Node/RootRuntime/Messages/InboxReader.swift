@@ -135,15 +135,15 @@ final class InboxReader: EnvironmentAccess {
     private func observeSenders(_ messages: [LoggedMessage]) {
         for message in messages {
             let context = LoggedContext(message.context)
-            // The error for a clock that is too far ahead is ignored here. It is reported when that clock's
-            // timestamps arrive over a link.
-            try? clocks.observe(context.stamp)
             let age = Instant.TimeAmount.milliseconds(Int(wall.milliseconds - message.sentAt.milliseconds))
             if age < datagrams.links.snapshots.options.timeout {
                 datagrams.links.observe(context.marker, at: now)
+                snapshotRecorder.recordPending()
             }
+            // The error for a clock that is too far ahead is ignored here. It is reported when that clock's
+            // timestamps arrive over a link.
+            try? clocks.observe(context.stamp)
         }
-        snapshotRecorder.recordPending()
     }
 
     /// Proposes removing inbox messages from the replicated state. The messages are hidden meanwhile, and
