@@ -18,6 +18,9 @@ PARLEY_NS=k "$PARLEY_BIN" bench report stale --output "$WORK/own" --duration 100
     --etcd "$(etcd_url 1)" --etcd-ca "$PARLEY_CA" >/dev/null
 check "the report names the namespace" grep -q '^- Parley .*/ns/k' "$WORK/own/report.md"
 check "Parley's etcd port is not called etcd" grep -q '^- etcd API of Parley ' "$WORK/own/report.md"
+# Opening the 64 connections to each port takes longer than a node waits for a first request.
+check "slowly opened connections stay open" strace -fo /dev/null --seccomp-bpf -e trace=connect -e inject=connect:delay_exit=200ms \
+    "$PARLEY_BIN" bench report stale --output "$WORK/own" --duration 100ms --rounds 1 --keys 100 --etcd "$(etcd_url 1)" --etcd-ca "$PARLEY_CA"
 kubernetes() {
     "$PARLEY_BIN" bench report kubernetes --output "$WORK/own" --duration 500ms --rounds 1 --min-nodes 1000 --max-nodes 1250 "$@"
 }

@@ -158,6 +158,11 @@ final class BenchConnection {
         throw failure("the request timed out")
     }
 
+    /// Sends a probe, or the HTTP/2 preface, so that the server treats a new connection as in use.
+    func keepAlive() throws {
+        if grpc == nil { try call(BenchRequest(method: "GET", path: "/livez")) } else { _ = flush() }
+    }
+
     /// Returns whether the response has ended, and throws if it has failed.
     func isComplete(_ progress: ResponseParser.Progress) throws(CommandFailure) -> Bool {
         switch progress {

@@ -7,6 +7,9 @@ import Telemetry
 
 /// Runs measurements in sequence over the same connections.
 struct BenchRun: ~Copyable {
+    /// A node closes a new connection that sends nothing for 10 s, and opening all of them can take longer.
+    private static let maxUnusedTime: Instant.TimeAmount = .seconds(3)
+
     private let targets: [BenchTarget]
     private let requestTimeout: Instant.TimeAmount
     private let pids: [Int32]
@@ -42,8 +45,16 @@ struct BenchRun: ~Copyable {
         schedule = RequestSchedule(rate: nil, start: .zero, end: .zero)
     }
 
-    mutating func connect() throws(CommandFailure) {
-        for index in connections.indices { try open(index) }
+    mutating func connect() throws {
+        var firstUnused: Int = 0
+        var deadline: Instant = Clock.now() + Self.maxUnusedTime
+        for index in connections.indices {
+            try open(index)
+            guard Clock.now() >= deadline else { continue }
+            for connection in connections[firstUnused...index] { try connection?.keepAlive() }
+            firstUnused = index + 1
+            deadline = Clock.now() + Self.maxUnusedTime
+        }
     }
 
     /// Performs all operations of a script, and fails if one of them does.
