@@ -11,6 +11,9 @@ AT=$(etcd_url 5) PARLEY_ENDPOINTS=$(endpoints)
 export PARLEY_ENDPOINTS ETCDCTL_CACERT=$PARLEY_CA
 start_secured --listen-etcd "$(etcd_address 1)"
 start_real_etcd 5 --cert-file "$WORK/certs/n1.crt" --key-file "$WORK/certs/n1.key" --bcrypt-cost 4
+# Opening 64 connections takes longer than a node waits for a first request.
+slow_bench() { strace -fo /dev/null --seccomp-bpf -e trace=connect -e inject=connect:delay_exit=200ms "$PARLEY_BIN" bench "$@"; }
+check "slowly opened connections to etcd's gateway work" slow_bench put --etcd --endpoints "$AT" --duration 100ms --rate 100 --keys 100
 { ctl put bench/other 1 && ctl user add root:secret && ctl auth enable; } >/dev/null 2>&1
 export ETCDCTL_USER=root:secret
 "$PARLEY_BIN" ns create k >/dev/null
@@ -18,9 +21,8 @@ PARLEY_NS=k "$PARLEY_BIN" bench report stale --output "$WORK/own" --duration 100
     --etcd "$(etcd_url 1)" --etcd-ca "$PARLEY_CA" >/dev/null
 check "the report names the namespace" grep -q '^- Parley .*/ns/k' "$WORK/own/report.md"
 check "Parley's etcd port is not called etcd" grep -q '^- etcd API of Parley ' "$WORK/own/report.md"
-# Opening the 64 connections to each port takes longer than a node waits for a first request.
-check "slowly opened connections stay open" strace -fo /dev/null --seccomp-bpf -e trace=connect -e inject=connect:delay_exit=200ms \
-    "$PARLEY_BIN" bench report stale --output "$WORK/own" --duration 100ms --rounds 1 --keys 100 --etcd "$(etcd_url 1)" --etcd-ca "$PARLEY_CA"
+check "slowly opened connections stay open" \
+    slow_bench report stale --output "$WORK/own" --duration 100ms --rounds 1 --keys 100 --etcd "$(etcd_url 1)" --etcd-ca "$PARLEY_CA"
 kubernetes() {
     "$PARLEY_BIN" bench report kubernetes --output "$WORK/own" --duration 500ms --rounds 1 --min-nodes 1000 --max-nodes 1250 "$@"
 }

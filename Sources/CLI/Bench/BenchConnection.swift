@@ -144,7 +144,9 @@ final class BenchConnection {
     }
 
     /// Sends a request, and blocks until it has succeeded or until `isEnough` accepts the start of a stream.
-    func call(_ request: BenchRequest, until isEnough: () throws -> Bool = { false }) throws {
+    func call(
+        _ request: BenchRequest, acceptsAnyStatus: Bool = false, until isEnough: () throws -> Bool = { false }
+    ) throws {
         enqueue(request)
         var buffer = [UInt8](repeating: 0, count: 32 << 10)
         let deadline = Clock.now() + timeout
@@ -153,14 +155,21 @@ final class BenchConnection {
             if try isEnough() { return }
             var entry = pollfd(fd: descriptor.number, events: Int16(events), revents: 0)
             poll(&entry, 1, Int32(clamping: remaining))
-            if try isComplete(receive(using: &buffer)) { return }
+            let progress: ResponseParser.Progress = receive(using: &buffer)
+            if acceptsAnyStatus, case .complete = progress { return }
+            if try isComplete(progress) { return }
         }
         throw failure("the request timed out")
     }
 
     /// Sends a probe, or the HTTP/2 preface, so that the server treats a new connection as in use.
     func keepAlive() throws {
-        if grpc == nil { try call(BenchRequest(method: "GET", path: "/livez")) } else { _ = flush() }
+        guard grpc == nil else {
+            _ = flush()
+            return
+        }
+        // etcd answers with 404, which serves as well.
+        try call(BenchRequest(method: "GET", path: "/livez"), acceptsAnyStatus: true)
     }
 
     /// Returns whether the response has ended, and throws if it has failed.
