@@ -14,7 +14,7 @@ start_real_etcd 5 --cert-file "$WORK/certs/n1.crt" --key-file "$WORK/certs/n1.ke
 # Opening 64 connections takes longer than a node waits for a first request.
 slow_bench() { strace -fo /dev/null --seccomp-bpf -e trace=connect -e inject=connect:delay_exit=200ms "$PARLEY_BIN" bench "$@"; }
 check "slowly opened connections to etcd's gateway work" slow_bench put --etcd --endpoints "$AT" --duration 100ms --rate 100 --keys 100
-{ ctl put bench/other 1 && ctl user add root:secret && ctl auth enable; } >/dev/null 2>&1
+{ ctl del --prefix bench/ && ctl put bench/other 1 && ctl user add root:secret && ctl auth enable; } >/dev/null 2>&1
 export ETCDCTL_USER=root:secret
 "$PARLEY_BIN" ns create k >/dev/null
 PARLEY_NS=k "$PARLEY_BIN" bench report stale --output "$WORK/own" --duration 100ms --rounds 1 --keys 100 \
