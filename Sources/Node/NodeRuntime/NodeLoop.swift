@@ -108,7 +108,7 @@ final class NodeLoop: EnvironmentAccess {
         // Measure the event loop delay from the latest of these times, because a deadline may already have
         // been in the past when it was set.
         let since = max(due, runsSince, now)
-        http.clock.beginTurn()
+        http.clock.beginTurn(due: since)
         root.beginTurn(at: http.clock.now, delay: due > .zero ? http.clock.now - since : .zero)
         calls.beginTurn(at: http.clock.now)
     }

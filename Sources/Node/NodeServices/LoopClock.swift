@@ -6,6 +6,7 @@ import Workers
 package final class LoopClock {
     private static let longTurn: Instant.TimeAmount = .milliseconds(50)
     private static let recovery: Instant.TimeAmount = .seconds(1)
+    private static let minPause: Instant.TimeAmount = .seconds(1)
     private static let sampleInterval: Instant.TimeAmount = .milliseconds(250)
     /// The node is short of CPU time if it waits for a CPU for more than one part in this many.
     private static let starvationDivisor: Int = 4
@@ -14,6 +15,9 @@ package final class LoopClock {
 
     /// Until when latencies are distorted by a long turn or a lack of CPU time.
     package private(set) var busyUntil: Instant = .zero
+
+    /// The last period in which the loop should have run but did not, for example after SIGSTOP.
+    private var lastPause: Range<Instant>?
 
     private var sampledAt: Instant = .zero
     private var cpuWait: Instant.TimeAmount?
@@ -42,9 +46,17 @@ package final class LoopClock {
     /// The requests of this loop also pass through one that has had a long turn.
     package func recordDelay(until time: Instant) { busyUntil = max(busyUntil, time) }
 
-    package func beginTurn() {
-        let time: Instant = Clock.now()
+    /// `due` is when the turn should have begun at the latest.
+    package func beginTurn(due: Instant, at time: Instant = Clock.now()) {
         invariant(time >= now, "the monotonic clock went backwards")
+        let planned: Instant = max(due, now)
+        if planned < time, time - planned >= Self.minPause { lastPause = planned..<time }
         now = time
+    }
+
+    /// Returns how much of the last pause came after `start`.
+    package func pausedTime(since start: Instant) -> Instant.TimeAmount {
+        guard let pause = lastPause, start < pause.upperBound else { return .zero }
+        return pause.upperBound - max(pause.lowerBound, start)
     }
 }

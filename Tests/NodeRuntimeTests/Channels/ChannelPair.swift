@@ -82,7 +82,7 @@ final class ChannelPair {
             try #require(Clock.now() < end)
             client.poll()
             guard let http, !isFrozen else { continue }
-            http.clock.beginTurn()
+            http.clock.beginTurn(due: .never)
             for event in ready { _ = http.handle(event, on: poller) }
             http.finishReading(readsAllPeers: false, on: poller)
             http.expire(on: poller)

@@ -44,6 +44,7 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
     private var poller: Poller
     private var ready: [Poller.Ready] = []
     private var nextPublication: Instant = .zero
+    private var nextTurn: Instant = .never
 
     init(root: RootReplica, node: PublishedProcessView, mainWakeup: Wakeup) throws(SystemError) {
         let main: SharedServices = root.process.shared
@@ -111,7 +112,8 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
         sendOutput()
         let duration: Instant.TimeAmount = transport.clock.endTurn()
         if duration > NodeMetrics.delayThreshold { loop.shared.ledger.longTurns.record(duration) }
-        return min(loop.deadline, loop.ports.deadline, scheduler.deadline, publishLoad())
+        nextTurn = min(loop.deadline, loop.ports.deadline, scheduler.deadline, publishLoad())
+        return nextTurn
     }
 
     /// Closes the replicas and drops their jobs, after the thread has ended.
@@ -135,7 +137,7 @@ final class LoopThread: NestedLoop, @unchecked Sendable {
     }
 
     private func beginTurn() {
-        transport.clock.beginTurn()
+        transport.clock.beginTurn(due: nextTurn)
         scheduler.beginTurn(at: transport.clock.now)
     }
 

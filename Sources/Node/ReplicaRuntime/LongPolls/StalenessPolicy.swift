@@ -10,11 +10,13 @@ import Replication
 package final class StalenessPolicy: EnvironmentAccess {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
+    private let clock: LoopClock
     private var limits: StalenessLimits
 
-    init(environment: NodeEnvironment, core: ReplicaCore) {
+    init(environment: NodeEnvironment, core: ReplicaCore, clock: LoopClock) {
         self.environment = environment
         self.core = core
+        self.clock = clock
         limits = StalenessLimits(electionTimeout: environment.configuration.electionTimeout)
     }
 
@@ -57,9 +59,11 @@ package final class StalenessPolicy: EnvironmentAccess {
     package func outage(maxLag: Instant.TimeAmount?) -> Outage? {
         if let permanentOutage = permanentOutage { return permanentOutage }
         let lag = now - currentAsOf
-        guard limits.isExceeded(by: lag, maxLag: maxLag) else { return nil }
+        // A paused node could not hear from a leader, and usually catches up right after it resumes.
+        let waited: Instant.TimeAmount = lag - clock.pausedTime(since: currentAsOf)
+        guard limits.isExceeded(by: waited, maxLag: maxLag) else { return nil }
         return (
-            lag < limits.maximum ? .tooStale : .noQuorum,
+            waited < limits.maximum ? .tooStale : .noQuorum,
             "no leader has confirmed this node's state for \(lag.milliseconds) ms: ask another node"
         )
     }

@@ -61,7 +61,7 @@ package final class HostedReplica: LoopComponent {
         voteCheck = VoteEligibilityCheck(
             services: services, validator: network.validator, peerSender: network.peerSender,
             formatLevels: network.formatLevels)
-        staleness = StalenessPolicy(environment: services.environment, core: services.core)
+        staleness = StalenessPolicy(environment: services.environment, core: services.core, clock: clock)
         longPolls = LongPollManager(services: services)
         streamer = StreamManager(services: services)
         watches = WatchManager(services: services, staleness: staleness, streamer: streamer)
