@@ -71,7 +71,7 @@ package final class DatagramTransport {
         hasNoPeers = peers.isEmpty
         membership = Membership(
             localID: localID, process: process, peers: peers, seed: Entropy.seed(), at: now)
-        links = LinkLayer(localID: localID, peers: peers, process: process)
+        links = LinkLayer(localID: localID, peers: peers, process: process, at: now)
         events = EventLayer(
             localID: localID, peers: peers, process: process, at: now, nameOf: memberList.name(of:))
         probes = ClockProbes(peers: peers, seed: Entropy.seed(), at: now)
@@ -114,7 +114,7 @@ package final class DatagramTransport {
         seal.known = Set(peers)
         hasNoPeers = peers.isEmpty
         probes.setPeers(peers, at: now)
-        links.updatePeers(peers)
+        links.updatePeers(peers, at: now)
         events.updatePeers(peers, nameOf: memberList.name(of:))
     }
 

@@ -18,6 +18,8 @@ package final class LinkLayer {
         case receipt = 3
         /// A fragment of a global snapshot message.
         case globalSnapshot = 4
+        /// An empty message, which only connects the link.
+        case greeting = 5
     }
 
     /// The final outcome of a link message.
@@ -43,7 +45,7 @@ package final class LinkLayer {
         case ended(UInt64, Outcome, to: NodeID)
     }
 
-    /// How long a link keeps retransmitting a broadcast or a receipt that was accepted into its queue.
+    /// How long a link keeps retransmitting a broadcast, a receipt or a greeting.
     private static let deliveryTimeout = Instant.TimeAmount.seconds(3_600)
 
     /// The links, by peer.
@@ -79,23 +81,35 @@ package final class LinkLayer {
     private var pendingSnapshotMessages: [NodeID: [(bytes: [UInt8], expires: Instant)]] = [:]
 
     /// `process` identifies this run of the node, and increases with each restart.
-    init(localID: NodeID, peers: [NodeID], process: UInt64) {
+    init(localID: NodeID, peers: [NodeID], process: UInt64, at now: Instant) {
         broadcast = Broadcast(localID: localID, process: process, peers: peers)
         snapshots = GlobalSnapshots(localID: localID, process: process, peers: peers)
         self.peers = peers
-        for peer in peers { links[peer] = Link(incarnation: process, seed: Entropy.seed()) }
+        for peer in peers { connect(to: peer, at: now) }
+    }
+
+    /// Connects at once. Otherwise the peer would learn of a restart only by losing its next messages.
+    private func connect(to peer: NodeID, at now: Instant) {
+        links[peer] = Link(incarnation: broadcast.process, seed: Entropy.seed())
+        post([], for: .greeting, to: peer, at: now)
+    }
+
+    /// Sends an unfragmented message. If the peer has been down for so long that the link is full, the link
+    /// drops and counts the message.
+    private func post(_ bytes: [UInt8], for kind: MessageKind, to peer: NodeID, at now: Instant) {
+        _ = try? links[peer]?.send(
+            bytes, kind: kind.rawValue, on: .perfect, expires: now + Self.deliveryTimeout, at: now)
+        peersToFlush.insert(peer)
     }
 
     /// Updates the set of peers. Messages in flight to removed peers are dropped.
-    func updatePeers(_ peers: [NodeID]) {
+    func updatePeers(_ peers: [NodeID], at now: Instant) {
         for peer in self.peers where !peers.contains(peer) {
             links[peer] = nil
             reassemblers[peer] = nil
             pendingSnapshotMessages[peer] = nil
         }
-        for peer in peers where links[peer] == nil {
-            links[peer] = Link(incarnation: broadcast.process, seed: Entropy.seed())
-        }
+        for peer in peers where links[peer] == nil { connect(to: peer, at: now) }
         self.peers = peers
         (broadcast.peers, snapshots.peers) = (peers, peers)
     }
@@ -228,11 +242,7 @@ package final class LinkLayer {
 
     /// Tells a peer which of its messages were consumed from a local inbox.
     package func acknowledge(_ names: [UInt8], to peer: NodeID, at now: Instant) {
-        // Sending fails if the peer has been down for a long time. The receipt is then lost.
-        _ = try? links[peer]?.send(
-            names, kind: MessageKind.receipt.rawValue, on: .perfect, expires: now + Self.deliveryTimeout,
-            at: now)
-        peersToFlush.insert(peer)
+        post(names, for: .receipt, to: peer, at: now)
     }
 
     package func takeEvents() -> [Event] {
@@ -312,12 +322,7 @@ package final class LinkLayer {
     private func performBroadcastEffects(at now: Instant) {
         for effect in broadcastEffects {
             switch effect {
-            case .send(let peer, let bytes):
-                // Sending fails if the peer has been down for a long time. The link counts such failures.
-                _ = try? links[peer]?.send(
-                    bytes, kind: MessageKind.broadcast.rawValue, on: .perfect,
-                    expires: now + Self.deliveryTimeout, at: now)
-                peersToFlush.insert(peer)
+            case .send(let peer, let bytes): post(bytes, for: .broadcast, to: peer, at: now)
             case .deliver(let message): deliveredBroadcasts.append(message)
             }
         }
