@@ -41,6 +41,13 @@ import Testing
         #expect(told == 1)
     }
 
+    @Test func `an announcement keeps its context in the log`() throws {
+        var said = Self.said("a")
+        said.context = [1, 2, 3]
+        let command = CommandTests.command(.coordinate(.announce(said)))
+        #expect(try Command(decoding: command.encode()).operation == command.operation)
+    }
+
     @Test func `an announcement with an overlong sender or channel is malformed`() {
         for said in [
             Announcement(sender: String(repeating: "s", count: 257), channel: "c", body: []),

@@ -32,11 +32,7 @@ package final class RootStateObserver: StateDelegate, EnvironmentAccess {
         case .deliver(let message): receiver.deliver(message)
         case .messageEnded(let number, let wasTaken):
             outbox.end(logged: number, wasTaken: wasTaken, at: wall)
-        case .announced(let id, let message):
-            receiver.deliver(
-                InboxMessage(
-                    sender: message.sender, recipient: "", channel: message.channel, id: id,
-                    body: message.body))
+        case .announced(let id, let announcement): receiver.deliver(announcement, id: id)
         default: fatalError("the replica performs its other effects itself")
         }
     }

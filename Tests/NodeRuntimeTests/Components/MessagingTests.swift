@@ -85,6 +85,38 @@ import Wire
         #expect(try #require(harness.services.clocks.stamp.lamport) > sentAt)
     }
 
+    @Test(arguments: [true, false])
+    func `a global snapshot has an atomic broadcast only if it was sent before`(isBefore: Bool) throws {
+        let links = harness.datagrams.links
+        let now = harness.environment.now
+        let id = try #require(links.beginSnapshot(without: [], at: now))
+        let sentAt: UInt64 = 1_000
+        var announcement = Announcement(sender: "n1", channel: "c", body: [1])
+        let marker = GlobalSnapshotStamp(
+            node: id.origin, process: links.snapshots.process, snapshots: isBefore ? [] : [id])
+        announcement.context = LoggedContext(Stamp(lamport: sentAt), marker).encoded()
+        receiver.deliver(announcement, id: harness.core.nextRequestID())
+
+        let snapshot = GlobalSnapshot(
+            try #require(links.endSnapshot(id, at: now)), harness.environment.memberList, [],
+            at: harness.environment.wall)
+        #expect(snapshot.messages.map(\.item.stamp.lamport) == (isBefore ? [sentAt] : []))
+        #expect(try #require(snapshot.processes.first?.state?.stamp.lamport) < sentAt)
+        #expect(try #require(harness.services.clocks.stamp.lamport) > sentAt)
+        #expect(reader.depth(of: "n1") == 1)
+    }
+
+    @Test(arguments: [4, 5] as [UInt16])
+    func `an atomic broadcast has timestamps if the format level allows them`(number: UInt16) throws {
+        let (request, _) = try harness.request(.post, "/broadcast?abstraction=atomic", body: "x")
+        guard case .write(let plan) = request.plan, plan.needsSendContext else { throw UnexpectedPlan() }
+        let level = FormatLevel(number)
+        let operation = sender.stamped(plan).operation(at: harness.core.keyspace.revision, level: level)
+        guard case .coordinate(.announce(let announcement)) = operation else { throw UnexpectedPlan() }
+        #expect((LoggedContext(announcement.context).stamp.lamport != nil) == (number == 5))
+        #expect(operation.minLevel == (number == 5 ? level : .first))
+    }
+
     @Test func `only messages for local inboxes are stored`() {
         for recipient in ["", "nobody"] {
             receiver.deliver(

@@ -300,6 +300,9 @@ extension Operation {
         if case .coordinate(.conditional(_, let command)) = self {
             return max(.conditionalSettings, Operation.coordinate(command).minLevel)
         }
+        if case .coordinate(.announce(let announcement)) = self, !announcement.context.isEmpty {
+            return .stampedAnnouncements
+        }
         guard case .coordinate(.act(let action)) = self else { return .first }
         return action.value.requiredLevel
     }

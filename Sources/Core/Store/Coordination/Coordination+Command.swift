@@ -3,8 +3,8 @@ public import Primitives
 // Coordination commands and their binary encoding, as embedded in `Command`. The first byte selects the
 // command family, and the family's own encoding follows.
 //
-// Families: 1 timers, 2 leases, 3 abandon, 4 cancel, 5 queues, 6 barriers, 7 announcements, 8 tasks, 10
-// locks, 11 participants, 12 groups, 13 jobs, 49 conditions, 50 history retention, 51 format level,
+// Families: 1 timers, 2 leases, 3 abandon, 4 cancel, 5 queues, 6 barriers, 7 and 9 announcements, 8 tasks,
+// 10 locks, 11 participants, 12 groups, 13 jobs, 49 conditions, 50 history retention, 51 format level,
 // 52 members, 53 users.
 
 /// A command on state other than keys and values. Indirect, so that it does not increase the size of every
@@ -35,6 +35,7 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
         case agree = 51
         case cancel = 4
         case announce = 7
+        case stampedAnnounce = 9
         case conditional = 49
     }
 
@@ -65,7 +66,7 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
             writer.string(principal)
         case .act(let action): action.encode(into: &writer)
         case .announce(let announcement):
-            writer.byte(Family.announce.rawValue)
+            writer.byte((announcement.context.isEmpty ? Family.announce : .stampedAnnounce).rawValue)
             announcement.encode(into: &writer)
         case .conditional(let condition, let command):
             writer.tagged(Family.conditional.rawValue, condition)
@@ -87,7 +88,8 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
             case 2: self = .cancel(.key(try reader.string(), principal: try reader.string()))
             default: throw .malformed
             }
-        case .announce: self = .announce(try Announcement(reading: &reader))
+        case .announce: self = .announce(try Announcement(reading: &reader, hasContext: false))
+        case .stampedAnnounce: self = .announce(try Announcement(reading: &reader, hasContext: true))
         case .conditional:
             let condition: SettingCondition = try reader.next()
             guard reader.rest.first != family else { throw .malformed }

@@ -5,6 +5,7 @@ import Clocks
 package import Links
 package import NodeSettings
 package import Primitives
+package import Replication
 package import Store
 
 // These methods extend `LinkLayer` rather than the node loop, because each function that borrows the loop
@@ -64,6 +65,14 @@ extension LinkLayer {
             ).encoded()
             updateSnapshots { $0.learn(LoggedContext(message.context).marker, piece: chunk, into: &$1) }
         }
+    }
+
+    /// Reports an atomic broadcast that was just applied to the global snapshots in progress.
+    package func recordForSnapshots(_ message: InboxMessage, _ context: LoggedContext, to inbox: String) {
+        guard !snapshots.isIdle else { return }
+        let stamped: StampedMessage = StampedMessage(message, context.stamp, after: context.marker.snapshots)
+        let chunk: [UInt8] = GlobalSnapshotItem.message(stamped, to: inbox, isInInbox: false).encoded()
+        updateSnapshots { $0.learn(context.marker, piece: chunk, into: &$1) }
     }
 
     /// Records that this node has applied the log up to `index`.

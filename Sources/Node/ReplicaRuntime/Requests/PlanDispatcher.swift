@@ -36,7 +36,7 @@ final class PlanDispatcher {
         case .response(var response):
             responder.api.complete(&response, context: core.responseContext())
             responder.send(handle, response)
-        case .write(let plan) where plan.message == nil: writes.write(plan, on: handle)
+        case .write(let plan) where !plan.needsSendContext: writes.write(plan, on: handle)
         case .importLines(let plan): imports.begin(plan, on: handle)
         case .read(let plan): reads.read(plan, on: handle)
         case .local(let plan): queries.serve(plan, on: handle)

@@ -1,5 +1,4 @@
 import API
-import Links
 import NodeServices
 import NodeSettings
 import Primitives
@@ -29,8 +28,6 @@ final class InboxReader: EnvironmentAccess {
     let environment: NodeEnvironment
     let core: ReplicaCore
     private let inboxes: Inboxes
-    private let datagrams: DatagramTransport
-    private let clocks: ClockService
     private let submitter: CommandSubmitter
     let directory: ParticipantDirectory
     private let snapshotRecorder: GlobalSnapshotRecorder
@@ -43,8 +40,6 @@ final class InboxReader: EnvironmentAccess {
         environment = services.environment
         core = services.core
         inboxes = services.inboxes
-        datagrams = services.datagrams
-        clocks = services.clocks
         submitter = services.submitter
         self.directory = directory
         self.snapshotRecorder = snapshotRecorder
@@ -76,7 +71,9 @@ final class InboxReader: EnvironmentAccess {
         snapshotRecorder.recordLogged(in: name)
         var next = InboxBatch()
         next.logged = loggedMessages(in: name, query, after: last.number, limit: limit)
-        observeSenders(next.logged)
+        for message in next.logged {
+            receiver.observeSender(LoggedContext(message.context), sentAt: message.sentAt)
+        }
         next.inMemory = inboxes[name].first(
             limit - next.logged.count, channel: query.channel, after: last.order)
         next.items = next.logged.map { .init(StampedMessage($0, to: name), at: $0.sentAt, order: $0.number) }
@@ -126,23 +123,6 @@ final class InboxReader: EnvironmentAccess {
         guard core.keyspace.loggedCount(in: name) > removal.count else { return [] }
         return core.keyspace.loggedMessages(in: name, after: last, limit: limit) { message in
             !removal.contains(message.number) && (query.channel ?? message.channel) == message.channel
-        }
-    }
-
-    /// Merges the senders' clocks before messages from the replicated state are delivered. If a message was
-    /// sent after its sender recorded a global snapshot, this node first records its own state for that
-    /// snapshot.
-    private func observeSenders(_ messages: [LoggedMessage]) {
-        for message in messages {
-            let context = LoggedContext(message.context)
-            let age = Instant.TimeAmount.milliseconds(Int(wall.milliseconds - message.sentAt.milliseconds))
-            if age < datagrams.links.snapshots.options.timeout {
-                datagrams.links.observe(context.marker, at: now)
-                snapshotRecorder.recordPending()
-            }
-            // The error for a clock that is too far ahead is ignored here. It is reported when that clock's
-            // timestamps arrive over a link.
-            try? clocks.observe(context.stamp)
         }
     }
 

@@ -61,6 +61,30 @@ final class MessageReceiver: LoopComponent {
         if let origin { sendReceipt(origin, Receipt(verdict: verdict, inbox: name, ids: [message.id])) }
     }
 
+    /// Adds an atomic broadcast to this node's inbox.
+    func deliver(_ announcement: Announcement, id: RequestID) {
+        let context: LoggedContext = LoggedContext(announcement.context)
+        let message: InboxMessage = InboxMessage(
+            sender: announcement.sender, recipient: "", channel: announcement.channel, id: id,
+            body: announcement.body)
+        observeSender(context, sentAt: context.stamp.hybrid?.wall ?? wall)
+        datagrams.links.recordForSnapshots(message, context, to: configuration.name)
+        deliver(message, context.stamp)
+    }
+
+    /// Merges the sender's clocks before a message from the Raft log is delivered. If the message was sent
+    /// after its sender recorded a global snapshot, this node first records its own state for that snapshot.
+    func observeSender(_ context: LoggedContext, sentAt: WallTime) {
+        let age: Instant.TimeAmount = .milliseconds(Int(wall.milliseconds - sentAt.milliseconds))
+        if age < datagrams.links.snapshots.options.timeout {
+            datagrams.links.observe(context.marker, at: now)
+            snapshotRecorder.recordPending()
+        }
+        // The error for a clock that is too far ahead is ignored here. It is reported when that clock's
+        // timestamps arrive over a link.
+        try? clocks.observe(context.stamp)
+    }
+
     private func sendReceipt(_ peer: NodeID, _ receipt: Receipt) {
         for bytes in receipt.encoded(maxBytes: Link.maxMessageBytes) {
             datagrams.links.acknowledge(bytes, to: peer, at: now)

@@ -201,9 +201,21 @@ extension WritePlan {
         return message
     }
 
-    /// For a message that is stored in the Raft log, sets its logical send timestamps and the metadata
+    /// Whether this write sends a logged message or an atomic broadcast.
+    public var needsSendContext: Bool {
+        switch responseKind {
+        case .message, .announcement: true
+        default: false
+        }
+    }
+
+    /// For a message that goes through the Raft log, sets its logical send timestamps and the metadata
     /// (`context`) for the nodes that host the recipients' inboxes.
     public mutating func setSendContext(_ stamp: Stamp, context: [UInt8]) {
+        if case .operation(.coordinate(.announce(var announcement))) = change {
+            announcement.context = context
+            change = .operation(.coordinate(.announce(announcement)))
+        }
         guard case .message(var message, let names) = responseKind,
             case .operation(let operation) = change, var send = operation.action as? SendLoggedMessage
         else { return }

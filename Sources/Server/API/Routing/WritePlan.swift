@@ -75,6 +75,10 @@ public struct WritePlan: Sendable {
             claim.isProvisional = true
             operation = .act(claim)
         }
+        if level < .stampedAnnouncements, case .coordinate(.announce(var announcement)) = operation {
+            announcement.context = []
+            operation = .coordinate(.announce(announcement))
+        }
         return fences.isEmpty ? operation : .fenced(fences, operation)
     }
 

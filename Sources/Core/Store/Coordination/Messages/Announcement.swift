@@ -13,6 +13,9 @@ public struct Announcement: Sendable, Equatable {
     public var channel: String
     /// The payload.
     public var body: [UInt8]
+    /// Metadata for the receiving nodes, like ``LoggedMessage/context``. Empty below
+    /// ``FormatLevel/stampedAnnouncements``.
+    public var context: [UInt8] = []
 
     /// Creates an announcement. The body is limited to ``Limits/valueBytes`` bytes.
     public init(sender: String, channel: String, body: [UInt8]) {
@@ -23,15 +26,19 @@ public struct Announcement: Sendable, Equatable {
 
     package func encode(into writer: inout ByteWriter) {
         writer.values(sender, channel, body)
+        if !context.isEmpty { writer.sized(context) }
     }
 
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+    package init(reading reader: inout ByteReader, hasContext: Bool) throws(ByteReaderError) {
         sender = try reader.string()
         channel = try reader.string()
         body = [UInt8](try reader.sized())
         guard sender.utf8.count <= 256, channel.utf8.count <= 256, body.count <= Limits.valueBytes else {
             throw .malformed
         }
+        guard hasContext else { return }
+        context = [UInt8](try reader.sized())
+        guard 1...Limits.messageContextBytes ~= context.count else { throw .malformed }
     }
 }
 
