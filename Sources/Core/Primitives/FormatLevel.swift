@@ -101,6 +101,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let secretRotation: FormatLevel = FormatLevel(5)
     /// Adds issuers, bindings and logins with a JWT.
     public static let issuers: FormatLevel = FormatLevel(5)
+    /// Adds the sender's timestamps and global snapshots to atomic broadcasts.
+    public static let stampedAnnouncements: FormatLevel = FormatLevel(5)
     /// The highest level that this build reads.
     public static let newest: FormatLevel = FormatLevel(5)
 

@@ -1,0 +1,68 @@
+#!/usr/bin/env bash
+# Watches, messages and global snapshots after a node was paused, restarted or lost its disk, with TLS and users.
+# shellcheck source=Tests/EndToEnd/lib.sh
+. "$(dirname "$0")/lib.sh"
+# shellcheck source=Tests/EndToEnd/secured.sh
+. "$(dirname "$0")/secured.sh"
+# shellcheck source=Tests/EndToEnd/etcd-lib.sh
+. "$(dirname "$0")/etcd-lib.sh"
+start_secured_etcd
+export CURL_HOME=$WORK/admin
+
+paused=$(leader)
+other=$((paused % 3 + 1))
+etcdctl --endpoints "$(etcd_url "$paused")" watch k >"$WORK/etcd-watch" 2>&1 &
+PID[etcd_watch]=$!
+curl -sN "$(url "$paused")/watch?prefix=k" >"$WORK/watch" &
+PID[watch]=$!
+have_seen() { grep -q "$1" "$WORK/etcd-watch" && grep -q "$1" "$WORK/watch"; }
+are_watching() { get -X PUT "$(url "$other")/kv/k" -d before >/dev/null && have_seen before; }
+check "both watches have started" within 20 are_watching
+signal STOP "$paused"
+sleep 7
+get --retry 3 -X PUT "$(url "$other")/kv/k" -d during >/dev/null
+signal CONT "$paused"
+check "the watches of a paused leader continue" within 10 have_seen during
+
+receive() { get "$(url "$1")/inbox/n$1?wait=5s&ack=auto" | jq -r '[.items[].body] | join(" ")'; }
+# The node's peers learn of a few of its events.
+send_from() {
+    local i
+    for i in $NODES; do
+        [ "$i" != "$1" ] || continue
+        many 20 "$(url "$1")/messages/n$i" -d old
+        receive "$i" >/dev/null
+    done
+}
+# Whether a snapshot is complete, and no node knows of more events of another node than that one does.
+snapshot() {
+    get -X POST "$(url "$1")/state/snapshot" | jq -c '.states as $states
+        | [.complete, all($states[].vector | to_entries[]; .value <= $states[.key].vector[.key])]'
+}
+is_connected() { get "$(url "$1")/state" | json_holds 'all(.links[]; .datagrams.rungs.perfect.acknowledged > 0)'; }
+restart() { # restart NODE [COMMAND...]: runs the command while the node is down
+    end KILL "$1"
+    "${@:2}"
+    restart_secured_etcd "$1"
+    wait_ready
+    check "n$1 connects its links" within 10 is_connected "$1"
+}
+
+send_from 1
+restart 1
+get "$(url 2)/messages/n1" -d first >/dev/null
+same "the first message to a restarted node arrives" first "$(receive 1)"
+get "$(url 3)/broadcast?abstraction=best_effort" -d second >/dev/null
+same "and so does the first broadcast" second "$(receive 1)"
+
+send_from 2
+restart 2
+same "the first snapshot after a restart is complete and consistent" "[true,true]" "$(snapshot 3)"
+
+send_from 3
+restart 3 rm -r "$WORK/n3"
+same "also after the loss of a disk" "[true,true]" "$(snapshot 3)"
+
+get "$(url 2)/broadcast?abstraction=atomic&channel=c" -d third >/dev/null
+check "an atomic broadcast has its sender's timestamps" \
+    json_holds '.items[0] | .body == "third" and .vector.n2 > 0' <<<"$(get "$(url 1)/inbox/n1?wait=5s&channel=c")"
