@@ -69,13 +69,6 @@ public struct ProcessClocks: Sendable {
         self.maximumSkew = maximumSkew
     }
 
-    /// Advances this process's vector entry past the counts of its earlier runs, which peers still remember.
-    ///
-    /// - Parameter startTime: In microseconds. No run has more than one event per microsecond on average.
-    public mutating func skipEarlierRuns(startTime: UInt64) {
-        vector.advance(name, to: min(startTime, Self.maxCount / 2))
-    }
-
     /// The timestamps of the last event.
     public var stamp: Stamp { Stamp(lamport: lamport, hybrid: hybrid, vector: vector) }
 

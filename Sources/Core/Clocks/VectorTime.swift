@@ -40,11 +40,6 @@ public struct VectorTime: Hashable, Sendable {
     }
 
     mutating func increment(_ process: String) { counts[process, default: 0] += 1 }
-
-    /// Raises a process's count to at least `count`.
-    mutating func advance(_ process: String, to count: UInt64) {
-        if count > self[process] { counts[process] = count }
-    }
 }
 
 /// The causal order of two timestamps and their events (Lamport 1978).

@@ -7,6 +7,7 @@ package final class LoopClock {
     private static let longTurn: Instant.TimeAmount = .milliseconds(50)
     private static let recovery: Instant.TimeAmount = .seconds(1)
     private static let minPause: Instant.TimeAmount = .seconds(1)
+    private static let maxPauses: Int = 8
     private static let sampleInterval: Instant.TimeAmount = .milliseconds(250)
     /// The node is short of CPU time if it waits for a CPU for more than one part in this many.
     private static let starvationDivisor: Int = 4
@@ -16,8 +17,8 @@ package final class LoopClock {
     /// Until when latencies are distorted by a long turn or a lack of CPU time.
     package private(set) var busyUntil: Instant = .zero
 
-    /// The last period in which the loop should have run but did not, for example after SIGSTOP.
-    private var lastPause: Range<Instant>?
+    /// The last periods in which the loop should have run but did not, for example after SIGSTOP.
+    private var pauses: [Range<Instant>] = []
 
     private var sampledAt: Instant = .zero
     private var cpuWait: Instant.TimeAmount?
@@ -50,13 +51,14 @@ package final class LoopClock {
     package func beginTurn(due: Instant, at time: Instant = Clock.now()) {
         invariant(time >= now, "the monotonic clock went backwards")
         let planned: Instant = max(due, now)
-        if planned < time, time - planned >= Self.minPause { lastPause = planned..<time }
+        if planned < time, time - planned >= Self.minPause {
+            pauses = pauses.suffix(Self.maxPauses - 1) + [planned..<time]
+        }
         now = time
     }
 
-    /// Returns how much of the last pause came after `start`.
+    /// Returns the total length of the recent pauses after `start`.
     package func pausedTime(since start: Instant) -> Instant.TimeAmount {
-        guard let pause = lastPause, start < pause.upperBound else { return .zero }
-        return pause.upperBound - max(pause.lowerBound, start)
+        pauses.reduce(.zero) { $0 + (max($1.upperBound, start) - max($1.lowerBound, start)) }
     }
 }

@@ -24,6 +24,7 @@ import Testing
 
     @Test func `a pause does not count as time without a leader`() {
         run(for: .seconds(60), isPaused: true)
+        run(for: .seconds(2), isPaused: true)
         #expect(policy.outage(maxLag: nil) == nil)
         run(for: .seconds(3), isPaused: false)
         #expect(policy.outage(maxLag: .seconds(3))?.code == .tooStale)
@@ -32,7 +33,7 @@ import Testing
     }
 
     @Test func `repeated pauses do not keep clients at a node without a leader`() {
-        for _ in 0..<4 { run(for: .seconds(2), isPaused: true) }
+        for _ in 0..<12 { run(for: .seconds(2), isPaused: true) }
         #expect(policy.outage(maxLag: nil)?.code == .noQuorum)
     }
 }

@@ -1,6 +1,5 @@
 package import API
 package import Clocks
-import Consensus
 import NodeCore
 import NodeServices
 import NodeSettings
@@ -14,7 +13,6 @@ package final class ClockService: LoopComponent {
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let node: any ProcessView
-    private let processID: UInt64
     /// This node's logical clocks.
     private var logical: ProcessClocks
     /// Monitors and corrects the wall clock.
@@ -22,14 +20,11 @@ package final class ClockService: LoopComponent {
     /// The requests in flight that carried a hybrid logical clock timestamp.
     private var timestamped: Set<RequestHandle> = []
 
-    init(environment: NodeEnvironment, core: ReplicaCore, shared: SharedServices) {
+    init(environment: NodeEnvironment, core: ReplicaCore, node: any ProcessView) {
         self.environment = environment
         self.core = core
-        node = shared.node
-        processID = shared.processID
+        self.node = node
         logical = ProcessClocks(name: environment.configuration.name)
-        // A joining node may replace one of the same name.
-        if core.raft.lastIndex > .zero || !configuration.joinURLs.isEmpty { skipEarlierRuns() }
         // Advance the logical clocks once, because startup counts as the first event.
         tick()
     }
@@ -47,9 +42,6 @@ package final class ClockService: LoopComponent {
     }
 
     package var stamp: Stamp { logical.stamp }
-
-    /// Called if this node may have run before.
-    func skipEarlierRuns() { logical.skipEarlierRuns(startTime: processID) }
 
     package func tick() { logical.tick(at: wall) }
     func departure() -> HybridTime { logical.timestampForSend(at: wall) }

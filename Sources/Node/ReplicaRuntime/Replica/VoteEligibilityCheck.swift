@@ -24,7 +24,6 @@ package final class VoteEligibilityCheck: LoopComponent {
     private let transport: any ClientTransport
     private let peerChannel: any PeerChannel
     private let responder: Responder
-    private let clocks: ClockService
     private let validator: PeerValidator
     private let peerSender: PeerSender
     private let formatLevels: FormatLevelManager
@@ -42,7 +41,6 @@ package final class VoteEligibilityCheck: LoopComponent {
         transport = services.transport
         peerChannel = services.peerChannel
         responder = services.responder
-        clocks = services.clocks
         pool = services.logWorkers
         self.validator = validator
         self.peerSender = peerSender
@@ -71,7 +69,7 @@ package final class VoteEligibilityCheck: LoopComponent {
                     peer: peer, batch: Self.firstQueryNumber | number, url: url,
                     body: validator.queryBody(from: memberList.localID, to: peer)))
         }
-        handle(core.eligibility.progress(&core.node, at: now, wall: logTime, write: persist))
+        log(core.eligibility.progress(&core.node, at: now, wall: logTime, write: persist))
         guard !environment.isJoining, let missingVote = core.missingVote else { return }
         if nextWarning == .never { nextWarning = now + .seconds(3) }
         if now >= nextWarning {
@@ -96,15 +94,14 @@ package final class VoteEligibilityCheck: LoopComponent {
         return try result.get() == state
     }
 
-    private func handle(_ change: VoteEligibility.Change?) {
-        switch change {
+    private func log(_ event: VoteEligibility.Change?) {
+        switch event {
         case .rejoins(isOldCopy: true):
             report(
                 .warning(
                     "the data directory is an older copy: peers remember a later state of this node, "
                         + "which has no vote until it has caught up"))
         case .rejoins(isOldCopy: false):
-            clocks.skipEarlierRuns()
             report(
                 .warning(
                     "the data directory is new, but the cluster is not: this node has no vote until it "
@@ -160,7 +157,7 @@ package final class VoteEligibilityCheck: LoopComponent {
     }
 
     private func recordReply(_ reply: PeerStateReply?, to batch: UInt64, from peer: NodeID) {
-        handle(
+        log(
             core.eligibility.handle(
                 reply, to: batch ^ Self.firstQueryNumber, from: peer, &core.node, at: now, wall: logTime))
     }
