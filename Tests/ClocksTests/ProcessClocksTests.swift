@@ -23,13 +23,10 @@ import Testing
     func `the events of a restarted process follow those of its earlier run`(startTime: UInt64) throws {
         var earlier = ProcessClocks(name: "a")
         for _ in 0..<20 { earlier.tick(at: Self.at(5)) }
-        var restarted = ProcessClocks(name: "a")
-        restarted.skipEarlierRuns(startTime: startTime)
+        var restarted = ProcessClocks(name: "a", startCount: startTime)
         restarted.tick(at: Self.at(6))
         let first = restarted.vector
         #expect(earlier.vector.compared(with: first) == .before)
-        restarted.skipEarlierRuns(startTime: startTime)
-        #expect(restarted.vector == first)
         var peer = ProcessClocks(name: "b")
         try peer.observe(restarted.stamp, at: Self.at(6))
         #expect(peer.vector["a"] == first["a"])

@@ -61,11 +61,15 @@ public struct ProcessClocks: Sendable {
     /// The hybrid logical clock.
     public private(set) var hybrid = HybridTime(WallTime(milliseconds: 0))
     /// The vector clock.
-    public private(set) var vector = VectorTime()
+    public private(set) var vector: VectorTime
 
     /// Creates the clocks of a process that has had no events.
-    public init(name: String, maximumSkew: Instant.TimeAmount = .seconds(10)) {
+    ///
+    /// - Parameter startCount: The process's initial entry in the vector. It must exceed the counts of earlier
+    ///   processes with this name, which peers remember. The start time in microseconds is sufficient.
+    public init(name: String, startCount: UInt64 = 0, maximumSkew: Instant.TimeAmount = .seconds(10)) {
         self.name = name
+        vector = VectorTime([name: min(startCount, Self.maxCount / 2)]) ?? VectorTime()
         self.maximumSkew = maximumSkew
     }
 

@@ -20,11 +20,11 @@ package final class ClockService: LoopComponent {
     /// The requests in flight that carried a hybrid logical clock timestamp.
     private var timestamped: Set<RequestHandle> = []
 
-    init(environment: NodeEnvironment, core: ReplicaCore, node: any ProcessView) {
+    init(environment: NodeEnvironment, core: ReplicaCore, node: any ProcessView, processID: UInt64) {
         self.environment = environment
         self.core = core
         self.node = node
-        logical = ProcessClocks(name: environment.configuration.name)
+        logical = ProcessClocks(name: environment.configuration.name, startCount: processID)
         // Advance the logical clocks once, because startup counts as the first event.
         tick()
     }

@@ -75,7 +75,8 @@ package struct RequestServices {
         quorum = QuorumMonitor(
             environment: environment, core: core, node: shared.node, lagTracker: lagTracker)
         tracer = RequestTracer(environment: environment)
-        clocks = ClockService(environment: environment, core: core, node: shared.node)
+        clocks = ClockService(
+            environment: environment, core: core, node: shared.node, processID: shared.processID)
         let scheduler: CallScheduler = CallScheduler(
             namespace: environment.account.namespace, node: shared.scheduler)
         buffers = ResponseBuffers(environment: environment, transport: shared.transport, scheduler: scheduler)
