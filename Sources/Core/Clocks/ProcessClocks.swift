@@ -65,8 +65,8 @@ public struct ProcessClocks: Sendable {
 
     /// Creates the clocks of a process that has had no events.
     ///
-    /// - Parameter startCount: The process's initial entry in the vector. It must exceed the counts of earlier
-    ///   processes with this name, which peers remember. The start time in microseconds is sufficient.
+    /// - Parameter startCount: The process's initial entry in the vector. It must exceed the counts of
+    ///   earlier processes with this name, which peers remember. The start time in microseconds does.
     public init(name: String, startCount: UInt64 = 0, maximumSkew: Instant.TimeAmount = .seconds(10)) {
         self.name = name
         vector = VectorTime([name: min(startCount, Self.maxCount / 2)]) ?? VectorTime()
