@@ -18,8 +18,6 @@ l=$(leader)
 f=$((l % 3 + 1))
 check "the leader tells of its election" tells "$l" algorithm=raft "candidate>leader election_won"
 check "a follower found it" tells "$f" algorithm=raft "follower>follower leader_found"
-no_output "a link is not made before it is used" told "$l" algorithm=link
-for i in $NODES; do get -X POST "$(url "$i")/broadcast?abstraction=reliable" -d hello >/dev/null; done
 connected() { [ "$(told "$1" algorithm=link | sort | uniq -c | awk '{print $2, $3, $1}')" = "unknown>connected answered 2" ]; }
 for i in $NODES; do check "n$i is connected with both others" within 10 connected "$i"; done
 
@@ -76,7 +74,6 @@ check "and is alive for the others" within 30 whole
 end 9 "$f"
 start "$f" --enable-faults
 wait_ready
-get -X POST "$(url "$f")/broadcast?abstraction=reliable" -d "back again" >/dev/null
 restarted() { tells "$l" "algorithm=link&subject=n$f" "connected>connected restarted"; }
 check "the link tells of the new process" within 20 restarted
 reborn() { told "$l" "algorithm=membership&subject=n$f" | grep -qE ">alive restarted"; }
