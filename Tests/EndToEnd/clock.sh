@@ -6,6 +6,8 @@ jump() { echo "$2" >"$WORK/clock$1.tmp" && mv "$WORK/clock$1.tmp" "$WORK/clock$1
 program=$PARLEY_BIN
 cat >"$WORK/parley" <<EOF
 #!/bin/sh
+# The wrapper refuses to start if a killed process with the same ID has left these files.
+rm -f /dev/shm/sem.faketime_sem_\$\$ /dev/shm/faketime_shm_\$\$
 # The wrapper sets up what the preloaded library shares between threads; the file says what time it is.
 exec faketime -f +0 env -u FAKETIME "$program" "\$@"
 EOF
