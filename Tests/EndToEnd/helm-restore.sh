@@ -63,7 +63,11 @@ expect_cluster "a pod loses its volume" 3
 touch "$WORK/held/parley-1"
 quietly kubectl delete --timeout 2m pod/parley-0 pod/parley-1
 within 120 quietly in_pod 0 curl -fsS http://127.0.0.1:7070/livez
+# Pod 0 may have had a quorum with the old pod 2, and then stays ready for another second.
+touch "$WORK/held/parley-2"
 lose_volume 2
+within 60 prints 503 in_pod 0 curl -s -o /dev/null -w '%{http_code}' http://127.0.0.1:7070/readyz
+rm "$WORK/held/parley-2"
 check "a pod that loses its volume during an outage waits" within 120 grep -q "has already started" "$WORK/logs/parley-2"
 rm "$WORK/held/parley-1"
 expect_cluster "and rejoins afterwards" 3
