@@ -19,9 +19,10 @@ FILLING_ROUNDS = 1200
 # A round has 17 requests.
 ROUNDS_PER_SAMPLE = 60
 WARM_UP_SAMPLES = 12
-SAMPLES = 45
-# Each snapshot returns freed memory, so the medians vary. This is 100 bytes for each request between them.
-ALLOWANCE = 3 * MIB
+# Each snapshot returns about 15 MiB, which the node takes again over 35 samples. A third must span that cycle.
+SAMPLES = 120
+# This is 100 bytes for each request between the first third and the last.
+ALLOWANCE = 8 * MIB
 
 
 def fill_history_and_outcomes(cluster, namespace):
