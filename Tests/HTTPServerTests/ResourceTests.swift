@@ -46,6 +46,25 @@ import Testing
         #expect(slow.read { _ in false }.hasPrefix("HTTP/1.1 408 "))
     }
 
+    @Test(arguments: ioThreadCounts, [0, 100])
+    func `a long accept queue rejects the clients that have closed their side`(ioThreads: Int, others: Int)
+        throws
+    {
+        let server = try TestServer(ioThreads: ioThreads)
+        let staller = try Client(server)
+        staller.send("GET /stall HTTP/1.1\r\nHost: x\r\n\r\n")
+        #expect(staller.expects("stalling"))
+        let clients = try (0..<2 + others).map { _ in try Client(server) }
+        for client in clients { client.send("GET /a HTTP/1.1\r\nHost: x\r\n\r\n") }
+        clients[0].finishSending()
+        usleep(600_000)
+        server.order(.release)
+        let response = clients[0].read { _ in false }
+        #expect(response.hasPrefix(others == 0 ? "HTTP/1.1 200 " : "HTTP/1.1 503 "))
+        #expect(response.hasSuffix("|end"))
+        for client in clients.dropFirst() { #expect(client.expects("/a?")) }
+    }
+
     @Test(arguments: ioThreadCounts)
     func `a connection over the limit gets 503 and is closed`(ioThreads: Int) throws {
         let server = try TestServer(maxConnections: 2, ioThreads: ioThreads)

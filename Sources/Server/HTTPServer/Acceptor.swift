@@ -28,6 +28,9 @@ final class Acceptor {
 
     var address: SocketAddress { listener.address }
 
+    /// Whether more connections wait than one iteration accepts.
+    var isBehind: Bool { listener.pendingCount > Self.maxAcceptsPerIteration }
+
     func start(on poller: borrowing Poller) throws(SystemError) {
         guard !isListening else { return }
         try poller.add(listener.descriptor, token: token, for: .read)

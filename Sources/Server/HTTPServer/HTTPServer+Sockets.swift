@@ -230,9 +230,13 @@ extension HTTPServer {
     /// The last connections within the limit, this part of it, are ``ConnectionInfo/isScarce``.
     private static let scarceDivisor: Int = 4
 
+    /// A client that has closed its side while it waited this long to be accepted has probably timed out.
+    private static let abandonedAfter: Instant.TimeAmount = .milliseconds(500)
+
     /// Accepts a bounded number of pending connections.
     mutating func acceptPending(on poller: borrowing Poller) {
         guard let acceptor else { return }
+        let isBehind: Bool = acceptor.isBehind
         for _ in 0..<Acceptor.maxAcceptsPerIteration {
             let socket = acceptor.accept(at: tickContext.now, on: poller, rejected: &counters.rejected)
             guard let socket else { return }
@@ -248,8 +252,10 @@ extension HTTPServer {
             if address.hasPrefix("::ffff:"), address.contains(".") { address.removeFirst("::ffff:".count) }
             var connectionInfo = ConnectionInfo(address: address)
             connectionInfo.isScarce = maxConnections - table.count <= maxConnections / Self.scarceDivisor
+            // Serving clients that have given up would make those behind them time out too.
+            let isAbandoned: Bool = isBehind && socket.isAbandoned(after: Self.abandonedAfter)
             let http =
-                isReserved
+                isReserved || isAbandoned
                 ? reservedConnection(for: connectionInfo)
                 : Connection(limits: limits, at: tickContext, admission: admission(for: connectionInfo))
             let id: ConnectionID = table.insert(
@@ -281,9 +287,8 @@ extension HTTPServer {
         return true
     }
 
-    /// Creates the HTTP state for a connection admitted beyond the connection limit, in a reserved slot. It
-    /// has a short timeout for the request head, and rejects a request that does not qualify for the slot
-    /// before reading its body.
+    /// Creates the HTTP state for a connection that may only send requests that qualify for the reserve. It
+    /// has a short timeout for the request head, and rejects any other request before reading its body.
     private func reservedConnection(for connectionInfo: ConnectionInfo) -> Connection {
         var limits = limits
         (limits.headTimeout, limits.tunnelsHTTP2) = (Self.reservedHeadTimeout, false)

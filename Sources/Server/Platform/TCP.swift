@@ -59,6 +59,12 @@ public struct TCPListener: ~Copyable, Sendable {
         _ = parley_drop_newcomers(descriptor.number)
     }
 
+    /// The connections that wait to be accepted. Zero if the kernel does not report it.
+    public var pendingCount: Int {
+        // For a listener, Linux reports the length of its queue in this field.
+        Int(Descriptor.statistics(of: descriptor.number)?.tcpi_unacked ?? 0)
+    }
+
     /// The result of an accept.
     public enum Accepted: ~Copyable, Sendable {
         /// A non-blocking connection with Nagle's algorithm disabled.
@@ -203,13 +209,21 @@ extension Descriptor {
         Self.statistics(of: number).map { .milliseconds(Int($0.tcpi_last_data_recv)) }
     }
 
+    /// Whether the peer has closed its side, and has sent no data for `span`.
+    public func isAbandoned(after span: Instant.TimeAmount) -> Bool {
+        guard let info = Self.statistics(of: number), Int(info.tcpi_state) == TCP_CLOSE_WAIT else {
+            return false
+        }
+        return .milliseconds(Int(info.tcpi_last_data_recv)) >= span
+    }
+
     /// The bytes that have arrived and were not read yet.
     public var unreadBytes: Int {
         var count: Int32 = 0
         return ioctl(number, UInt(FIONREAD), &count) == 0 ? Int(count) : 0
     }
 
-    private static func statistics(of number: Int32) -> tcp_info? {
+    fileprivate static func statistics(of number: Int32) -> tcp_info? {
         var info = tcp_info()
         var size = socklen_t(MemoryLayout<tcp_info>.size)
         return getsockopt(number, Int32(IPPROTO_TCP), TCP_INFO, &info, &size) == 0 ? info : nil
