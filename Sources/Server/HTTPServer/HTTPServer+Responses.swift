@@ -206,13 +206,14 @@ extension HTTPServer {
     /// response.
     mutating func dispatchNextRequest(_ index: Int, into inbox: inout [Inbound]) {
         guard let request = table[index].nextRequest() else { return }
-        if table[index].reserved == .unproven {
-            // Reject a first request that does not qualify for the reserved slot. The rejection needs no
+        let isUnproven: Bool = table[index].reserved == .unproven
+        if isUnproven || table[index].isAbandoned {
+            // Reject a request that does not qualify for the reserve. The rejection needs no
             // `touch`, because the read that delivered the request already marks the connection for flushing.
             guard reserve.matches(request) else {
                 return table[index].respond(Self.overloadedResponse, at: tickContext)
             }
-            table[index].reserved = .qualified
+            if isUnproven { table[index].reserved = .qualified }
         }
         if table[index].placement == .undecided { place(index, mayMove: !reserve.matches(request)) }
         counters.requests += 1

@@ -261,6 +261,7 @@ extension HTTPServer {
             let id: ConnectionID = table.insert(
                 Slot(socket: socket, http: http, connectionInfo: connectionInfo, accounts: accounts))
             let index: Int = Int(id.slot)
+            table[index].isAbandoned = isAbandoned
             if isReserved {
                 table[index].reserved = .unproven
                 reserved.append(UInt32(index))

@@ -33,6 +33,8 @@ struct Slot: ~Copyable {
     /// Set if the connection was admitted beyond the connection limit, into one of the slots reserved for
     /// special requests.
     var reserved: Reserved?
+    /// Whether the client gave up while the connection waited in a long accept queue.
+    var isAbandoned: Bool = false
 
     private var arrivals: ArrivalTimes = ArrivalTimes()
     private var receivedBytes: Int = 0
