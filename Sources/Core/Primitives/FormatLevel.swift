@@ -103,8 +103,17 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let issuers: FormatLevel = FormatLevel(5)
     /// Adds the sender's timestamps and global snapshots to atomic broadcasts.
     public static let stampedAnnouncements: FormatLevel = FormatLevel(5)
+    /// Adds the deduplication of writes by the ID that the first node assigns.
+    public static let writeIDs: FormatLevel = FormatLevel(6)
+
+    /// Adds the signs of life on channels and relayed streams, and followers' reports on their leader.
+    public static let liveChannels: FormatLevel = FormatLevel(6)
+
+    /// Adds the records that show how much of a log was durable.
+    public static let durableExtent: FormatLevel = FormatLevel(6)
+
     /// The highest level that this build reads.
-    public static let newest: FormatLevel = FormatLevel(5)
+    public static let newest: FormatLevel = FormatLevel(6)
 
     /// Orders by number.
     public static func < (a: FormatLevel, b: FormatLevel) -> Bool { a.rawValue < b.rawValue }

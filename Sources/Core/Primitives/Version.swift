@@ -1,2 +1,2 @@
 /// The version of this build.
-public let parleyVersion = "0.5.0"
+public let parleyVersion = "0.6.0"
