@@ -74,7 +74,6 @@ import Testing
 
     @Test func `a replaced member's lease is rejected, and a request without one gets a warning`() throws {
         var fixture = Fixture()
-        fixture.apply(.coordinate(.agree(.fencedLeave)))
         _ = try fixture.answer(.put, "/groups/g")
         func post(_ rest: String) throws -> HTTP.Response { try fixture.answer(.post, "/groups/g/" + rest) }
         let old = try #require(try post("join?worker=a").json["lease"]?.string)

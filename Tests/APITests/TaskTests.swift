@@ -22,7 +22,7 @@ import Testing
     @Test(arguments: [FormatLevel.taskControl, .storedTraces])
     func `tasks and messages carry the caller's trace if the level allows it`(level: FormatLevel) throws {
         var fixture = Fixture()
-        fixture.apply(.coordinate(.agree(level)))
+        fixture.keyspace = Keyspace(level: level)
         let trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
         let expected: String? = level == .storedTraces ? trace : nil
         let fields = ["Content-Type": "application/json", "traceparent": trace]

@@ -185,8 +185,8 @@ import Testing
         let shown = try #require(try fixture.get("/compaction"))
         #expect(shown.json["history"]?["max_revisions"]?.integer == 2000)
         #expect(shown.json["compact_revision"]?.integer == 4)
-        // The compaction command also freed the change that created revision 4.
-        #expect(shown.json["oldest_time"]?.string == instant(4))
+        // The compaction also freed the change that created revision 4, but kept its time.
+        #expect(shown.json["oldest_time"]?.string == instant(3))
         #expect(shown.json["changes"]?.integer == 2)
     }
 

@@ -105,7 +105,7 @@ import Testing
     func `bad input is refused and changes nothing`(path: String, body: String, status: Int, cause: String) {
         let exchange = node.put(path, body)
         #expect(exchange.status == status && exchange.text.contains(cause), "\(exchange.text)")
-        #expect(node.keyspace.appliedIndex == LogIndex(1))
+        #expect(node.keyspace.appliedIndex == .zero)
     }
 
     @Test func `a response that does not fit in memory is refused`() {

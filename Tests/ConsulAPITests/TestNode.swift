@@ -36,7 +36,7 @@ final class Exchange: ConsulChannel {
 
 /// A server on a store that applies each write at once.
 final class TestNode: ConsulBackend {
-    var keyspace = Keyspace()
+    var keyspace: Keyspace
     var now = Instant.zero
     let scheduler = TestScheduler()
     let members = [ConsulMember(name: "n1", host: "::1", port: 7071)]
@@ -55,7 +55,7 @@ final class TestNode: ConsulBackend {
             host: self, policy: TransportPolicy(), limiter: RateLimiter(), scheduler: scheduler.calls),
         datacenter: "dc1")
 
-    init(level: FormatLevel = .newest) { apply(.coordinate(.agree(level))) }
+    init(level: FormatLevel = .newest) { keyspace = Keyspace(level: level) }
 
     @discardableResult func apply(_ operation: Store.Operation) -> Outcome {
         let command = Command(requestID: .none, time: WallTime(milliseconds: 1), operation: operation)

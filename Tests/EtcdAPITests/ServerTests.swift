@@ -175,7 +175,6 @@ private final class Client: CallChannel {
 
     @Test(arguments: [(2, "compacted 3"), (3, "3"), (4, "")])
     func `a deletion at the compact revision can still be watched`(start: Int, summary: String) {
-        node.apply(.coordinate(.agree(.newest)))
         node.put("a")
         node.apply(.deleteRange(.all))
         node.put("b")

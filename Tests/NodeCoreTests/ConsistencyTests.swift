@@ -36,12 +36,10 @@ private final class Cluster {
     func makeNode(_ id: NodeID) -> Node {
         let origin = SnapshotReference(position: .origin, configuration: configuration)
         let restored = Raft.Restored(hardState: HardState(), snapshot: origin, log: LogTerms())
-        var limits = Replica.Limits()
-        limits.minLevel = level
         counter += 1
         let replica = Replica(
             raft: Raft(options: Raft.Options(id: id), restored: restored, seed: counter, now: now),
-            keyspace: Keyspace(), configuration: configuration, tail: [], checkpoint: origin, limits: limits,
+            keyspace: Keyspace(level: level), configuration: configuration, tail: [], checkpoint: origin,
             now: now)
         return Node(
             cluster: ClusterID(7), peers: configuration.members.filter { $0 != id }, replica: replica,

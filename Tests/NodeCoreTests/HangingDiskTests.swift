@@ -91,7 +91,8 @@ private struct Trio {
         var trio = Trio()
         #expect(trio.wait(.seconds(5)) { $0.leader != nil })
         let leader = try #require(trio.leader)
-        // Without a write the disk is not used.
+        // Once the history ID is durable, the disk is not used without a write.
+        #expect(!trio.wait(.milliseconds(100)) { $0.leader != leader })
         trio.hanging = leader
         #expect(!trio.wait(.seconds(5)) { $0.leader != leader })
         trio.write()

@@ -30,8 +30,8 @@ import Wire
 
     /// A state with the identity 7 at index 2.
     private static var bootstrapped: Keyspace {
-        var keyspace = Keyspace()
-        for operation in [.coordinate(.agree(.historyIdentity)), identify(7)] {
+        var keyspace = Keyspace(level: .first)
+        for operation in [.coordinate(.agree(.newest)), identify(7)] {
             let index = keyspace.appliedIndex.next
             _ = keyspace.apply(encoded: command(operation, index.rawValue), index: index, term: Term(1))
         }
@@ -107,13 +107,13 @@ import Wire
     }
 
     @Test mutating func `an empty node follows any history`() {
-        node = Self.node(Keyspace())
+        node = Self.node(Keyspace(level: .first))
         receive(Self.heartbeat, from: 2, HistoryStamp(origin: 3, id: HistoryID(99), since: LogIndex(40)))
         #expect(node.replica.raft.leader == NodeID(2))
     }
 
     @Test mutating func `an empty bootstrap member votes for a fellow bootstrap member with a history ID`() {
-        node = Self.node(Keyspace())
+        node = Self.node(Keyspace(level: .first))
         let founders = (1...3).map { BootstrapDisk(node: NodeID($0), disk: 10 + $0) }
         var entitlement = VoteEligibility(
             localID: NodeID(1), peers: [NodeID(2), NodeID(3)],
@@ -126,7 +126,7 @@ import Wire
     }
 
     @Test mutating func `an empty node does not vote for a candidate from another history`() {
-        node = Self.node(Keyspace())
+        node = Self.node(Keyspace(level: .first))
         receive(Self.voteRequest, from: 2, Self.foreign)
         #expect(node.replica.raft.vote == nil)
         receive(Self.voteRequest, from: 3, HistoryStamp())

@@ -27,7 +27,7 @@ import Testing
     }
 
     @Test func `the smallest memory limit becomes the budget once the format level is agreed`() {
-        var leader = Leader()
+        var leader = Leader(state: Keyspace(level: .members))
         leader.planner.record(limit: "\(128 << 20)", of: NodeID(2))
         leader.planner.record(limit: "-5", of: NodeID(3))
         #expect(leader.look() == nil)
@@ -42,7 +42,6 @@ import Testing
 
     @Test func `a new leader raises the budget only when it has heard from every member`() {
         var leader = Leader()
-        leader.apply(.coordinate(.agree(.cacheBudget)))
         leader.apply(.act(SetCacheBudget { $0.budget = CacheBudget(memoryLimit: 128 << 20) }))
         leader.planner.record(limit: "\(256 << 20)", of: NodeID(2))
         #expect(leader.look() == nil)
@@ -79,7 +78,6 @@ import Testing
 
     @Test func `a group's caches shrink with its share`() {
         var leader: Leader = Leader()
-        leader.apply(.coordinate(.agree(.cacheBudget)))
         #expect(leader.look() == 512)
         let budget: CacheBudget? = leader.planner.proposal(
             for: leader.state, peers: [], isMemoryFull: false, divisor: 16, at: leader.now + .seconds(1))
@@ -88,8 +86,7 @@ import Testing
 
     @Test func `request outcomes are trimmed to the group's share from level 4 on`() throws {
         var leader: Leader = Leader()
-        leader.state = keyspace(3_000)
-        leader.apply(.coordinate(.agree(.cacheBudget)))
+        leader.state = keyspace(3_000, level: .cacheBudget)
         #expect(leader.look() == 512)
         let early: TrimRequestOutcomes? = leader.planner.outcomeTrim(
             for: leader.state, divisor: 512, at: .zero)

@@ -46,7 +46,7 @@ private func entries(_ range: ClosedRange<UInt64>, term: UInt64 = 1) -> [Entry] 
             disk: PosixDisk(), directory: data.logDirectory, identity: identity, limits: smallLog)
         let base: LogPosition = LogPosition(index: LogIndex(log[0].index.rawValue - 1), term: Term(1))
         if base.index > .zero {
-            var state: Keyspace = Keyspace()
+            var state: Keyspace = Keyspace(level: .first)
             for entry in entries(1...base.index.rawValue) { state.replay(entry) }
             var writer = Store.CheckpointWriter(state, cluster: cluster)
             var file = try CheckpointStore(disk: PosixDisk(), directory: data.checkpointDirectory)

@@ -16,7 +16,6 @@ import Testing
 
     init() throws {
         directory = try TemporaryDirectory()
-        _ = catalogue.agree(on: .newest)
         let member: ClusterMember = ClusterMember(id: NodeID(1), name: "n1", url: "http://n1:1")
         _ = apply(BootstrapMembers { $0.members = [member] }, at: 1)
         firstBackup = try backUpCatalogue(at: 1)

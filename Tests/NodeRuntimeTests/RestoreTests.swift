@@ -39,7 +39,7 @@ import WAL
 
     /// Returns the state after `count` commands.
     private func state(_ count: UInt64) -> Keyspace {
-        var keyspace = Keyspace()
+        var keyspace = Keyspace(level: .first)
         for index in 0..<count {
             let entry = command(index + 1)
             _ = keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
@@ -98,7 +98,7 @@ import WAL
         for _ in 0..<2 {
             let found = try restored()
             #expect(found.notes.isEmpty)
-            #expect(found.replica.keyspace.digest == Keyspace().digest)
+            #expect(found.replica.keyspace.digest == Keyspace(level: .first).digest)
             #expect(found.replica.raft.lastIndex == .zero && found.replica.raft.term == .zero)
             #expect(found.replica.raft.configuration.voters == [NodeID(1), NodeID(2), NodeID(3)])
             #expect(found.replica.raft.id == NodeID(2))

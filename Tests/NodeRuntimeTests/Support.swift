@@ -74,8 +74,8 @@ func put(_ key: String, _ value: String, number: UInt64) -> Command {
 }
 
 /// Returns a store after `count` commands, each of which writes its own key.
-func keyspace(_ count: UInt64, valueBytes: Int = 20) -> Keyspace {
-    var keyspace = Keyspace()
+func keyspace(_ count: UInt64, valueBytes: Int = 20, level: FormatLevel = .newest) -> Keyspace {
+    var keyspace = Keyspace(level: level)
     for number in 0..<count {
         let value = String(repeating: "v", count: valueBytes)
         let command = put("key-\(number)", value, number: number)

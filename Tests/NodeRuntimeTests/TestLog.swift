@@ -30,7 +30,7 @@ struct TestLog {
     }
 
     func state(_ last: UInt64) -> Keyspace {
-        var keyspace = Keyspace()
+        var keyspace = Keyspace(level: writer == nil ? .first : .newest)
         for entry in (1...last).map(entry) {
             _ = keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
         }

@@ -15,7 +15,7 @@ struct NodeDisk {
 
     init(bootstrap: Configuration, limits: Store.Limits) {
         checkpoint = (
-            Keyspace(limits: limits), SnapshotReference(position: .origin, configuration: bootstrap)
+            .identified(limits: limits), SnapshotReference(position: .origin, configuration: bootstrap)
         )
     }
 

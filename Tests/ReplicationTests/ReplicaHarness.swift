@@ -21,7 +21,7 @@ struct ReplicaHarness {
 
     init(
         limits: Replica.Limits = Replica.Limits(), store: Store.Limits = Store.Limits(),
-        members: Configuration = members,
+        members: Configuration = members, level: FormatLevel = .newest,
         tune: (inout Raft.Options) -> Void = { _ in }
     ) {
         var options = Raft.Options(id: Self.id)
@@ -32,7 +32,7 @@ struct ReplicaHarness {
             restored: Raft.Restored(hardState: HardState(), snapshot: bootstrap, log: LogTerms()), seed: 1,
             now: now)
         replica = Replica(
-            raft: raft, keyspace: Keyspace(limits: store), configuration: members, tail: [],
+            raft: raft, keyspace: .identified(limits: store, level: level), configuration: members, tail: [],
             checkpoint: bootstrap,
             limits: limits, now: now)
     }
@@ -238,9 +238,8 @@ extension ReplicaHarness {
     static func alone(limits: Replica.Limits = Replica.Limits(), level: FormatLevel = .newest)
         -> ReplicaHarness
     {
-        var limits = limits
-        limits.minLevel = level
-        var owner = ReplicaHarness(limits: limits, members: Configuration(voters: [ReplicaHarness.id]))
+        var owner = ReplicaHarness(
+            limits: limits, members: Configuration(voters: [ReplicaHarness.id]), level: level)
         owner.now = owner.replica.raft.deadline
         owner.turn(.timeout)
         owner.settle()

@@ -59,8 +59,8 @@ import Testing
         #expect(effects.forwardRejections.map(\.requests) == [[ReplicaHarness.request(4)]])
     }
 
-    @Test func `an idle leader frees compacted history and then stops proposing`() {
-        var owner = ReplicaHarness()
+    @Test func `below level 3 an idle leader frees compacted history with no-ops`() {
+        var owner = ReplicaHarness(level: .members)
         owner.lead()
         for token in 1...100 {
             owner.turn(owner.put(UInt64(token)))
@@ -81,8 +81,6 @@ import Testing
         limits.freeingCount = 60
         var owner = ReplicaHarness(limits: limits)
         owner.lead()
-        owner.turn(write(200, .coordinate(.agree(.freeHistory)), owner))
-        owner.commit()
         for token in 1...100 {
             owner.turn(owner.put(UInt64(token)))
             owner.commit()

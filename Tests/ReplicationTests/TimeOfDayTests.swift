@@ -128,7 +128,7 @@ struct TimeOfDayTests {
     }
 
     @Test func `with first-release nodes, log time is not rewound and tasks still start on time`() {
-        var owner = ReplicaHarness()
+        var owner = ReplicaHarness(level: .first)
         owner.lead()
         let start = owner.wall.milliseconds
         owner.wall = WallTime(milliseconds: start + Self.hours)

@@ -413,9 +413,7 @@ struct ClusterTimerTests {
     @Test func `after a cluster restart a lease gets its TTL once more, regardless of downtime`()
         throws
     {
-        var limits = Replica.Limits()
-        limits.minLevel = .outageGrace
-        let fixture = Fixture(limits: limits)
+        let fixture = Fixture()
         fixture.grant("a", seconds: 30)
         fixture.cluster.run(for: .seconds(20))
         let recorded = try #require(fixture.remaining(of: "a", on: fixture.leader))

@@ -19,7 +19,7 @@ struct RecordedLogTests {
     @Test func `a recorded log still decodes and applies with the same results`() throws {
         if Self.rewrites { try write() }
         let lines = try String(contentsOf: Self.file, encoding: .utf8).split(separator: "\n")
-        var keyspace = Keyspace()
+        var keyspace = Keyspace(level: .first)
         var forms: Set<[UInt8]> = []
         for (index, line) in lines.enumerated() {
             let parts = line.split(separator: " ")
@@ -57,7 +57,7 @@ struct RecordedLogTests {
         var plan = CoordinationPlan()
         (plan.writesPerThousand, plan.maxDuration) = (1_000, .milliseconds(2_000))
         var clients = (0..<4).map { CoordinationClient(client: $0, plan: plan, seed: UInt64($0) + 1) }
-        var keyspace = Keyspace()
+        var keyspace = Keyspace(level: .first)
         var (lines, now, deadlines): ([String], Int64, [UInt64: Int64]) = ([], 1_000_000, [:])
         func apply(_ operation: Store.Operation, once: IdempotencyKey? = nil) throws -> Outcome {
             let id = RequestID(high: 7, low: UInt64(lines.count + 1))

@@ -8,8 +8,8 @@ struct GuardedStore {
     var keyspace: Keyspace
     private var index: UInt64 = 0
 
-    init(isEnabled: Bool = true, limits: Limits = Limits()) {
-        keyspace = Keyspace(limits: limits)
+    init(isEnabled: Bool = true, limits: Limits = Limits(), level: FormatLevel = .newest) {
+        keyspace = Keyspace(limits: limits, level: level)
         _ = apply(.act(BootstrapAccess { ($0.user, $0.token) = ("root", Self.token("t0")) }))
         if isEnabled { _ = apply(.act(SetAccessEnabled { $0.isEnabled = true }), by: "root") }
     }

@@ -254,7 +254,7 @@ private struct BarrierTrial {
         #expect(trial.releases > 50 && trial.breaks > 1)
         trial.store.barrier(.delete("b"))
         for id in ["l0", "l1", "l2"] { trial.store.apply(.act(RevokeLease(id: id))) }
-        #expect(trial.store.keyspace.coordination.count == 0, "something is left over")
+        #expect(trial.store.keyspace.coordination.resourceRowCount == 0, "something is left over")
         #expect(trial.store.deadlines.isEmpty)
     }
 }

@@ -140,7 +140,7 @@ import Testing
         #expect(store.settled.isEmpty)
         store.advance(1)
         #expect(store.settled[request] == .barrier(.broken(broken(1, .deleted))))
-        #expect(store.keyspace.barrier("b") == nil && store.keyspace.coordination.count == 0)
+        #expect(store.keyspace.barrier("b") == nil && store.keyspace.coordination.resourceRowCount == 0)
         #expect(store.deadlines.isEmpty)
     }
 
@@ -189,7 +189,7 @@ import Testing
         #expect(store.apply(.abandon(next)) == .coordinated(.abandoned(true)))
         #expect(store.apply(.abandon(next)) == .coordinated(.abandoned(false)))
         #expect(store.keyspace.barrier("b")?.arrived == 0 && store.deadlines.isEmpty)
-        #expect(store.keyspace.coordination.count == 1)
+        #expect(store.keyspace.coordination.resourceRowCount == 1)
     }
 
     @Test func `a one-shot barrier stays open until it is reset`() {

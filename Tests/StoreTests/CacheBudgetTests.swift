@@ -190,7 +190,8 @@ extension TimedStore {
         _ = store.receive("q", 5)
         #expect(store.keyspace.memoryUsage[.queues] > 20_000)
         store.apply(.act(DeleteQueue { $0.queue = "q" }))
-        #expect(store.keyspace.memoryUsage[.queues] == 0 && store.keyspace.memoryUsage[.coordination] == 0)
+        #expect(store.keyspace.memoryUsage[.queues] == 0)
+        #expect(store.keyspace.memoryUsage[.coordination] == Keyspace().memoryUsage[.coordination])
     }
 
     @Test func `payloads count at admission, and results use the reserve until a budget is set`() {

@@ -5,9 +5,10 @@ import Testing
 
 /// The root group's store of a cluster with nodes n1, n2 and so on.
 struct Catalogue {
-    var store = GuardedStore(isEnabled: false)
+    var store: GuardedStore
 
-    init(nodes: Int) {
+    init(nodes: Int, level: FormatLevel = .newest) {
+        store = GuardedStore(isEnabled: false, level: level)
         let members = (1...nodes).map {
             ClusterMember(id: NodeID(UInt64($0)), name: "n\($0)", url: "http://n\($0):1")
         }

@@ -6,11 +6,11 @@ import Testing
 @Suite struct CheckpointTests {
     /// Returns a store with history, a deletion, a partly compacted revision with several changes, and a
     /// lease.
-    static func sample() -> Keyspace {
+    static func sample(level: FormatLevel = .newest) -> Keyspace {
         var limits = Limits()
         limits.stepsPerCommand = 1
         limits.maximumStepsPerCommand = 1
-        var keyspace = Keyspace(limits: limits)
+        var keyspace = Keyspace(limits: limits, level: level)
         keyspace.grant("w")
         keyspace.put("a", "1", time: 1000)
         keyspace.apply(
@@ -46,7 +46,7 @@ import Testing
     }
 
     @Test func `beginning a new history keeps current values and discards past revisions`() throws {
-        var keyspace = Self.sample()
+        var keyspace = Self.sample(level: .members)
         let (old, values) = (keyspace.revision, keyspace.text())
         keyspace.beginNewHistory(maxLevel: .members)
         #expect(keyspace.revision.rawValue == old.rawValue + Keyspace.countersBetweenHistories)

@@ -180,6 +180,6 @@ import Testing
             #expect(keyspace.lease(command) == .rejected(.malformedCommand), "\(command)")
         }
         #expect(keyspace.put("k", "v", under: .dedicated(milliseconds: 0)) == .rejected(.malformedCommand))
-        #expect(keyspace.coordination.count == 0 && keyspace.revision == Revision(1))
+        #expect(keyspace.coordination.resourceRowCount == 0 && keyspace.revision == Revision(1))
     }
 }

@@ -148,8 +148,8 @@ private struct GroupTrial {
         let isSettled = trial.store.settle("g")
         #expect(isSettled)
         trial.store.group(.delete("g"))
-        #expect(trial.store.keyspace.coordination.count == 0, "something is left over")
-        #expect(trial.store.keyspace.coordination.byteCount == 0 && trial.store.deadlines.isEmpty)
+        #expect(trial.store.keyspace.coordination.resourceRowCount == 0, "something is left over")
+        #expect(trial.store.keyspace.coordination.resourceBytes == 0 && trial.store.deadlines.isEmpty)
     }
 }
 

@@ -141,7 +141,7 @@ extension Transaction.Step {
         #expect(try scene.keyspace.restored().digest == scene.keyspace.digest)
         scene.expire("web", leases[0] ?? "", leases[2] ?? "")
         #expect(scene.keyspace.text() == "plain=1" && scene.keyspace.coordination.timerCount == 0)
-        #expect(scene.keyspace.coordination.count == 0)
+        #expect(scene.keyspace.coordination.resourceRowCount == 0)
     }
 
     @Test func `a put keeps the key's current lease if requested and otherwise detaches the key`() {
@@ -166,7 +166,7 @@ extension Transaction.Step {
                 ])))
         #expect(scene.keyspace.keys(ofLease: id) == [bytes("b")] && scene.keyspace.lease(id) != nil)
         _ = scene.apply(.transaction(Transaction(then: [.delete(key: bytes("b"), returnPrevious: false)])))
-        #expect(scene.keyspace.coordination.count == 0)
+        #expect(scene.keyspace.coordination.resourceRowCount == 0)
     }
 
     @Test func `a missing lease rejects the whole transaction without side effects`() {
@@ -180,7 +180,7 @@ extension Transaction.Step {
         #expect(outcome == .rejected(.transaction(.step(at: [1, 1], .leaseNotFound("none")))))
         #expect(scene.keyspace.text() == "a=1" && scene.keyspace.revision == before.revision)
         #expect(scene.keyspace.coordination.lastNumber == before.coordination.lastNumber)
-        #expect(scene.keyspace.coordination.count == 0)
+        #expect(scene.keyspace.coordination.resourceRowCount == 0)
     }
 
     @Test func `a transaction that exceeds the read limit leaves no lease behind`() {
@@ -197,7 +197,9 @@ extension Transaction.Step {
         #expect(
             scene.apply(.transaction(Transaction(then: steps))) == .rejected(.transaction(.readLimitExceeded))
         )
-        #expect(scene.keyspace.coordination.count == 0 && scene.keyspace.coordination.notifications.isEmpty)
+        #expect(
+            scene.keyspace.coordination.resourceRowCount == 0
+                && scene.keyspace.coordination.notifications.isEmpty)
         #expect(scene.keyspace.coordination.lastNumber == number)
     }
 

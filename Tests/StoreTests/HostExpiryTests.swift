@@ -11,7 +11,6 @@ struct HostExpiryTests {
     }
 
     init() {
-        _ = catalogue.store.apply(.coordinate(.agree(.fleet)))
         for name in ["n4", "n5", "n6"] { addHost(name, at: name) }
         catalogue.create("single", on: ["n4"])
     }

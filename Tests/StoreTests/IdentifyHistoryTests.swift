@@ -36,7 +36,7 @@ import Testing
     /// A bootstrapped state with one key and one lease.
     private var backup: Keyspace {
         var keyspace = Keyspace()
-        apply(.coordinate(.agree(.historyIdentity)), to: &keyspace)
+        apply(.coordinate(.agree(.newest)), to: &keyspace)
         apply(.put(key: [1], value: [2], guard: nil, returnPrevious: false), to: &keyspace)
         apply(.act(GrantLease(LeaseSettings(timeToLive: 1_000))), to: &keyspace)
         return keyspace
@@ -57,7 +57,6 @@ import Testing
 
     @Test func `the restored state can be read by time after the first write`() throws {
         var keyspace = backup
-        apply(.coordinate(.agree(.onlineRestore)), to: &keyspace)
         keyspace.beginNewHistory()
         keyspace.apply(.act(IdentifyHistory { ($0.id, $0.clock) = (HistoryID(7), Self.epoch) }), time: 100)
         let first = keyspace.revision

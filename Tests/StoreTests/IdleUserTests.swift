@@ -8,7 +8,6 @@ import Testing
     private static let start: Int64 = 1_800_000_000_000
     private static let full: GuardedStore = {
         var store: GuardedStore = GuardedStore()
-        _ = store.apply(.coordinate(.agree(.issuers)))
         _ = store.apply(.act(PutIssuer { $0.issuer.name = "idp" }), by: "root")
         _ = store.logIn(identity: "ann", at: start)
         _ = store.logIn(identity: "bob", at: start + 1_000)

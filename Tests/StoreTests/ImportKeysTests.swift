@@ -6,8 +6,6 @@ import Testing
 @Suite struct ImportKeysTests {
     private var store = Keyspace()
 
-    init() { store.apply(.coordinate(.agree(.etcdAPI))) }
-
     private func item(
         _ key: String, _ create: UInt64, _ mod: UInt64, version: UInt64 = 3, lease: String? = nil
     ) -> Item {

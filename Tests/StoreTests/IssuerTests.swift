@@ -8,7 +8,6 @@ import Testing
     private var login: LogInIdentity = LogInIdentity()
 
     init() {
-        _ = store.apply(.coordinate(.agree(.issuers)))
         _ = store.apply(.act(PutIssuer { $0.issuer.name = "idp" }), by: "root")
         bind("team:*")
         login.user = BoundUser {
@@ -80,7 +79,6 @@ import Testing
 
     @Test mutating func `a namespace follows changes of single users, and others between them`() {
         var copy: GuardedStore = GuardedStore()
-        _ = copy.apply(.coordinate(.agree(.newest)))
         func mirror(_ root: Access) -> [String] {
             _ = copy.apply(.act(MirrorAccess(from: root, to: copy.keyspace.access, in: "team")))
             return copy.keyspace.access.users.keys.sorted()

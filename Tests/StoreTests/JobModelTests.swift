@@ -306,7 +306,7 @@ private struct JobTrial {
         // Cancel the remaining jobs, and let all of them expire.
         for id in trial.jobs.keys.sorted() { trial.store.job(CancelJob(id)) }
         trial.store.advance(2 * Limits.finishedJobMilliseconds)
-        #expect(trial.store.keyspace.coordination.count == 0, "something is left over")
-        #expect(trial.store.keyspace.coordination.byteCount == 0 && trial.store.deadlines.isEmpty)
+        #expect(trial.store.keyspace.coordination.resourceRowCount == 0, "something is left over")
+        #expect(trial.store.keyspace.coordination.resourceBytes == 0 && trial.store.deadlines.isEmpty)
     }
 }

@@ -245,7 +245,7 @@ extension TimedStore {
         var store = TimedStore()
         let id = store.begin(.range(SplitRange(from: 0, to: 1_000, size: 300)!))
         #expect(store.keyspace.job(id)?.count == 4)
-        let rows = store.keyspace.coordination.count
+        let rows = store.keyspace.coordination.resourceRowCount
         _ = (0..<3).map { _ in store.claim(id) }
         #expect(store.claim(id)?.work == .range(from: 900, to: 1_000))
         #expect(rows == 2, "parts that nobody has had need no rows")
@@ -259,13 +259,13 @@ extension TimedStore {
         #expect(store.keyspace.job(id)?.status == .completed)
         store.advance(Limits.finishedJobMilliseconds)
         #expect(store.keyspace.job(id) != nil)
-        var (maximum, count) = (0, store.keyspace.coordination.count)
+        var (maximum, count) = (0, store.keyspace.coordination.resourceRowCount)
         while store.nextDeadline != nil {
             store.advance(max(0, (store.nextDeadline ?? 0) - store.now))
-            maximum = max(maximum, count - store.keyspace.coordination.count)
-            count = store.keyspace.coordination.count
+            maximum = max(maximum, count - store.keyspace.coordination.resourceRowCount)
+            count = store.keyspace.coordination.resourceRowCount
         }
-        #expect(count == 0 && store.keyspace.coordination.byteCount == 0)
+        #expect(count == 0 && store.keyspace.coordination.resourceBytes == 0)
         #expect(maximum <= Limits.sweepCount + 5)
     }
 

@@ -11,7 +11,7 @@ import Testing
 
     /// Nodes of different releases compare digests. If this fails, the change needs a new format level.
     @Test func `the digest of a known state never changes`() {
-        #expect(digest(CheckpointTests.sample()) == 2_967_817_329_848_706_620)
+        #expect(digest(CheckpointTests.sample(level: .first)) == 2_967_817_329_848_706_620)
     }
 
     @Test func `a checkpoint restores the same digest`() throws {

@@ -68,9 +68,11 @@ extension Keyspace {
                 return true
             }
         }
-        if count != coordination.count { faults.append("\(coordination.count) rows told, \(count) found") }
-        if bytes != coordination.byteCount {
-            faults.append("\(coordination.byteCount) bytes, \(bytes) found")
+        if count != coordination.resourceRowCount {
+            faults.append("\(coordination.resourceRowCount) rows told, \(count) found")
+        }
+        if bytes != coordination.resourceBytes {
+            faults.append("\(coordination.resourceBytes) bytes, \(bytes) found")
         }
         coordination.forEach(RowKey(.timer)) { key, value in
             let row: TimerRow = Coordination.decode(value)

@@ -201,7 +201,7 @@ import Testing
                 key: Array("k".utf8), value: [], guard: .absent, returnPrevious: false,
                 lease: .dedicated(milliseconds: 1_000)))
         #expect(outcome == .rejected(.preconditionFailed(current: Revision(2))))
-        #expect(keyspace.coordination.count == 0 && keyspace.coordination.lastNumber == number)
+        #expect(keyspace.coordination.resourceRowCount == 0 && keyspace.coordination.lastNumber == number)
     }
 
     @Test func `history keeps the lease of each version`() {
@@ -240,7 +240,7 @@ import Testing
     @Test func `the expiry of a private lease deletes its key and leaves no rows behind`() {
         var (keyspace, id, timer) = sample()
         keyspace.fire([timer])
-        #expect(keyspace.count == 0 && keyspace.coordination.count == 0)
+        #expect(keyspace.count == 0 && keyspace.coordination.resourceRowCount == 0)
         #expect(keyspace.changeText(from: 3) == "3:-k(\(id))")
     }
 
@@ -264,7 +264,7 @@ import Testing
             keyspace.takeNotifications() == [
                 .disarmed(timer), .changed(RowKey(.lease, id)), .transitioned(.lease(id, .unused)),
             ])
-        #expect(keyspace.coordination.count == 0)
+        #expect(keyspace.coordination.resourceRowCount == 0)
     }
 
     @Test func `a private lease can be kept, renewed and revoked like any other lease`() {
@@ -275,7 +275,7 @@ import Testing
         #expect(keyspace.fire([timer]) == .coordinated(.timers(0)))
         keyspace.checkLeases()
         keyspace.lease(RevokeLease(id: id))
-        #expect(keyspace.count == 0 && keyspace.coordination.count == 0)
+        #expect(keyspace.count == 0 && keyspace.coordination.resourceRowCount == 0)
     }
 
     @Test func `a private lease lives as long as any key is attached to it`() {
@@ -285,7 +285,7 @@ import Testing
         #expect(keyspace.lease(id) != nil && keyspace.keys(under: id) == ["j"])
         keyspace.checkLeases()
         keyspace.delete("j")
-        #expect(keyspace.lease(id) == nil && keyspace.coordination.count == 0)
+        #expect(keyspace.lease(id) == nil && keyspace.coordination.resourceRowCount == 0)
     }
 }
 
@@ -306,7 +306,7 @@ import Testing
         keyspace.lease(RevokeLease(id: "a"))
         #expect(keyspace.text() == "j=1")
         keyspace.coordination.byteCount -= Limits.coordinationBytes - bytes
-        #expect(keyspace.coordination.byteCount == 0)
+        #expect(keyspace.coordination.resourceBytes == 0)
         #expect(keyspace.grant("b").id == "b")
     }
 

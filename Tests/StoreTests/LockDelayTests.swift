@@ -67,8 +67,6 @@ extension LockFixture {
 @Suite struct LockDelayTests {
     private var scene = LockFixture()
 
-    init() { scene.apply(.coordinate(.agree(.newest))) }
-
     @Test mutating func `a store that has never had a lease grants locks at once`() {
         scene.restore(over: scene)
         #expect(scene.lock("a") == "has it")
@@ -76,8 +74,7 @@ extension LockFixture {
 
     @Test(arguments: [FormatLevel.onlineRestore, .newest])
     func `earlier leases and locks stay, but can only expire`(level: FormatLevel) {
-        var scene = LockFixture()
-        scene.apply(.coordinate(.agree(level)))
+        var scene = LockFixture(level: level)
         scene.grantLease("old")
         #expect(scene.lock("a") == "has it")
         scene.restore()

@@ -4,10 +4,14 @@ import Primitives
 
 /// A store for lock tests that summarises outcomes and notifications as short strings.
 struct LockFixture {
-    var keyspace = Keyspace(limits: Limits(), leafCapacity: 4, innerCapacity: 4)
+    var keyspace: Keyspace
     private(set) var requests: [RequestID: String] = [:]
     /// The notifications to waiters since they were last read.
     private var notifications: [String] = []
+
+    init(level: FormatLevel = .newest) {
+        keyspace = Keyspace(limits: Limits(), level: level, leafCapacity: 4, innerCapacity: 4)
+    }
 
     @discardableResult mutating func apply(_ operation: Operation, by owner: String = "") -> Outcome {
         requests[RequestID(high: 1, low: keyspace.appliedIndex.rawValue)] = owner

@@ -188,7 +188,7 @@ struct LockModelTests {
             run.fire(100)
             run.model.settle()
         }
-        #expect(run.keyspace.coordination.count == 0)
+        #expect(run.keyspace.coordination.resourceRowCount == 0)
         #expect(run.keyspace.digest == run.twin.digest)
     }
 }

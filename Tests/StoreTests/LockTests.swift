@@ -174,7 +174,7 @@ struct SeatTests {
         _ = scene.take("f", 1, wait: 1000)
         #expect(scene.lock(BreakLock(semaphore)) == "taken from 2, 1 sent away")
         #expect(scene.takeNotifications() == "f gave up: no such thing")
-        #expect(scene.keyspace.coordination.count == 0)
+        #expect(scene.keyspace.coordination.resourceRowCount == 0)
     }
 
     @Test func `candidates are elected by priority, then in log order`() {
@@ -226,7 +226,7 @@ struct SeatTests {
         #expect(scene.keyspace.lease(lease) != nil)
         scene.expire(lease)
         #expect(scene.keyspace.count == 0)
-        #expect(scene.keyspace.coordination.count == 0)
+        #expect(scene.keyspace.coordination.resourceRowCount == 0)
     }
 
     @Test func `a lock under a key's private lease outlives the key until the lease expires`() {
@@ -243,7 +243,7 @@ struct SeatTests {
         scene.apply(.delete(key: [1], guard: nil, returnPrevious: false, mustExist: true))
         #expect(scene.text() == "a | ")
         scene.expire(lease)
-        #expect(scene.keyspace.coordination.count == 0)
+        #expect(scene.keyspace.coordination.resourceRowCount == 0)
     }
 
     @Test func `waiters beyond the limit are rejected`() {

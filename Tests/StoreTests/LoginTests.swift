@@ -15,7 +15,6 @@ extension GuardedStore {
     private var tokens: TokenTable { store.keyspace.access.tokens }
 
     init() {
-        _ = store.apply(.coordinate(.agree(.newest)))
         store.add("ann", [])
     }
 

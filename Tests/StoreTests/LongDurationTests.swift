@@ -9,8 +9,6 @@ import Testing
     private let year: Int64 = Limits.queueMilliseconds
     private var store = TimedStore()
 
-    init() { _ = store.keyspace.agree(on: .newest) }
-
     @Test mutating func `a message's delay, visibility and TTL may last a year`() {
         store.enqueue("hidden", "a")
         _ = store.receive("hidden", visibility: year)

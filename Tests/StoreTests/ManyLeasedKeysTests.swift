@@ -10,8 +10,7 @@ import Testing
     /// Returns a store in which every second key below `t/` has the lease `a`, and the others have private
     /// leases.
     private func filled(at level: FormatLevel) -> Keyspace {
-        var keyspace = Keyspace()
-        keyspace.agreedLevel = level
+        var keyspace = Keyspace(level: level)
         keyspace.grant("a")
         keyspace.put("stays", "1", under: .existing("a"))
         for number in 0..<Self.count {

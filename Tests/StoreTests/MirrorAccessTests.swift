@@ -85,7 +85,6 @@ import Testing
 
     /// Adds ann, who has a grant in the namespace, and mallory, who has none.
     private mutating func addTenants() {
-        _ = root.apply(.coordinate(.agree(.newest)))
         root.add("ann", [Grant([.read], to: "shop/kv")!])
         root.add("mallory", [Grant([.read], to: "bank/kv")!])
         apply(update())
@@ -125,6 +124,7 @@ import Testing
     }
 
     @Test mutating func `an upgrade drops other tenants, and keeps the logins in use`() {
+        (root, copy) = (GuardedStore(level: FormatLevel(4)), Keyspace(level: FormatLevel(4)))
         root.add("ann", [Grant([.read], to: "shop/kv")!])
         root.add("mallory", [])
         root.logIn("ann", as: "a")

@@ -123,6 +123,10 @@ import Testing
             }
             _ = catalogue.run(create)
             _ = catalogue.run(DeleteNamespace { $0.name = name })
+            // The records of the deleted locks expire.
+            var timers: [UInt64] = []
+            catalogue.store.keyspace.coordination.forEachTimer { number, _, _ in timers.append(number) }
+            _ = catalogue.store.apply(.coordinate(.timers(.fire(term: Term(1), timers))))
             return catalogue.store.keyspace.coordination.count
         }
         #expect(rows.map { $0 - rows[0] } == [0, 0, 1, 2, 2])

@@ -7,7 +7,6 @@ import Testing
     private var catalogue = Catalogue(nodes: 4)
 
     init() {
-        _ = catalogue.store.apply(.coordinate(.agree(.nodeCapacity)))
         catalogue.create("orders")
         for node: UInt64 in 1...4 { report(node) }
     }
@@ -89,7 +88,7 @@ import Testing
     }
 
     @Test func `below level 4 a removal places replicas as the earlier release does`() {
-        var old = Catalogue(nodes: 4)
+        var old = Catalogue(nodes: 4, level: .namespaces)
         old.create("orders")
         _ = old.run(
             ReportNode {

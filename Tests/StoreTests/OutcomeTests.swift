@@ -348,7 +348,7 @@ import Testing
             _ = Self.apply(Self.put, to: &keyspace, request: UInt64(200 + hour))
             timer = Self.hourTimer(&keyspace)
         }
-        #expect(keyspace.coordination.count == 0 && keyspace.coordination.byteCount == 0)
+        #expect(keyspace.coordination.resourceRowCount == 0 && keyspace.coordination.resourceBytes == 0)
         #expect(try keyspace.restored().digest == keyspace.digest)
     }
 

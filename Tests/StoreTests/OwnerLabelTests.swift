@@ -6,8 +6,6 @@ import Testing
 @Suite struct OwnerLabelTests {
     private var store: GuardedStore = GuardedStore()
 
-    init() { _ = store.apply(.coordinate(.agree(.newest))) }
-
     private mutating func apply(_ action: any Action, to role: String, exists: Bool, owner: String) -> Bool {
         var condition: SettingCondition = SettingCondition()
         condition.setting = Setting(.role, role)

@@ -18,11 +18,6 @@ private func revoke(_ id: String) -> Store.Operation { .act(RevokeLease(id: id))
 private func acquire(_ request: LockRequest) -> Store.Operation { .act(AcquireLock(request)) }
 
 extension GuardedStore {
-    fileprivate init(level: FormatLevel) {
-        self.init()
-        agree(on: level)
-    }
-
     fileprivate mutating func agree(on level: FormatLevel) { _ = apply(.coordinate(.agree(level))) }
 
     fileprivate mutating func grantLease(_ id: String? = nil, by user: String) throws -> String {
@@ -49,7 +44,7 @@ extension GuardedStore {
 @Suite struct `Lease owners` {
     @Test(arguments: ["leases", "leases:l-*"])
     func `another user cannot use a lease just by knowing its id`(_ resource: String) throws {
-        var store = GuardedStore(level: .owners)
+        var store = GuardedStore()
         let grants =
             [resource, "locks", "barriers"].map { grant(.acquire, to: $0) } + [grant(.write, to: "kv")]
         store.add("ann", grants)
@@ -76,7 +71,7 @@ extension GuardedStore {
     }
 
     @Test func `a user who may acquire a lock may own a lease, unless leases are denied`() throws {
-        var store = GuardedStore(level: .owners)
+        var store = GuardedStore()
         store.add("ann", [grant(.acquire, to: "locks:deploy")])
         let id = try store.grantLease(by: "ann")
         for use in [acquire(LockRequest(deploy, lease: id)), renew(id), revoke(id)] {
@@ -89,7 +84,7 @@ extension GuardedStore {
     }
 
     @Test func `a waiter becomes the owner of the lease of the lock that it is granted`() throws {
-        var store = GuardedStore(level: .owners)
+        var store = GuardedStore()
         for user in ["ann", "bob"] { store.add(user, [grant(.acquire, to: "locks:deploy")]) }
         _ = store.apply(acquire(LockRequest(deploy)), by: "ann")
         _ = store.apply(acquire(LockRequest(deploy, wait: 9_000)), by: "bob")
@@ -103,7 +98,7 @@ extension GuardedStore {
     }
 
     @Test func `a grant that names a lease shares the lease, but not the locks held under it`() throws {
-        var store = GuardedStore(level: .owners)
+        var store = GuardedStore()
         store.add("ann", [grant(.acquire, to: "leases"), grant(.acquire, to: "locks")])
         store.add("bob", [grant(.acquire, to: "leases:team/*")])
         store.add("eve", [grant(.acquire, to: "leases")])
@@ -120,7 +115,7 @@ extension GuardedStore {
     }
 
     @Test func `a key's private lease can be renewed only by users who may write the key`() throws {
-        var store = GuardedStore(level: .owners)
+        var store = GuardedStore()
         store.add("ann", [grant(.write, to: "kv:a")])
         store.add("bob", [grant(.write, to: "kv:b"), grant(.acquire, to: "leases:l-*")])
         _ = store.apply(put("a", under: .dedicated(milliseconds: 9_000)), by: "root")
@@ -162,7 +157,7 @@ extension GuardedStore {
     @Test(arguments: [false, true]) func `derived tokens are revoked with their login token`(byPassword: Bool)
         throws
     {
-        var store = GuardedStore(level: .owners)
+        var store = GuardedStore()
         store.add("ann", [])
         _ = store.makeToken("login", for: "ann", by: "ann") { ($0.isLogin, $0.timeToLive) = (true, 9_000) }
         _ = store.makeToken("child", for: "ann", by: "ann:login") { $0.timeToLive = 8_000 }
@@ -180,7 +175,7 @@ extension GuardedStore {
     }
 
     @Test func `an admin's token inherits its creator's limits unless it is for another user`() {
-        var store = GuardedStore(level: .owners)
+        var store = GuardedStore()
         store.add("ann", [])
         _ = store.makeToken("t1", for: "root", by: "root") {
             ($0.timeToLive, $0.scope) = (9_000, grant(.admin, to: "auth"))
@@ -196,7 +191,7 @@ extension GuardedStore {
     }
 
     @Test func `a token survives revocation of its non-expiring creator, which allows rotation`() {
-        var store = GuardedStore(level: .owners)
+        var store = GuardedStore()
         _ = store.makeToken("t1", for: "root", by: "root:t0")
         #expect(store.apply(.act(RevokeToken { $0.id = "t0" }), by: "root:t1").denial == nil)
         #expect(store.keyspace.access.tokens.values.map(\.id).sorted() == ["t1"])
@@ -220,7 +215,7 @@ extension GuardedStore {
     }
 
     @Test func `knowing a task id grants no access, and the denial does not reveal the task's kind`() throws {
-        var store = GuardedStore(level: .owners)
+        var store = GuardedStore()
         store.add("ann", [grant(.write, .acquire, to: "tasks:own")])
         _ = store.apply(add("secret"), by: "root")
         let id = try #require(store.keyspace.tasks(limit: 1).tasks.first).id
@@ -233,7 +228,7 @@ extension GuardedStore {
     }
 
     @Test func `a deny grant also matches a canonically equivalent Unicode name`() {
-        var store = GuardedStore(level: .owners)
+        var store = GuardedStore()
         store.add("ann", [grant(.watch, to: "events"), grant(.read, to: "events:Keys", deny: true)])
         let ann = store.keyspace.authorizer(Principal("ann"))
         #expect(ann.rejection(of: [RequiredPermission(.watch, .events, "\u{212a}eys")]) != nil)
@@ -241,7 +236,7 @@ extension GuardedStore {
     }
 
     @Test func `knowing another user's request id does not allow reading or cancelling the request`() {
-        var store = GuardedStore(level: .owners)
+        var store = GuardedStore()
         for user in ["ann", "bob"] { store.add(user, []) }
         let ann = ResolvedPrincipal(
             Principal("ann"), in: store.keyspace.access, at: WallTime(milliseconds: 0))

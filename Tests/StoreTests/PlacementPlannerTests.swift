@@ -82,7 +82,6 @@ import Testing
     }
 
     @Test mutating func `a creation that waits for a dead node starts over`() throws {
-        _ = catalogue.store.apply(.coordinate(.agree(.fleet)))
         #expect(catalogue.run(PutNamespace { $0.name = "new" }) == nil)
         let first = try #require(catalogue["new"])
         silence[first.replicas[0].node] = PlacementPlanner.targetTimeout
@@ -93,7 +92,6 @@ import Testing
     }
 
     @Test mutating func `the leader zone gets a replica and the leader of each group`() {
-        _ = catalogue.store.apply(.coordinate(.agree(.fleet)))
         for node: UInt64 in 1...6 { report([], zone: "z\(node)/rack", on: node) }
         var change = PutNamespace()
         change.isUpdate = true

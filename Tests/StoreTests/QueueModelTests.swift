@@ -326,7 +326,7 @@ private struct QueueTrial {
         #expect(trial.received > 200 && queues.contains { $0.dead > 0 } && queues.contains { $0.expired > 0 })
         for name in QueueTrial.names { trial.delete(name) }
         trial.store.advance(100)
-        #expect(trial.store.keyspace.coordination.count == 0, "something is left over")
-        #expect(trial.store.keyspace.coordination.byteCount == 0 && trial.store.deadlines.isEmpty)
+        #expect(trial.store.keyspace.coordination.resourceRowCount == 0, "something is left over")
+        #expect(trial.store.keyspace.coordination.resourceBytes == 0 && trial.store.deadlines.isEmpty)
     }
 }

@@ -169,7 +169,7 @@ import Testing
         #expect(store.counts("mail") == "1/0/0")
         store.advance(2_001)
         #expect(store.counts("mail") == "0/0/0")
-        #expect(store.keyspace.coordination.count == 2)
+        #expect(store.keyspace.coordination.resourceRowCount == 2)
     }
 
     @Test func `purge and delete take effect at once and remove rows incrementally`() {
@@ -189,7 +189,9 @@ import Testing
         #expect(store.queue(.delete("mail")) == .coordinated(.queue(.deleted(1))))
         #expect(rejection(store.queue(.purge("mail"))) == .notFound("mail"))
         store.advance(20)
-        #expect(store.keyspace.coordination.count == 0 && store.keyspace.coordination.byteCount == 0)
+        #expect(
+            store.keyspace.coordination.resourceRowCount == 0
+                && store.keyspace.coordination.resourceBytes == 0)
         #expect(store.deadlines.isEmpty)
     }
 

@@ -6,8 +6,6 @@ import Testing
 @Suite struct RangeOperationTests {
     private var store = Keyspace()
 
-    init() { store.apply(.coordinate(.agree(.etcdAPI))) }
-
     private func put(_ key: String, lease: LeaseChoice? = nil) -> RangeTransaction.Step {
         .put(.init(key: Array(key.utf8), value: [1], lease: lease))
     }
@@ -94,7 +92,6 @@ import Testing
         #expect(store.apply(.act(EditAccess { $0.kind = .enable })) == .rejected(.access(.lastAdministrator)))
 
         var guarded = GuardedStore(isEnabled: false)
-        _ = guarded.apply(.coordinate(.agree(.etcdAPI)))
         #expect(guarded.apply(add("eve")) == .rejected(.access(.denied(user: "", .admin, .auth, name: []))))
         #expect(guarded.apply(add("bob"), by: "root") == .done(EditAccess.Status.done))
         #expect(guarded.keyspace.protectsUsers)

@@ -7,7 +7,6 @@ import Testing
     private var catalogue = Catalogue(nodes: 5)
 
     init() {
-        _ = catalogue.store.apply(.coordinate(.agree(.onlineRestore)))
         catalogue.create("orders", on: ["n3", "n4", "n5"])
     }
 
@@ -60,7 +59,6 @@ import Testing
     /// Reports one long lock for the first awaited group, and none for the others.
     private mutating func reportLocks() -> LockDelay {
         var live = LockFixture()
-        live.apply(.coordinate(.agree(.safeRestore)))
         live.lock(AcquireLock(LockRequest(LockID(.lock, "x"), timeToLive: 3_600_000)))
         let delay = LockDelay(after: live.keyspace)
         for (index, record) in keyspace.deletedLocks().enumerated() {
@@ -88,7 +86,6 @@ import Testing
     @Test(arguments: [false, true])
     func `each shard inherits the locks of a deleted or replaced layout`(isDeleted: Bool) throws {
         var test = self
-        _ = test.catalogue.store.apply(.coordinate(.agree(.safeRestore)))
         if isDeleted { #expect(test.catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil) }
         try test.restore(shards: 2)
         #expect(test.keyspace.deletedLocks().map(\.awaitedNodes) == [[3, 4, 5].map { NodeID($0) }])
@@ -107,7 +104,6 @@ import Testing
     @Test(arguments: [[true], [true, false], [true, true]])
     func `without a majority with data, a restore warns and accepts late reports`(haveData: [Bool]) throws {
         var test = self
-        _ = test.catalogue.store.apply(.coordinate(.agree(.safeRestore)))
         try test.restore(shards: 1)
         // Repeating the command must not hide the missing reports.
         try test.restore(shards: 1)
@@ -135,11 +131,14 @@ import Testing
     }
 
     @Test mutating func `with the same layout, a shard inherits only its own locks`() throws {
+        // Below level 5, the first restore leaves no locks to inherit.
+        catalogue = Catalogue(nodes: 5, level: .onlineRestore)
+        catalogue.create("orders", on: ["n3", "n4", "n5"])
         #expect(catalogue.run(action("orders", shards: 2)) == nil)
         try load()
         try install()
         #expect(keyspace.deletedLocks().isEmpty && catalogue["orders.0"]?.restored == RestoredGroup())
-        _ = catalogue.store.apply(.coordinate(.agree(.safeRestore)))
+        _ = catalogue.store.apply(.coordinate(.agree(.newest)))
         try restore(shards: 2)
         let delay = reportLocks()
         #expect(try inheritLocks() == nil)
@@ -147,7 +146,6 @@ import Testing
     }
 
     @Test mutating func `deleted locks await each group of their name, and expire`() throws {
-        _ = catalogue.store.apply(.coordinate(.agree(.safeRestore)))
         #expect(catalogue.run(DeleteNamespace { $0.name = "orders" }) == nil)
         let first = try #require(keyspace.deletedLocks().first)
         catalogue.create("orders", on: ["n1", "n2", "n3"])
@@ -168,7 +166,6 @@ import Testing
     }
 
     @Test mutating func `deleted locks wait a day for a node that is down`() {
-        _ = catalogue.store.apply(.coordinate(.agree(.safeRestore)))
         var store = TimedStore()
         store.keyspace = keyspace
         _ = store.keyspace.takeNotifications()

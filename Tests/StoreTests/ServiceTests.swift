@@ -155,7 +155,7 @@ private func registration(
         ]
         for action in invalid {
             let rejection = run(action)
-            #expect(rejection != nil && store.keyspace.coordination.count == 0)
+            #expect(rejection != nil && store.keyspace.coordination.resourceRowCount == 0)
         }
     }
 

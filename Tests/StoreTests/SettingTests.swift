@@ -7,7 +7,6 @@ import Testing
     private var store: GuardedStore = GuardedStore()
 
     init() {
-        _ = store.apply(.coordinate(.agree(.newest)))
         store.add("ann", [])
     }
 
@@ -53,8 +52,7 @@ import Testing
         let version: UInt64 = store.keyspace.access.version
         #expect(store.apply(repeated, by: "root").isCoordination)
         #expect(store.keyspace.access.version == version)
-        var old: GuardedStore = GuardedStore()
-        _ = old.apply(.coordinate(.agree(FormatLevel(4))))
+        var old: GuardedStore = GuardedStore(level: FormatLevel(4))
         let oldVersion: UInt64 = old.keyspace.access.version
         _ = old.apply(repeated, by: "root")
         #expect(old.keyspace.access.version > oldVersion)

@@ -96,7 +96,6 @@ import Testing
 
     @Test func `setting a limit keeps the pin, and a deletion lists the remaining grants`() throws {
         var catalogue = Catalogue(nodes: 3)
-        _ = catalogue.store.apply(.coordinate(.agree(.namespaceLimits)))
         catalogue.create("orders", on: ["n2"])
         _ = catalogue.run(
             PutNamespace {

@@ -50,7 +50,6 @@ import Testing
         var limits = Limits()
         limits.deletionBatchSize = 8
         var lagging = Keyspace(limits: limits)
-        lagging.apply(.coordinate(.agree(.freeHistory)))
         for number in 0..<100 { lagging.put("k\(number)", "value") }
         lagging.apply(.deleteRange(.all))
         lagging.apply(.compact(lagging.revision))

@@ -7,8 +7,6 @@ import Testing
     private let hour = Limits.finishedTaskMilliseconds
     private var store = TimedStore()
 
-    init() { _ = store.keyspace.agree(on: .taskControl) }
-
     @discardableResult private mutating func fail(_ kind: String = "k") throws -> TaskID {
         let claim = try #require(store.claim("w", [kind]).first)
         store.task(FailTask(claim.id, token: claim.token, reason: [1], isFinal: true))
@@ -95,10 +93,10 @@ import Testing
     }
 
     @Test mutating func `completed tasks do not evict a failure, even one from before the upgrade`() throws {
-        store = TimedStore()
+        store = TimedStore(level: .taskRetry)
         let id = store.add()
         try fail()
-        _ = store.keyspace.agree(on: .taskControl)
+        _ = store.keyspace.agree(on: .newest)
         let count = Limits.finishedTaskBytes / Limits.taskResultBytes + 2
         for _ in 0..<count {
             _ = store.add()

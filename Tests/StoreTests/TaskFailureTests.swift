@@ -6,8 +6,6 @@ import Testing
 struct TaskFailureTests {
     private var store = TimedStore()
 
-    init() { _ = store.keyspace.agree(on: .taskFailures) }
-
     @Test mutating func `a backoff doubles up to its maximum`() throws {
         var backoff = TaskBackoff()
         backoff.initial = 60_000
@@ -27,8 +25,7 @@ struct TaskFailureTests {
 
     @Test(arguments: [FormatLevel.taskControl, .taskFailures])
     func `the third attempt after a lost worker is isolated`(level: FormatLevel) throws {
-        var store = TimedStore()
-        _ = store.keyspace.agree(on: level)
+        var store = TimedStore(level: level)
         _ = store.add { $0.maximumAttempts = 5 }
         for attempt in 1...4 {
             let claim = try #require(store.claim().first)

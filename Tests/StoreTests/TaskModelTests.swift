@@ -3,6 +3,10 @@ import Testing
 
 @testable import Store
 
+private let hour: Int64 = 3_600_000, week: Int64 = 7 * 24 * hour
+/// How much longer than promised a task or its dedupe ID may be kept.
+private let slack: Int64 = hour / 8
+
 /// A simple reference model of tasks, based on linear search.
 private struct NaiveTasks {
     struct Record {
@@ -21,6 +25,9 @@ private struct NaiveTasks {
         var request: RequestID?
         var finishedAt: Int64?
         var result: [UInt8]?
+
+        /// Completed tasks are retained for an hour, and the others for a week.
+        var retention: Int64 { state == .completed ? hour : week }
     }
     struct Worker {
         var capacity: Int
@@ -164,10 +171,13 @@ private struct TaskTrial {
             Issue.record("refused")
             return
         }
-        #expect(isNew == (earlier == nil))
+        // A finished task reserves its dedupe ID for an hour, however long it is retained.
+        let age = earlier.map { store.now - ($0.finishedAt ?? store.now) } ?? .max
+        #expect(isNew ? age >= hour : age <= hour + slack)
         if let earlier {
-            #expect(id == earlier.id && state == earlier.state)
-            return
+            guard isNew else { return #expect(id == earlier.id && state == earlier.state) }
+            model.tasks[earlier.id]?.new.dedupe = nil
+            seen["reused the dedupe ID of a retained task", default: 0] += 1
         }
         var delay: Int64 = 0
         switch new.start {
@@ -347,8 +357,7 @@ private struct TaskTrial {
     mutating func compare() {
         for (id, task) in model.tasks {
             guard let kept = store.keyspace.task(id) else {
-                // Finished tasks are retained for an hour, plus at most an eighth of that.
-                #expect((task.finishedAt ?? .max) <= store.now - Limits.finishedTaskMilliseconds)
+                #expect((task.finishedAt ?? .max) <= store.now - task.retention)
                 model.tasks[id] = nil
                 model.forgotten += 1
                 continue
@@ -356,7 +365,7 @@ private struct TaskTrial {
             #expect(kept.state == task.state && kept.attempts == task.attempts, "\(id)")
             #expect(store.keyspace.result(of: id) == task.result)
             let age = store.now - (task.finishedAt ?? store.now)
-            #expect(age < Limits.finishedTaskMilliseconds * 9 / 8 + 1)
+            #expect(age <= task.retention + slack)
         }
         let counts = store.keyspace.taskCounts
         for state in TaskState.allCases where state != .absent {
@@ -398,7 +407,7 @@ private struct TaskTrial {
             trial.step()
             if step % 3 == 0 { trial.compare() }
             // Let finished tasks expire.
-            if step % 250 == 249 { trial.pass(2_000_000) }
+            if step % 250 == 249 { trial.pass(step == 999 ? week - hour : 2_000_000) }
             if step % 50 == 0 {
                 let isSame = try trial.store.restore()
                 #expect(isSame)
@@ -407,11 +416,12 @@ private struct TaskTrial {
         for what in ["claimed", "refused", "repeated", "dead", "dead before", "workers with tasks removed"] {
             #expect(trial.seen[what, default: 0] > 0, "\(what) never happened")
         }
+        #expect(trial.seen["reused the dedupe ID of a retained task"] != nil)
         #expect(trial.model.forgotten > 20 && trial.seen["requeued"] != nil)
         // Cancel the remaining tasks, and let all of them expire.
         for id in trial.model.tasks.keys.sorted() { trial.store.task(CancelTask(id)) }
-        trial.store.advance(2 * Limits.finishedTaskMilliseconds)
-        #expect(trial.store.keyspace.coordination.count == 0, "something is left over")
-        #expect(trial.store.keyspace.coordination.byteCount == 0 && trial.store.deadlines.isEmpty)
+        trial.store.advance(week + hour)
+        #expect(trial.store.keyspace.coordination.resourceRowCount == 0, "something is left over")
+        #expect(trial.store.keyspace.coordination.resourceBytes == 0 && trial.store.deadlines.isEmpty)
     }
 }

@@ -277,9 +277,9 @@ extension TimedStore {
         }
         #expect(store.state(ids[0]) == .absent && store.state(ids[1]) == .cancelled)
         #expect(store.keyspace.taskCounts.finishedBytes == UInt64(Limits.finishedTaskBytes))
-        store.advance(2 * Limits.finishedTaskMilliseconds)
-        #expect(store.keyspace.coordination.count == 0, "something is left over")
-        #expect(store.keyspace.coordination.byteCount == 0 && store.deadlines.isEmpty)
+        store.advance((7 * 24 + 1) * Limits.finishedTaskMilliseconds)
+        #expect(store.keyspace.coordination.resourceRowCount == 0, "something is left over")
+        #expect(store.keyspace.coordination.resourceBytes == 0 && store.deadlines.isEmpty)
     }
 
     @Test func `task lanes, start times and listings are bounded`() {

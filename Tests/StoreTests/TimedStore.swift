@@ -5,7 +5,7 @@ import Testing
 
 /// A store with a simulated clock. It fires expired timers and records the notifications.
 struct TimedStore {
-    var keyspace = Keyspace(limits: Limits(), leafCapacity: 4, innerCapacity: 4)
+    var keyspace: Keyspace
     /// The monotonic time in milliseconds.
     private(set) var now: Int64 = 1_000_000
     /// The adjustable offset of the wall clock from `now`, in milliseconds.
@@ -23,6 +23,10 @@ struct TimedStore {
     /// The recorded state transitions.
     var steps: [CoordinationTransition] = []
     private var lastRequest: UInt64 = 0
+
+    init(level: FormatLevel = .newest) {
+        keyspace = Keyspace(limits: Limits(), level: level, leafCapacity: 4, innerCapacity: 4)
+    }
 
     mutating func nextRequest() -> RequestID {
         lastRequest += 1

@@ -58,9 +58,9 @@ struct BinaryTests {
         #expect(throws: WireError.notAnEnvelope) { try Envelope(decoding: []) }
         #expect(throws: WireError.notAnEnvelope) { try Envelope(decoding: Array("{\"batch\": 300, 1".utf8)) }
         var later = header
-        later[4] = 7
-        #expect(throws: WireError.unknownVersion(7)) { try Envelope(decoding: sealed(later + [0])) }
-        #expect(WireError.unknownVersion(7).description.contains("this node supports up to 6"))
+        later[4] = 8
+        #expect(throws: WireError.unknownVersion(8)) { try Envelope(decoding: sealed(later + [0])) }
+        #expect(WireError.unknownVersion(8).description.contains("this node supports up to 7"))
     }
 
     @Test func `a batch carries its cluster's agreed format level`() throws {
@@ -69,7 +69,7 @@ struct BinaryTests {
         batch.level = .members
         #expect(batch.encode()[4...5] == [3, 0])
         batch.level = .newest
-        #expect(batch.encode()[4...5] == [6, 0])
+        #expect(batch.encode()[4...5] == [7, 0])
         #expect(try Envelope(decoding: batch.encode()) == batch)
     }
 

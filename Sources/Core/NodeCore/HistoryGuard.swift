@@ -84,6 +84,9 @@ extension Node {
         return true
     }
 
+    /// Records that a peer lists this node's disk among its cluster's bootstrap members.
+    package mutating func recordBootstrapPeer(_ peer: NodeID) { historyGuard.bootstrapPeers.insert(peer) }
+
     /// Records that a peer rejected this node because their data comes from different bootstraps or restores.
     public mutating func recordForeignHistory(of peer: NodeID) {
         guard linkIndex(peer) != nil, !historyGuard.foreignPeers.contains(peer) else { return }

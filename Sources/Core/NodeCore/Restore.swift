@@ -253,7 +253,7 @@ private func newestCheckpoint<D: Disk>(
     }
     let first = Configuration(voters: settings.voters)
     return Base(
-        keyspace: Keyspace(limits: settings.storeLimits),
+        keyspace: Keyspace(limits: settings.storeLimits, level: .first),
         reference: SnapshotReference(position: .origin, configuration: first),
         damaged: damaged)
 }

@@ -101,7 +101,7 @@ public struct VoteEligibility: Sendable {
         if case .voterState(let other)? = reply?.voterState, let disk = voterState?.disk,
             other.bootstrapDisks.contains(BootstrapDisk(node: localID, disk: disk))
         {
-            node.historyGuard.bootstrapPeers.insert(peer)
+            node.recordBootstrapPeer(peer)
         }
         if staleDiskCheck != nil {
             if let committed = reply?.committed { node.recordCommitted(committed, at: now, wall: wall) }

@@ -136,7 +136,7 @@ extension Replica {
 
     /// Releases all memory. The replica is unusable afterwards.
     public mutating func clear() {
-        keyspace = Keyspace(limits: keyspace.limits)
+        keyspace = Keyspace(limits: keyspace.limits, level: .first)
         cache.removeAll()
     }
 

@@ -182,7 +182,7 @@ extension Replica {
             let remaining: Instant.TimeAmount = .milliseconds(Int(timer.milliseconds))
             timing.queue.arm(timer.number, at: now + remaining, duration: remaining, now: now)
         }
-        if !batch.timers.isEmpty, max(keyspace.agreedLevel, limits.minLevel) >= GrantGrace.minLevel {
+        if !batch.timers.isEmpty, keyspace.agreedLevel >= GrantGrace.minLevel {
             propose(.act(AnyAction(action)), wall: wall)
             progress.index = raft.lastIndex + UInt64(proposals.count)
         }

@@ -66,9 +66,6 @@ public struct Replica: Sendable {
         public var timerRetry = Instant.TimeAmount.seconds(1)
         /// A joining node is promoted to voter once it lags by at most this many committed entries.
         public var joiningLag: UInt64 = 1_000
-        /// The format level (feature version) assumed before the log records one. Used by simulations in
-        /// which all nodes run the same build.
-        public var minLevel = FormatLevel.first
         /// How many expired key versions the leader frees at a time.
         public var freeingCount: Int = 4_096
         /// The interval between two proposals of commands that free expired revisions. It leaves most of the

@@ -63,7 +63,7 @@ extension Node {
     /// Whether the cluster's agreed format level (feature version) supports comparing the replicas' state
     /// hashes.
     public var canCompareStates: Bool {
-        max(replica.keyspace.agreedLevel, replica.limits.minLevel) >= .stateDigests
+        replica.keyspace.agreedLevel >= .stateDigests
     }
 
     /// Requests a comparison of the replicas' states and returns the current round. The first result with a

@@ -160,7 +160,8 @@ struct CheckpointContents: Sendable {
     /// Builds the keyspace from the data read. Returns nil if the checkpoint is inconsistent: its changes do
     /// not match its per-revision timestamps, or an old key version belongs to no change.
     mutating func keyspace(_ header: CheckpointHeader, _ limits: Limits) -> Keyspace? {
-        var keyspace = Keyspace(limits: limits)
+        // A checkpoint of the first level has no row for its level.
+        var keyspace = Keyspace(limits: limits, level: .first)
         keyspace.revision = header.revision
         if isPlanted(.revisionGoesBack) { keyspace.revision = Revision(times.last?.revision ?? 1) }
         keyspace.compactRevision = header.compactRevision

@@ -71,18 +71,22 @@ public struct Keyspace: Sendable {
     public internal(set) var coordination: Coordination
     private let addressOnly = AddressOnlyMarker()
 
-    /// Creates an empty store.
-    public init(limits: Limits = Limits()) {
-        self.init(limits: limits, leafCapacity: 64, innerCapacity: 64)
+    /// Creates an empty store that follows the rules of `level`.
+    ///
+    /// Every log begins at ``FormatLevel/first`` and raises the level with an entry, so a store that replays
+    /// a log from its first entry must start at that level.
+    public init(limits: Limits = Limits(), level: FormatLevel = .newest) {
+        self.init(limits: limits, level: level, leafCapacity: 64, innerCapacity: 64)
     }
 
     /// Creates an empty store with custom tree node sizes, for tests.
-    init(limits: Limits, leafCapacity: Int, innerCapacity: Int) {
+    init(limits: Limits, level: FormatLevel = .newest, leafCapacity: Int, innerCapacity: Int) {
         self.limits = limits
         historyBounds = HistoryBounds(limits)
         current = SortedMap(leafCapacity: leafCapacity, innerCapacity: innerCapacity)
         deleted = SortedMap(leafCapacity: leafCapacity, innerCapacity: innerCapacity)
         coordination = Coordination(leafCapacity: leafCapacity, innerCapacity: innerCapacity)
+        _ = agree(on: level)
     }
 
     /// Removes and returns the pending coordination notifications.

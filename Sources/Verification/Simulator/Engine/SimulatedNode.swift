@@ -122,6 +122,8 @@ public final class SimulatedNode {
     var deferred: [ScheduledEvent] = []
     /// The numbers of the client operations that this node has received and not yet responded to.
     var pendingOperations: [Int32] = []
+    /// The earliest time at which the node, as leader, proposes a higher format level again.
+    var nextLevelProposal: Int64 = 0
     /// Counts client requests, to generate request ids.
     var requestCounter: UInt64 = 0
     /// The requests that are waiting in the state machine (for a lock, for example), each with the client

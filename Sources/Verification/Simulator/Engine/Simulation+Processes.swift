@@ -56,6 +56,10 @@ extension Simulation {
             (node.peers, node.followedChanges, node.departed) = (peers, 0, [])
             node.core = Node(
                 cluster: Self.cluster, peers: peers, replica: replica, incarnation: incarnation)
+            // The simulation skips the bootstrap, in which the founders learn of each other's disks.
+            if !node.joinsLater, !node.hasLostData {
+                for peer in node.settings.voters { node.core?.recordBootstrapPeer(peer) }
+            }
             node.log = LogThread(restored.log)
             node.checkpoints = CheckpointThread(
                 CheckpointManager(

@@ -40,6 +40,7 @@ extension Simulation {
         let failure = processInbox(of: node, localTime, wall)
         guard advanceVoteEligibility(of: node, localTime, wall) else { return events.removeAll() }
         if node.readDeadline() <= localTime { step(node, .timeout, localTime, wall) }
+        if let write = proposeLevel(on: node, localTime, wall) { step(node, .write(write), localTime, wall) }
         node.core?.endTurn(at: localTime, wall: wall, into: &effects)
         sendRemovalNotices(from: node)
         node.deadline = node.readDeadline()

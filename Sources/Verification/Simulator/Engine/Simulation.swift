@@ -53,6 +53,8 @@ public final class Simulation {
     // The state of active faults.
     var activeFaults: [ActiveFault?]
     var loadSpikes: [LoadSpike] = []
+    /// The highest format level that all members support.
+    var commonLevel: FormatLevel = .newest
 
     // The state of the liveness phase.
     /// The nodes that were removed but are still running.

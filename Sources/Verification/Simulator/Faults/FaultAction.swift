@@ -128,9 +128,8 @@ public enum FaultAction: Sendable, Equatable {
     case lowBandwidth(Target, rate: Int)
     /// Limits the machine's free memory to `left` bytes.
     case lowMemory(Target, left: Int)
-    /// A member runs Parley's first release, so nodes that start from now on must use that release's data
-    /// formats.
-    case oldRelease
+    /// A member runs a release with this format level, which the cluster can't exceed until the fault ends.
+    case oldRelease(FormatLevel)
 
     /// The kinds of damage to durable data.
     public enum Damage: String, Sendable {
@@ -202,7 +201,7 @@ extension FaultAction: CustomStringConvertible {
         case .swapDisks(let a, let b): "disks of n\(a + 1) and n\(b + 1) swapped"
         case .lowBandwidth(let target, let rate): "bandwidth of \(target) limited to \(rate) bytes per second"
         case .lowMemory(let target, let left): "memory of \(target) has only \(left) bytes free"
-        case .oldRelease: "a member runs Parley's first release"
+        case .oldRelease(let level): "a member runs a release of format level \(level)"
         }
     }
 

@@ -163,7 +163,7 @@ struct FaultGenerator {
         case .swappedDisks:
             let node = familyRandom.below(plan.machineCount)
             add(.swapDisks(node, otherThan(node)), duration: randomDuration())
-        case .oldRelease: add(.oldRelease, at: .zero)
+        case .oldRelease: drawOldRelease()
         case .duplicates, .reordering, .corruption, .smallLimits: break
         }
     }
@@ -217,6 +217,15 @@ struct FaultGenerator {
         add(
             .loadSpike(factor: familyRandom.logUniform(4...40), impatient: false, nil), duration: .seconds(3),
             at: at)
+    }
+
+    /// Holds the cluster at the first or the previous level. Half of the upgrades happen among other faults.
+    private mutating func drawOldRelease() {
+        let previous: FormatLevel = FormatLevel(FormatLevel.newest.rawValue - 1)
+        let level: FormatLevel = familyRandom.coinFlip() ? .first : previous
+        let duration: Instant.TimeAmount =
+            familyRandom.coinFlip() ? plan.safety : familyRandom.duration(.seconds(1), plan.safety)
+        add(.oldRelease(level), duration: duration, at: .zero)
     }
 
     private mutating func drawDiskError() {

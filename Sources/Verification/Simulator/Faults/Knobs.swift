@@ -42,7 +42,6 @@ public struct Knobs: Sendable {
     /// to fill with zeros.
     public init() {
         log = WAL.Limits(segmentBytes: 256 << 10, spareSliceBytes: 256 << 10)
-        replica.minLevel = .newest
     }
 
     /// Resets a group to its defaults.

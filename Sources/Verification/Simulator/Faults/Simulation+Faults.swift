@@ -57,8 +57,9 @@ extension Simulation {
             .flapping(.isolate(let target, _, _), _), .flapping(.isolatePair(let target, _), _):
             target
         case .loadSpike(_, _, let target): target
-        case .oldRelease: .all
-        case .partition, .flapping, .clog, .reset, .loss, .delay, .duplicateRequests, .swapDisks: nil
+        case .partition, .flapping, .clog, .reset, .loss, .delay, .duplicateRequests, .swapDisks,
+            .oldRelease:
+            nil
         }
     }
 
@@ -86,6 +87,7 @@ extension Simulation {
             for index in [a, b] { crash(nodes[index], .power, for: fault.duration) }
             start(nodes[a], withDiskOf: nodes[b])
             start(nodes[b], withDiskOf: nodes[a])
+        case .oldRelease(let level): commonLevel = level
         case .loss(let rate): network.extraLoss += rate
         case .delay(let span): network.extraDelay = network.extraDelay + span
         case .duplicateRequests(let span): network.duplicateDelays.append(span)
@@ -134,7 +136,6 @@ extension Simulation {
         case .restoreOldDisk: if mayLoseDisk(node) { node.staleImage = node.disk.snapshot() }
         case .lowBandwidth(_, let rate): network.limitBandwidth(of: node.index, to: rate)
         case .lowMemory(_, let left): limitMemory(of: node, toMore: left)
-        case .oldRelease: node.settings.replicaLimits.minLevel = .first
         default: break
         }
     }
@@ -152,6 +153,7 @@ extension Simulation {
                 network.links[link].clogs -= 1
                 if network.links[link].clogs == 0 { unclog(link) }
             }
+        case .oldRelease: commonLevel = .newest
         case .loss(let rate): network.extraLoss -= rate
         case .delay(let span): network.extraDelay = network.extraDelay - span
         case .duplicateRequests(let span):

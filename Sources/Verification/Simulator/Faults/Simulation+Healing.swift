@@ -58,6 +58,7 @@ extension Simulation {
         network.extraDelay = .zero
         network.duplicateDelays = []
         loadSpikes = []
+        commonLevel = .newest
         for index in healthyNodes { connect(nodes[index]) }
         for link in network.links.indices {
             // Reset the link's last arrival time, so that new messages do not queue behind those that a fault
@@ -322,6 +323,9 @@ extension Simulation {
                     n\(index + 1) has applied entries up to index \(node.replica.keyspace.appliedIndex), but \
                     the leader's last index is \(raft.lastIndex)
                     """
+            }
+            if node.replica.keyspace.agreedLevel < .newest {
+                return "n\(index + 1) is still at format level \(node.replica.keyspace.agreedLevel)"
             }
             if let reason = whyNotIdle(node, index) { return reason }
         }

@@ -59,6 +59,7 @@ struct NodeState: Sendable {
         checkpoint = node.replica.checkpoint.position.index
         applied = node.replica.keyspace.appliedIndex
         state.term = node.replica.keyspace.appliedTerm
+        state.level = node.replica.keyspace.agreedLevel
         state.revision = node.replica.keyspace.revision
         state.compactRevision = node.replica.keyspace.compactRevision
         state.lastTime = node.replica.keyspace.lastTime
@@ -73,6 +74,7 @@ struct NodeState: Sendable {
 /// agree at an index; the full digest of the store catches other differences.
 struct Fingerprint: Sendable, Equatable {
     var term = Term.zero
+    var level: FormatLevel = .first
     var revision = Revision(1)
     var compactRevision = Revision.zero
     var lastTime = WallTime(milliseconds: 0)
@@ -85,6 +87,7 @@ struct Fingerprint: Sendable, Equatable {
 
     init(_ keyspace: Keyspace) {
         term = keyspace.appliedTerm
+        level = keyspace.agreedLevel
         revision = keyspace.revision
         compactRevision = keyspace.compactRevision
         lastTime = keyspace.lastTime

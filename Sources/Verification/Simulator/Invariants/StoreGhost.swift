@@ -32,7 +32,7 @@ struct StoreGhost {
     static let maxSavedStates = 512
 
     init(limits: Store.Limits, interval: UInt64 = 32) {
-        keyspace = Keyspace(limits: limits)
+        keyspace = Keyspace(limits: limits, level: .first)
         self.interval = interval
         savedStates = [keyspace]
     }

@@ -28,7 +28,7 @@ public final class PlannerSimulation {
     public func run() -> RunResult {
         let members = nodes.map { ClusterMember(id: $0, name: "n\($0)", url: "http://n\($0):1") }
         catalogue.apply(BootstrapMembers { $0.members = members })
-        for node in nodes { reportZone(of: node) }
+        for node in nodes { report(node) }
         for index in 0..<20 {
             let sharding = Sharding { $0.count = 250 }
             catalogue.apply(PutNamespace { ($0.name, $0.sharding) = ("ns\(index)", sharding) })
@@ -49,10 +49,22 @@ public final class PlannerSimulation {
 
     private var nodes: [NodeID] { (1...machineCount).map { NodeID(UInt64($0)) } }
     private func zone(of node: NodeID) -> Int { Int(node.rawValue % 3) }
+    /// Every 50th machine has room for a third of the average load.
+    private func isSmall(_ node: NodeID) -> Bool { node.rawValue.isMultiple(of: 50) }
+    private func maxReplicas(of node: NodeID) -> Int { isSmall(node) ? 10 : 200 }
     private func isUsable(_ node: NodeID) -> Bool { silence[node] == nil && !failing.contains(node) }
 
-    private func reportZone(of node: NodeID) {
-        catalogue.apply(ReportNode { ($0.node, $0.report.zone) = (node, "z\(zone(of: node))") })
+    private func report(_ node: NodeID) {
+        var action: ReportCapacity = ReportCapacity()
+        action.base.node = node
+        action.base.report.zone = "z\(zone(of: node))"
+        action.base.report.memoryLimit = 8 << 30
+        action.capacity.maxMemory = 6 << 30
+        action.capacity.diskFree = 100 << 30
+        action.capacity.maxReplicas = maxReplicas(of: node)
+        action.capacity.replicaMemory = 1 << 20
+        action.capacity.replicaDisk = 32 << 20
+        catalogue.apply(action)
     }
 
     private func settle(_ group: Namespace) {
@@ -72,7 +84,7 @@ public final class PlannerSimulation {
             machineCount += 1
             let spec = MemberSpec { ($0.name, $0.url) = ("n\(machineCount)", "http://n\(machineCount):1") }
             catalogue.apply(ChangeMembers { $0.specs = [spec] })
-            reportZone(of: NodeID(UInt64(machineCount)))
+            report(NodeID(UInt64(machineCount)))
         case 4: if let first = silence.keys.min() { silence[first] = nil }
         default: break
         }
@@ -133,8 +145,13 @@ public final class PlannerSimulation {
             require(group.isSettled && zones == [0, 1, 2], "\(group.name) is not in all three zones")
         }
         require(draining.allSatisfy { loads[$0] == nil }, "a draining machine still has replicas")
+        require(
+            loads.allSatisfy { $1 <= maxReplicas(of: $0) }, "a machine has more replicas than it has room for"
+        )
+        require(catalogue.keyspace.agreedLevel == .newest, "the catalogue is not at the newest format level")
         for index in 0..<3 {
-            let own = nodes.filter { zone(of: $0) == index && !draining.contains($0) }.map { loads[$0] ?? 0 }
+            let own: [Int] = nodes.filter { zone(of: $0) == index && !draining.contains($0) && !isSmall($0) }
+                .map { loads[$0] ?? 0 }
             let (least, most) = (own.min() ?? 0, own.max() ?? 0)
             require(most - least <= max(1, most / 10), "machines have from \(least) to \(most) replicas")
         }

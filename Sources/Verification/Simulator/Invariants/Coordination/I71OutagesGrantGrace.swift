@@ -9,7 +9,7 @@ final class OutagesGrantGrace: Invariant {
     static let summary: String =
         "After three election timeouts without a leader, no lease expires before its grace period has passed."
     let eventKinds: SimulationEventKinds = [
-        .firstCommitted, .turnEnded, .fault, .receivedLog, .receivedHeartbeat,
+        .firstCommitted, .turnEnded, .receivedLog, .receivedHeartbeat,
     ]
 
     /// When a ready leader last ran.
@@ -21,12 +21,10 @@ final class OutagesGrantGrace: Invariant {
     /// The grace periods in the log, by timer number.
     private var granted: [UInt64: TimedSpan] = [:]
     private var leases: [Lease] = []
-    private var hasOldMember: Bool = false
     private var minOutage: Instant.TimeAmount?
 
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
         switch event {
-        case .fault(.oldRelease, _): hasOldMember = true
         case .received(let index, let message):
             switch message.body {
             case .append, .heartbeat, .installSnapshot: lastHeard[index] = observations.time
@@ -35,7 +33,8 @@ final class OutagesGrantGrace: Invariant {
         case .turnEnded(let index) where observations.nodes[index].now.isReady:
             minOutage = minOutage ?? observations.maxElectionTimeout(of: index) * 3
             if let lastLed, let minOutage,
-                observations.time - max(lastLed, lastHeard[index] ?? lastLed) > minOutage, !hasOldMember
+                observations.time - max(lastLed, lastHeard[index] ?? lastLed) > minOutage,
+                observations.nodes[index].now.state.level >= .outageGrace
             {
                 recovery = (observations.time, observations.nodes[index].now.term)
             }

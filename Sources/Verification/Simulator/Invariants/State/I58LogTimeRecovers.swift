@@ -6,8 +6,9 @@ import Replication
 /// the recorded time has been ahead of the leader's clock for two seconds, no later entry may commit until
 /// the leader moves that time back.
 ///
-/// Two cases are exempt. A correction of more than a day takes longer to be trusted. And a leader's limit on
-/// uncommitted entries may be too small to fit the correction among client writes.
+/// Three cases are exempt. A correction of more than a day takes longer to be trusted. A leader's limit on
+/// uncommitted entries may be too small to fit the correction among client writes. And the first format level
+/// has no entry for it.
 final class LogTimeRecovers: Invariant {
     static let name = "I58"
     static let summary =
@@ -15,7 +16,7 @@ final class LogTimeRecovers: Invariant {
         After a clock that ran ahead is corrected, the wall-clock time recorded in the log is corrected \
         within seconds.
         """
-    let eventKinds: SimulationEventKinds = [.committed, .fault]
+    let eventKinds: SimulationEventKinds = [.committed]
 
     private struct Ahead {
         var term: Term
@@ -25,19 +26,15 @@ final class LogTimeRecovers: Invariant {
     }
 
     private var leaders: [Int: Ahead] = [:]
-    /// Whether a member runs Parley's first release. If so, the time recorded in the log cannot be moved back
-    /// (see I62).
-    private var hasOldMember = false
 
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
-        if case .fault(.oldRelease, _) = event { hasOldMember = true }
-        guard case .committed(let index) = event, !hasOldMember else { return }
+        guard case .committed(let index) = event else { return }
         let node = observations.nodes[index]
         let ahead = node.now.state.lastTime.milliseconds - node.wall.milliseconds
         guard let options = observations.source?.queues(of: index).options else { return }
         let hasCapacity = options.maxUncommittedEntries >= 2_048 && options.maxUncommittedBytes >= 1 << 20
         guard hasCapacity, node.now.role == .leader, node.now.isReady, node.wall >= Replica.oldestTime,
-            ahead > Replica.tolerance, ahead <= Replica.maxClockError
+            ahead > Replica.tolerance, ahead <= Replica.maxClockError, node.now.state.level >= .timeTurnsBack
         else {
             leaders[index] = nil
             return
