@@ -4,26 +4,14 @@
 source "$(dirname "$0")/lib.sh"
 # shellcheck source=releases-lib.sh
 source "$(dirname "$0")/releases-lib.sh"
-fixtures=$repository/Tests/Compatibility
+# shellcheck source=fixtures-lib.sh
+source "$(dirname "$0")/fixtures-lib.sh"
 openapi=$repository/openapi/openapi.json
 old=$WORK/old-parley
-current=$PARLEY_BIN
-faketime=$(compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' | sed -n 1p)
 
-# Schedules become due and tokens expire, so the program's clock is set to an hour after the fixture was made.
-unpack() { # unpack FIXTURE
-    local archive=$fixtures/$1.tar.xz made offset
-    tar -C "$WORK" -xJf "$archive"
-    made=$(tar --utc -tvJf "$archive" | awk '{ print $4, $5 }' | sort | tail -n 1)
-    offset=$(($(date -d "$made UTC + 1 hour" +%s) - $(date +%s)))
-    PARLEY_BIN=$WORK/backdated-parley
-    # The preloaded library changes the environment, which a shell must pass on before the program reads its arguments.
-    cat >"$PARLEY_BIN" <<END
-#!/bin/sh
-export LD_PRELOAD=$faketime FAKETIME=$(printf %+d "$offset") FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1
-exec sh -c 'exec "\$@"' parley "$current" "\$@"
-END
-    chmod +x "$PARLEY_BIN"
+open_fixture() { # open_fixture RELEASE NAME
+    unpack "$1/$2"
+    check_digest "$1" "$2" "$WORK"/n?
 }
 reset() { end_all; rm -rf "$WORK"/n?; }
 query_parameters() { # query_parameters METHOD PATH: the required ones
@@ -67,7 +55,7 @@ dump() { # dump URL
     done
 }
 check_data() { # check_data RELEASE
-    unpack "$1/data"
+    open_fixture "$1" data
     xz -dc "$fixtures/$1/answers.txt.xz" >"$WORK/expected"
     start_all
     wait_ready
@@ -92,19 +80,20 @@ missing_lines() {
     dump_secured | tr -d , >"$WORK/actual" && tr -d , <"$WORK/shown" >"$WORK/expected" || return
     diff --unchanged-line-format= --new-line-format= "$WORK/expected" "$WORK/actual" || [ $? = 1 ]
 }
-restore_all() { # restore_all SOURCE [FLAG...]
+restore_all() { # restore_all RELEASE NAME SOURCE [FLAG...]
     local i
     for i in $NODES; do
-        "$PARLEY_BIN" restore "$@" --name "n$i" --data-dir "$WORK/n$i" --cluster-name restored --cluster "$(cluster)" >/dev/null
+        "$PARLEY_BIN" restore "${@:3}" --name "n$i" --data-dir "$WORK/n$i" --cluster-name restored --cluster "$(cluster)" >/dev/null
     done
+    check_digest "$1" "$2-restored" "$WORK"/n?
 }
 check_secured() { # check_secured RELEASE
-    unpack "$1/secured"
+    open_fixture "$1" secured
     start_all
     wait_ready
     no_output "$1: its users, roles, limits and quotas are kept" missing_lines
     reset
-    restore_all "$WORK/backup.parley"
+    restore_all "$1" secured "$WORK/backup.parley"
     start_all --cluster-name restored
     wait_ready
     no_output "$1: its backup is restored" missing_lines
@@ -141,9 +130,9 @@ expect_dump() { # expect_dump FUNCTION NAME [FLAG...]
     reset
 }
 check_level3() { # check_level3 RELEASE
-    unpack "$1/level3"
+    open_fixture "$1" level3
     expect_dump dump_level3 "$1: its namespaces, services, and etcd and Consul data are kept"
-    restore_all "$WORK/backup.tar"
+    restore_all "$1" level3 "$WORK/backup.tar"
     expect_dump dump_level3 "$1: its backup archive is restored" --cluster-name restored
 }
 
@@ -161,10 +150,75 @@ dump_level4() {
     get "$(url 21)/v1/catalog/service/db.main" | jq -Sc '[.[] | [.ServiceID, .ServiceTaggedAddresses.wan]]'
 }
 check_level4() { # check_level4 RELEASE
-    unpack "$1/level4"
+    open_fixture "$1" level4
     expect_dump dump_level4 "$1: its limits, paused schedules and restored namespaces are kept"
-    restore_all "$WORK/backups" --at latest --identity "$WORK/fixture.key"
+    restore_all "$1" level4 "$WORK/backups" --at latest --identity "$WORK/fixture.key"
     expect_dump dump_level4 "$1: its encrypted scheduled backups are restored" --cluster-name restored
+    rm -rf "$WORK/backups"
+}
+
+as_root() { get -m 30 --retry 10 --retry-delay 1 --oauth2-bearer "$(<"$WORK/root.token")" "$@"; }
+base64url() { basenc --base64url -w0 | tr -d =; }
+log_in() { # log_in SUBJECT: prints a token for a JWT of the fixture's issuer
+    local text claims='{"iss":"https://issuer.invalid","aud":"parley","sub":"ci:%s","exp":%s}'
+    text=$(printf '{"alg":"RS256","typ":"JWT"}' | base64url)
+    # shellcheck disable=SC2059 # the format is a constant
+    text+=.$(printf "$claims" "$1" $(($(date +%s) + clock_offset + 600)) | base64url)
+    text+=.$(printf %s "$text" | openssl dgst -sha256 -sign "$WORK/issuer.key" | base64url)
+    get "$(url 1)/auth/jwt" --json "{\"jwt\":\"$text\"}" | jq -r .token
+}
+# Prints what format level 5 added. The format is that of the file show.txt in level5.tar.xz.
+dump_level5() {
+    local name native
+    native=$(url 1)
+    "$PARLEY_BIN" apply -f "$WORK/settings" --dry-run --exit-code --endpoints "$native" --timeout 60s \
+        --token-file "$WORK/root.token" 2>&1
+    for name in early late; do
+        get -w '\n' --retry 10 --retry-delay 1 --oauth2-bearer "$(log_in "$name")" "$native/ns/$name/kv/config/version"
+        as_root "$native/ns/$name/tasks?kind=ship" | jq -c '[.items[] | [.id, .state, .max_attempts]]'
+    done
+    as_root "$native/ns/carts/kv?count" | jq .count
+    as_root "$native/ns/carts/kv?prefix=u" | jq -c '[.items[] | [.key, .value, .revision]]'
+    as_root "$native/ns/carts/queues/q[1-24]" | jq .ready | xargs
+}
+# Prints what a restore ends: the locks, and a watch across shards. The format is that of live.txt.
+dump_live() {
+    as_root "$(url 1)/ns/carts/locks/u[1-24]%2Fearly" | jq .holder.token | xargs
+    as_root "$(url 1)/ns/carts/watch?prefix=u&from=$(<"$WORK/position")&max=24" | jq -c '.events[]? | [.key, .value]' | sort | xargs
+}
+start_in_zones() { # start_in_zones [FLAG...]
+    local i
+    for i in $NODES; do start "$i" --zone "z$i" "$@"; done
+    wait_ready
+}
+check_level5() { # check_level5 RELEASE
+    open_fixture "$1" level5
+    start_in_zones
+    dump_level5 >"$WORK/actual"
+    check "$1: its issuers, applied settings and 48 shards are kept after a kill" diff "$WORK/show.txt" "$WORK/actual"
+    dump_live >"$WORK/actual"
+    check "$1: with their locks and watch positions" diff "$WORK/live.txt" "$WORK/actual"
+    reset
+    restore_all "$1" level5 "$WORK/backups" --at latest
+    start_in_zones --cluster-name restored
+    dump_level5 >"$WORK/actual"
+    check "$1: its scheduled backups with manifests are restored" diff "$WORK/show.txt" "$WORK/actual"
+    reset
+    rm -rf "$WORK/backups"
+}
+
+has_level() { [ "$(get "$(url "$1")/cluster" | jq .level)" = "$2" ]; }
+# Every release has appended to this log, so its replay passes through the rules of all levels.
+check_upgraded() { # check_upgraded RELEASE
+    local NODES=1
+    open_fixture "$1" upgraded
+    no_output "$1: the upgraded log has no checkpoint" find "$WORK/n1" -name '*.checkpoint'
+    start 1
+    wait_ready
+    check "$1: it rises to the newest level" within 20 has_level 1 "$NEWEST_LEVEL"
+    same "$1: with the writes of every release" 5 "$(get "$(url 1)/kv?prefix=release/&count" | jq .count)"
+    same "$1: and the first one's lock" ann "$(get "$(url 1)/locks/l-78509e5" | jq -r .holder.owner)"
+    reset
 }
 
 serves() { # serves VALUE: every node accepts a write and returns the last one
@@ -199,6 +253,7 @@ check_upgrade() { # check_upgrade RELEASE
     fi
     replace "$1" 1 "$PARLEY_BIN" two-new-again
     replace "$1" 3 "$PARLEY_BIN" all-new
+    check "$1: the cluster rises to the newest level" within 20 has_level 1 "$NEWEST_LEVEL"
     same "$1: the first writes are still there" all-old "$(get "$(url 1)/kv/all-old-2")"
     reset
 }
@@ -216,6 +271,8 @@ for document in "$fixtures"/*/openapi.json.xz; do
     [ "$release" = 78509e5 ] || check_secured "$release"
     if has_namespaces "$release"; then check_level3 "$release"; fi
     if [ -e "$fixtures/$release/level4.tar.xz" ]; then check_level4 "$release"; fi
+    if [ -e "$fixtures/$release/level5.tar.xz" ]; then check_level5 "$release"; fi
+    if [ -e "$fixtures/$release/upgraded.tar.xz" ]; then check_upgraded "$release"; fi
     PARLEY_BIN=$current
     check_upgrade "$release"
 done

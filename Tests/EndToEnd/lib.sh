@@ -11,6 +11,8 @@ WORK=$(mktemp -d "${TMPDIR:-/tmp}/parley-e2e.XXXXXX")
 # The developer's current context must not send commands to a real cluster.
 export XDG_CONFIG_HOME=$WORK/config
 NODES="1 2 3"
+# shellcheck disable=SC2034 # for the scripts that source this file
+NEWEST_LEVEL=6
 declare -A PID=()
 
 tool() { bash "$CHECKOUT/.ci/tool" "$1"; } # prints its directory

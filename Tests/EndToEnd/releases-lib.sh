@@ -4,7 +4,7 @@
 repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd -P)
 : "${RELEASE_CACHE:=$repository/.build-releases}" "${RELEASE_ARCHIVES:=$repository/../shared/compat}"
 # shellcheck disable=SC2034 # for the scripts that source this file
-PREVIOUS_RELEASE=74077b7
+PREVIOUS_RELEASE=4e1e1e2
 
 export_release() { # export_release RELEASE DIRECTORY: writes its sources there
     if ! git -C "$repository" cat-file -e "$1^{commit}"; then

@@ -81,7 +81,7 @@ def wait_for_backups(cluster):
 
 
 def fill(cluster):
-    # The previous release must be able to read the backups.
+    # Release 0.4.0 must be able to read the backups.
     cluster.extra_options = ["--max-level=4"]
     cluster.start()
     write_keys(cluster, [f"data/{number}" for number in range(KEYS)], VALUE_BYTES)
