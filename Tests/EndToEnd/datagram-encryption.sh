@@ -34,7 +34,7 @@ requires_secret() { [ "$(get "$(url "$1")/peer/secret" | jq .required)" = true ]
 
 begin
 sends plain 2
-within 10 grep -q "level 5" "$WORK/n1.log"
+within 10 grep -q "level $NEWEST_LEVEL" "$WORK/n1.log"
 token=$("$PARLEY_BIN" auth bootstrap --endpoints "$(url 1)")
 PARLEY_AUTH_TOKEN=$token "$PARLEY_BIN" auth enable --endpoints "$(url 1)" >/dev/null
 echo "header = \"Authorization: Bearer $token\"" >>"$WORK/.curlrc"

@@ -6,7 +6,7 @@
 level() { get "$(url "$1")/cluster" | jq .level; }
 have() { local i; for i in $NODES; do [ "$(level "$i")" = "$1" ] || return 1; done; }
 formats() { grep -h '^format' "$WORK"/n?/identity | sort -u; }
-level_is_written() { [ "$(formats)" = "format 2" ] && [ "$(cat "$WORK"/n?/identity | grep -cx "level 5")" = 3 ]; }
+level_is_written() { [ "$(formats)" = "format 2" ] && [ "$(cat "$WORK"/n?/identity | grep -cx "level $NEWEST_LEVEL")" = 3 ]; }
 
 start 1 && start 2 && start 3 --max-level 1
 wait_ready
@@ -29,14 +29,14 @@ check "a namespace on a newer node stays at that level" namespace_has 3
 end TERM 3
 start 3
 wait_ready
-check "when it reads more, all agree within seconds" within 10 have 5
+check "when it reads more, all agree within seconds" within 10 have "$NEWEST_LEVEL"
 check "and every folder says what it may hold" within 10 level_is_written
-check "the namespace follows" within 10 namespace_has 5
+check "the namespace follows" within 10 namespace_has "$NEWEST_LEVEL"
 
 end_all
 start_all
 wait_ready
-same "the level outlasts a restart" 5 "$(level 2)"
+same "the level outlasts a restart" "$NEWEST_LEVEL" "$(level 2)"
 same "and so do the data" 1 "$(get "$(url 3)/kv/a")"
 
 end TERM 1
@@ -44,7 +44,7 @@ start 1 --max-level 1
 check "--max-level below the data's level causes a warning" within 10 grep -q "max-level 1 cannot lower" "$WORK/n1.log"
 
 end KILL 1
-sed -i 's/^level 5$/level 9/' "$WORK/n1/identity"
+sed -i 's/^level .*/level 99/' "$WORK/n1/identity"
 start 1
 wait "${PID[1]}" && STATUS=0 || STATUS=$?
 unset 'PID[1]'

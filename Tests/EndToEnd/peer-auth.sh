@@ -8,7 +8,7 @@ serves() { [ "$(root "$(url "$1")/kv/secret")" = private-value ] && [ "$(status 
 is_closed() { [ "$(status "$(url "$1")/peer/cluster")" = 403 ]; }
 secret_of() { head -1 "$WORK/n$1/peer-secret" 2>/dev/null; }
 shares_secret() { [ -n "$(secret_of "$1")" ] && [ "$(secret_of "$1")" = "$(secret_of "$2")" ]; }
-has_newest_level() { grep -q "level 5" "$WORK/n$1.log"; }
+has_newest_level() { grep -q "level $NEWEST_LEVEL" "$WORK/n$1.log"; }
 join() { # join NODE PORT-OF-NODE [TOKEN]
     env ${3:+"PARLEY_AUTH_TOKEN=$3"} "$PARLEY_BIN" serve --name "n$1" --listen "127.0.0.1:$((PORT + $2 - 1))" --data-dir "$WORK/n$1" \
         --join "$(url 1),$(url 2)" </dev/null >>"$WORK/n$1.log" 2>&1 &

@@ -63,7 +63,7 @@ roll() { # roll replace|restart|upgrade
 figure() { jq "$1" "$WORK/figures.json"; }
 verify() { # verify RUN
     check "$1: every group has the newest level and tolerates a failure" \
-        within 60 all_groups '.level == 5 and .fault_tolerance >= 1'
+        within 60 all_groups ".level == $NEWEST_LEVEL and .fault_tolerance >= 1"
     # A lock whose renewals had no effect must have time to expire.
     sleep "$LOCK_TTL"
     end TERM load
@@ -91,7 +91,7 @@ if [[ $RUNS == *upgrade* ]]; then
         install_release "$PREVIOUS_RELEASE" "$OLD_BIN"
     fi
     PARLEY_BIN=$OLD_BIN start_cluster_and_load
-    check "upgrade: every group starts at level 4" all_groups '.level == 4'
+    check "upgrade: every group starts at the previous level" all_groups ".level == $NEWEST_LEVEL - 1"
     roll upgrade
     verify upgrade
 fi

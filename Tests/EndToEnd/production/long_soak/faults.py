@@ -15,7 +15,7 @@ from .cluster import RESTORED
 from .report import announce
 from .writers import Restore
 
-NEWEST_LEVEL = 5
+NEWEST_LEVEL = 6
 # Less than the time limit of a command.
 WAIT = "--wait=50s"
 # Several election timeouts.
