@@ -24,7 +24,8 @@ struct JSONViewTests {
     {
         let batch = envelope([sample.message])
         switch sample.message {
-        case .inbox, .forwardRejected, .digest, .quiesce, .wake, .checkHeartbeats, .probe:
+        case .inbox, .forwardRejected, .digest, .quiesce, .wake, .checkHeartbeats, .probe, .padding,
+            .linkFailures:
             let error = #expect(throws: WireError.self) { try Envelope(json: text(batch)) }
             #expect(error?.description.contains("not accepted as JSON") == true)
         case .consensus, .forward, .transfer: #expect(try Envelope(json: text(batch)) == batch)

@@ -1,4 +1,4 @@
-import Primitives
+package import Primitives
 
 // A node whose disk is full or unresponsive should not lead. It tries to transfer leadership to each peer in
 // turn, and lets its peers campaign first. It still leads if none of them does. A leader whose link is
@@ -53,9 +53,24 @@ extension Raft {
     /// without this node. The previous leader may have had the same problem, so it is chosen only if no other
     /// peer has all committed entries. A cooldown prevents flapping when all links are slow.
     mutating func handleLinkSaturated(at now: Instant, into effects: inout [Effect]) {
-        guard let leadership, leadership.transfer == nil, now >= saturationCooldownEnd else { return }
+        guard now >= saturationCooldownEnd else { return }
         // With slow disks, the election would interrupt service for longer than the link does.
         guard syncLatency.allowance < options.electionTimeout.lowerBound else { return }
+        transferUrgently(at: now, into: &effects)
+    }
+
+    /// The same for a leader that its followers can't use. The caller limits the attempts. Returns whether a
+    /// transfer has begun.
+    package mutating func handOver(at now: Instant, into effects: inout [Effect]) -> Bool {
+        if transferUrgently(at: now, into: &effects) { return true }
+        leadership?.failedTransferees = []
+        return false
+    }
+
+    @discardableResult private mutating func transferUrgently(at now: Instant, into effects: inout [Effect])
+        -> Bool
+    {
+        guard let leadership, leadership.transfer == nil else { return false }
         let peersFormQuorum = configuration.quorum.isReached { node in
             leadership.peerIndex(of: node).map { hasRecentContact(leadership.peers[$0], at: now) } ?? false
         }
@@ -65,7 +80,8 @@ extension Raft {
         }
         let transferee =
             bestSuccessor { isEligible($0) && $0.id != predecessor } ?? bestSuccessor(among: isEligible)
-        guard peersFormQuorum, let transferee else { return }
+        guard peersFormQuorum, let transferee else { return false }
         transferLeadership(to: transferee, isUrgent: true, at: now, into: &effects)
+        return true
     }
 }

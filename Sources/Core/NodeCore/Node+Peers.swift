@@ -21,6 +21,14 @@ extension Node {
         }
     }
 
+    /// Sends a request that does not wait for those in flight, and returns its batch number.
+    mutating func postAhead(_ messages: [PeerMessage], link index: Int) -> UInt64 {
+        let batch: UInt64 = links[index].nextBatch()
+        let envelope: Envelope = envelope(messages, batch, to: links[index].id)
+        pending.append(.post(envelope))
+        return batch
+    }
+
     /// Whether no message waits for a request to end. Mutating only because a copy of the node is expensive.
     package var hasSentAllMessages: Bool { mutating get { links.indices.allSatisfy { links[$0].isDrained } } }
 
@@ -62,6 +70,8 @@ extension Node {
     ) {
         guard let index = linkIndex(envelope.from) else { return }
         handle(envelope, link: index, now, wall)
+        if leaderCheck.suspect == envelope.from { endLeaderCheck(suspect: nil, now, wall) }
+        if !linkTests.byPeer.isEmpty { reportLinkFailures(to: envelope.from, now, wall) }
         links[index].hold(PeerLink.HeldRequest(id: id, since: now, releaseAfter: .max, wantsJSON: wantsJSON))
     }
 
@@ -82,7 +92,14 @@ extension Node {
                 receiveCheckHeartbeats(versions)
             } else if case .probe(let bytes) = message {
                 receiveProbeMessage(bytes, from: envelope.from)
-            } else {
+            } else if case .padding = message {
+                if replica.raft.role != .leader { doubtLink(to: envelope.from) }
+            } else if case .linkFailures(let count) = message {
+                receiveLinkFailures(count, from: envelope.from)
+            } else if case .transfer(envelope.from) = message, isImpaired(envelope.from) {
+                // A node that balances leaders must not take back what it would have to hand over again.
+                continue
+            } else if leaderCheck.suspect == nil || !awaitsLeaderCheck(message, from: envelope.from, now) {
                 step(.received(message, from: envelope.from), now, wall)
             }
         }

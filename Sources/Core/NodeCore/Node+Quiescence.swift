@@ -35,7 +35,6 @@ extension Node {
     mutating func isActivity(_ event: NodeEvent) -> Bool {
         switch event {
         case .write, .read, .transferLeadership: true
-        case .peerDisconnected(let peer): peer == replica.raft.leader
         default: false
         }
     }
@@ -48,7 +47,7 @@ extension Node {
     mutating func recordActivity(in envelope: Envelope, _ now: Instant, _ wall: WallTime) {
         for message in envelope.messages {
             switch message {
-            case .quiesce, .digest: break
+            case .quiesce, .digest, .padding, .linkFailures: break
             case .wake:
                 activity.lastActive = now
                 replica.wake(at: now)

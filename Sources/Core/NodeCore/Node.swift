@@ -32,6 +32,8 @@ public struct Node: Sendable {
     private var appends: AppendSequencer = AppendSequencer()
     /// When a leader next checks whether its link is saturated.
     var nextLinkCheck = Instant.zero
+    var leaderCheck: LeaderCheck = LeaderCheck()
+    var linkTests: LinkTests = LinkTests()
 
     /// A counter that is incremented whenever the set of peers may have changed.
     public internal(set) var memberChanges: UInt64 = 0
@@ -91,7 +93,7 @@ public struct Node: Sendable {
     /// When ``NodeEvent/timeout`` is due.
     public var deadline: Instant {
         guard pending.isEmpty && replicaEffects.isEmpty else { return .zero }
-        var deadline = min(replica.deadline, fetching?.deadline ?? .never)
+        var deadline = min(replica.deadline, fetching?.deadline ?? .never, leaderCheck.deadline)
         if !replica.raft.isQuiescent { deadline = min(deadline, consistency.deadline) }
         if let rejoining, rejoining.proof == nil { deadline = min(deadline, rejoining.nextRequest) }
         if replica.raft.role == .leader { deadline = min(deadline, membershipChange.nextCheck) }
@@ -120,13 +122,19 @@ public struct Node: Sendable {
             guard let index = linkIndex(peer) else { return }
             links[index].responded(batch, at: now)
             clearForeignHistory(of: peer)
+            if leaderCheck.request != nil { recordCheckResponse(from: peer, to: batch, now, wall) }
+            if !linkTests.byPeer.isEmpty { _ = finishLinkTest(of: peer, batch, hasPassed: true, now) }
             if let envelope { handle(envelope, link: index, now, wall) }
         case .peerFailed(let peer, let batch, let reached):
-            guard let index = linkIndex(peer) else { return }
+            guard let index = linkIndex(peer), !finishLinkTest(of: peer, batch, hasPassed: false, now) else {
+                return
+            }
             let undelivered = links[index].failed(batch, reached: reached)
             if !undelivered.isEmpty { step(.undelivered(undelivered), now, wall) }
             step(.peerUnreachable(peer), now, wall)
-        case .peerDisconnected(let peer): step(.peerDisconnected(peer), now, wall)
+            doubtLink(to: peer)
+            recordCheckFailure(of: peer, batch, reached: reached, now, wall)
+        case .peerDisconnected(let peer): handleDisconnection(of: peer, now, wall)
         case .log(let report): handle(report, now, wall)
         case .checkpoint(let report): handle(report, now, wall)
         case .fetched(let id, let offset, let bytes, let isLast):
@@ -144,6 +152,8 @@ public struct Node: Sendable {
         if rejoining != nil { requestProof(now, wall) }
         if !historyGuard.isEmpty || outOfService != nil { checkHistory(at: now, wall: wall) }
         checkDiskStall(now, wall)
+        if leaderCheck.deadline <= now { expireLeaderCheck(now, wall) }
+        if !linkTests.byPeer.isEmpty { reviewLinkTests(now) }
         if replica.raft.role == .leader, now >= nextLinkCheck { checkLinkSaturation(now, wall) }
         if replica.keyspace.memberList.version > 0 { changeMembers(now, wall) }
         if consistency.deadline <= now, !replica.raft.isQuiescent { advanceConsistency(now, wall) }
@@ -186,7 +196,7 @@ public struct Node: Sendable {
     /// Whether a leader transfer to this peer would probably succeed now.
     package func isSuccessor(_ id: NodeID) -> Bool {
         guard replica.raft.transferTarget == nil, let link = linkIndex(id), !links[link].isFailing,
-            let peer = replica.raft.peers.first(where: { $0.id == id }), !peer.isLearner
+            !isImpaired(id), let peer = replica.raft.peers.first(where: { $0.id == id }), !peer.isLearner
         else { return false }
         return peer.match + (peer.state == .replicate ? replica.limits.joiningLag : 0) >= replica.raft.commit
     }

@@ -342,7 +342,7 @@ public struct PeerLink: Sendable {
         isFailing = true
     }
 
-    private mutating func nextBatch() -> UInt64 {
+    mutating func nextBatch() -> UInt64 {
         lastBatch += 1
         return lastBatch
     }

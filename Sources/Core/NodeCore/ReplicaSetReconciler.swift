@@ -72,6 +72,6 @@ package struct ReplicaSetReconciler {
             peer.id == preferredLeader && peer.match > .zero
                 && peer.lastContact.map { now - $0 < .milliseconds(250) } == true
         }
-        return isCaughtUp ? preferredLeader : nil
+        return preferredLeader.flatMap { isCaughtUp && !node.isImpaired($0) ? $0 : nil }
     }
 }

@@ -382,8 +382,15 @@ public struct Replica: Sendable {
             stepRaft(.transferLeadership(to: target), at: now, into: &effects)
         case .inbox(let note):
             effects.append(.deliver(note))
-        case .digest, .quiesce, .wake, .checkHeartbeats, .probe: break  // `Node` handles these itself.
+        // `Node` handles these itself.
+        case .digest, .quiesce, .wake, .checkHeartbeats, .probe, .padding, .linkFailures: break
         }
+    }
+
+    /// Starts a transfer because the followers can't use this leader. Returns false if none can take over.
+    package mutating func handOver(at now: Instant, into effects: inout [ReplicaEffect]) -> Bool {
+        defer { performRaftEffects(at: now, into: &effects) }
+        return raft.handOver(at: now, into: &raftEffects)
     }
 
     /// Makes the next flush write the commit index.

@@ -84,6 +84,8 @@ extension PeerMessage {
             .object([.init("type", .string("transfer")), .init("target", target?.json ?? .null)])
         case .quiesce: .object([.init("type", .string("quiesce"))])
         case .wake: .object([.init("type", .string("wake"))])
+        case .padding: .object([.init("type", .string("padding"))])
+        case .linkFailures: .object([.init("type", .string("link_failures"))])
         case .probe: .object([.init("type", .string("probe"))])
         case .checkHeartbeats(let versions):
             .object([
@@ -119,7 +121,8 @@ extension PeerMessage {
             self = .forward(forward)
         case "transfer":
             self = .transfer(to: try fields.member("target").isNull ? nil : try fields.counter("target"))
-        case "note", "forward_refused", "digest", "quiesce", "wake", "check_heartbeats", "probe":
+        case "note", "forward_refused", "digest", "quiesce", "wake", "check_heartbeats", "probe", "padding",
+            "link_failures":
             // These message types refer to a node's own internal requests, so it makes no sense to submit
             // them as hand-written JSON.
             throw .json("messages of type '\(type)' are shown as JSON but not accepted as JSON")

@@ -25,6 +25,8 @@ private enum Tag: UInt8 {
     case wake = 112
     case checkHeartbeats = 113
     case probe = 114
+    case padding = 120
+    case linkFailures = 121
 }
 
 extension PeerMessage {
@@ -40,7 +42,8 @@ extension PeerMessage {
         case .forwardRejected(let rejection): return 32 + 16 * rejection.requests.count
         case .inbox(let note):
             return 128 + note.body.count + (note.trace.map { $0.state.utf8.count + 32 } ?? 0)
-        case .transfer, .quiesce, .wake: return 16
+        case .transfer, .quiesce, .wake, .linkFailures: return 16
+        case .padding(let count): return 16 + count
         case .digest: return 128
         case .checkHeartbeats(let versions): return 16 + 10 * versions.count
         case .probe(let bytes): return 16 + bytes.count
@@ -76,6 +79,12 @@ extension PeerMessage {
             writer.byte(Tag.checkHeartbeats.rawValue)
             writer.varint(UInt64(versions.count))
             for version in versions { writer.varint(version) }
+        case .padding(let count):
+            writer.byte(Tag.padding.rawValue)
+            writer.sized([UInt8](repeating: 0, count: count))
+        case .linkFailures(let count):
+            writer.byte(Tag.linkFailures.rawValue)
+            writer.byte(count)
         case .probe(let bytes):
             writer.byte(Tag.probe.rawValue)
             writer.sized(bytes)
@@ -184,6 +193,11 @@ extension PeerMessage {
             var versions: [UInt64] = []
             for _ in 0..<(try reader.varint()) { versions.append(try reader.varint()) }
             self = .checkHeartbeats(versions)
+        case .padding:
+            let bytes: [UInt8] = [UInt8](try reader.sized())
+            guard bytes.allSatisfy({ $0 == 0 }) else { throw .malformed }
+            self = .padding(bytes.count)
+        case .linkFailures: self = .linkFailures(try reader.byte())
         case .probe: self = .probe([UInt8](try reader.sized()))
         case .digest: self = .digest(try DigestMessage(from: &reader))
         case .inbox, .tracedInbox:
@@ -235,7 +249,7 @@ extension PeerMessage {
             let token = try reader.varint()
             return .readIndexResponse(token: token, index: try reader.bool() ? try reader.counter() : nil)
         case .forward, .forwardRejected, .inbox, .transfer, .tracedForward, .tracedInbox, .digest, .quiesce,
-            .wake, .checkHeartbeats, .probe:
+            .wake, .checkHeartbeats, .probe, .padding, .linkFailures:
             throw .malformed
         }
     }

@@ -66,6 +66,10 @@ package struct PeerProbe: ~Copyable {
         if let authorization, seeds.contains(url) { call.headers.append(("Authorization", authorization)) }
         do throws(CurlError) {
             let response = try client.perform(call)
+            // An error that names no node comes from a proxy.
+            guard response.status < 300 || response.field("parley-node") != nil else {
+                return .unreachable("status \(response.status)")
+            }
             if response.status == 403 { return .refused(Self.rejection) }
             if response.field("\(Self.processHeader)") == process { return .ownProcess }
             guard response.status < 500 else { return .unreachable("status \(response.status)") }

@@ -25,7 +25,7 @@ package struct SecretClient: ~Copyable {
         do throws(CurlError) {
             let response = try perform("GET", url)
             if response.status == 204 { return .noSecret }
-            if response.status == 403 { return .rejected }
+            if response.status == 403, response.field("parley-node") != nil { return .rejected }
             return SecretOffer(decoding: response.body).map { .offer($0) }
                 ?? .failed("status \(response.status)")
         } catch {

@@ -6,6 +6,7 @@ import PeerTransport
 package import Platform
 package import Primitives
 import ReplicaRuntime
+import Store
 
 /// Passes the event loop's input to the root replica and the node's own components.
 package final class RootDriver: EnvironmentAccess {
@@ -15,6 +16,7 @@ package final class RootDriver: EnvironmentAccess {
     private let replicaInputs: InputRouter
     private let http: HTTPTransport
     private let peers: PeerClient
+    private var splitsRequests: Bool = false
 
     package init(_ root: RootComponents) {
         environment = root.environment
@@ -79,6 +81,10 @@ package final class RootDriver: EnvironmentAccess {
 
     /// Sends the turn's requests to the peers, and to this node.
     package func flushPeers() {
+        if !splitsRequests, root.replica.services.core.keyspace.agreedLevel >= .liveChannels {
+            splitsRequests = true
+            peers.splitLargeRequests()
+        }
         peers.flush()
         if peers.hasLocalOutput || http.hasLocalOutput { peers.exchangeLocally(with: http.exchangeLocally) }
     }

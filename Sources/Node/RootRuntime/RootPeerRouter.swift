@@ -39,6 +39,13 @@ package final class RootPeerRouter: PeerDelegate {
         case (.post, DiagnosticsEndpoint.peerPath): diagnostics.endpoint.respondToPeer(request, on: handle)
         case (.post, ClusterMetricsEndpoint.peerPath): diagnostics.metrics.respondToPeer(request, on: handle)
         case (_, PeerKeyring.path): transport.respond(to: handle, gate.keyring.respond(to: request))
+        case (.get, ChannelUpgrade.pingPath): transport.respond(to: handle, Response(status: 204))
+        case (.post, RequestPart.path):
+            if transport.splitRequests.append(request, at: environment.now) {
+                transport.respond(to: handle, Response(status: 204))
+            } else {
+                responder.rejectPeer(handle, .overloaded, "it can't store this part of a request")
+            }
         case (.get, ClusterView.path): discovery.describeCluster(request, on: handle)
         case (.get, ChannelUpgrade.path) where environment.configuration.maxFormatLevel >= .peerChannels:
             openChannel(request, on: handle)

@@ -101,12 +101,14 @@ public struct MultiHandle: ~Copyable {
     ///
     /// If `address` is set to a numeric `host:port`, the connection goes there regardless of the URL's host.
     /// Otherwise the URL's host must be numeric, because a DNS lookup in libcurl could block and stall all
-    /// transfers.
+    /// transfers. A pooled connection that is older than `maxConnectionAge` is not used.
     public mutating func start(
-        _ url: String, via address: String?, headers: [String], body: [UInt8]?, at now: Instant
+        _ url: String, via address: String?, headers: [String], body: [UInt8]?,
+        maxConnectionAge: Instant.TimeAmount? = nil, at now: Instant
     ) -> Int {
         let slot = allocateSlot()
         slots[slot].prepare(url, via: address, headers: headers)
+        slots[slot].limitConnectionAge(to: maxConnectionAge)
         if let body { slots[slot].setBody(body) } else { slots[slot].easy.set(CURLOPT_HTTPGET, 1) }
         begin(slot, at: now)
         return slot
@@ -270,10 +272,15 @@ private struct Slot: ~Copyable {
         easy.set(CURLOPT_MAXAGE_CONN, max(1, Int(settings.idleConnectionAge.milliseconds / 1000)))
         easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(errorText.pointer))
         tls = easy.use(settings.files)
-        guard tls != nil else { return }
-        // Limit the connection's lifetime, so that renewed certificates are picked up before the old ones
-        // expire.
-        easy.set(CURLOPT_MAXLIFETIME_CONN, 600)
+    }
+
+    func limitConnectionAge(to age: Instant.TimeAmount?) {
+        // libcurl rounds a connection's age down to whole seconds, and takes a limit of 0 for none.
+        let seconds: Int = age.map { Int($0.milliseconds / 1_000) - 1 } ?? .max
+        easy.set(CURLOPT_FRESH_CONNECT, seconds < 1 ? 1 : 0)
+        easy.set(CURLOPT_FORBID_REUSE, seconds < 1 ? 1 : 0)
+        // With TLS, renewed certificates must be picked up before the old ones expire.
+        easy.set(CURLOPT_MAXLIFETIME_CONN, tls == nil && age == nil ? 0 : max(1, min(seconds, 600)))
     }
 
     mutating func stream(as number: Int, _ ready: StreamSink.ReadySlots) {

@@ -12,6 +12,8 @@ final class CurlThread {
         let body: [UInt8]?
         /// For how long it may make no progress. Without a timeout, its parts must be acknowledged.
         let timeout: Instant.TimeAmount?
+        /// No connection from before this time may be used.
+        var stalledAt: Instant?
     }
 
     enum Command: Sendable {
@@ -85,6 +87,8 @@ private struct CurlLoop: ~Copyable {
         var settings: MultiHandle.Settings = MultiHandle.Settings()
         settings.files = files
         settings.idleConnections = limits.idleConnections
+        // An idle connection proves nothing. This outlasts the heartbeat interval of a quiescent group.
+        settings.idleConnectionAge = .seconds(8)
         // libcurl has one timeout for both handshakes, so `failStalled` enforces TCP's.
         settings.connectTimeout = limits.handshakeTimeout
         self.limits = limits
@@ -169,7 +173,8 @@ private struct CurlLoop: ~Copyable {
 
     private mutating func start(_ transfer: CurlThread.Transfer, as number: UInt64, at now: Instant) {
         let slot: Int = multi.start(
-            transfer.url, via: transfer.address, headers: transfer.headers, body: transfer.body, at: now)
+            transfer.url, via: transfer.address, headers: transfer.headers, body: transfer.body,
+            maxConnectionAge: transfer.stalledAt.map { now - $0 }, at: now)
         slots[number] = slot
         running[slot] = Running(
             number: number, address: transfer.address, timeout: transfer.timeout, startedAt: now,

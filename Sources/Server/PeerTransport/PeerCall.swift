@@ -20,11 +20,25 @@ package struct CallReport: Sendable {
         var wasQueued: Bool = false
     }
 
+    /// The start of the reason for a failure, before the status.
+    package static let proxyReason: String = "a proxy responded with status"
+
     /// The status and the field lines, in the first report only.
     package var head: (status: Int, lines: [UInt8])?
     package var body: [UInt8] = []
     /// Set in the last report.
     package var end: Result<Void, Failure>?
+
+    /// Whether the head is that of an error that no node has rendered.
+    var isFromProxy: Bool { head.map { Self.isFromProxy(status: $0.status, lines: $0.lines) } ?? false }
+
+    static func isFromProxy(status: Int, lines: [UInt8]) -> Bool {
+        guard status >= 300 else { return false }
+        return !lines.split(separator: UInt8(ascii: "\n")).contains { line in
+            let text: String = String(decoding: line, as: UTF8.self).lowercased()
+            return text.hasPrefix("parley-") || text.hasPrefix("server: parley")
+        }
+    }
 
     /// Returns the value of a field of the head.
     package func field(_ lowercaseName: String) -> String? {
@@ -47,6 +61,7 @@ package final class PeerCall {
     }
 
     static let timeoutReason: String = CurlError.timeout(reached: true).reason
+    static let silenceReason: String = "the connection has stopped passing data"
 
     /// Whether the peer may have received the request.
     package internal(set) var isSent: Bool = false

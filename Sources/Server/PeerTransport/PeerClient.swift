@@ -10,19 +10,19 @@ package final class PeerClient {
     private static let startupRetry: Instant.TimeAmount = .seconds(1)
     private static let upgradeRetry: Instant.TimeAmount = .seconds(10)
 
-    /// The header lines of an upgrade request.
-    package var headers: [String] = []
+    /// The header lines of upgrade requests and pings.
+    package var headers: [String] = [] { didSet { ping = Self.makePing(headers) } }
     /// Returns a member's current URL. The one in a request may be out of date.
     package var locate: (NodeID) -> String? = { _ in nil }
     let limits: PeerLimits
-    private let files: ClientFiles
     private let cluster: ClusterID
     private let localID: NodeID
     private let process: UInt64
     private let queue: ReportQueue = ReportQueue()
     private let reports: Mailbox<CurlThread.Report>
     private let thread: CurlThread
-    private var transferThreads: [String: CurlThread] = [:]
+    private let transfers: TransferPool
+    private var ping: RequestTemplate = PeerClient.makePing([])
     private let local: ClientChannel
     private var poller: Poller
     private var ready: [Poller.Ready] = []
@@ -31,15 +31,12 @@ package final class PeerClient {
     private var slots: [NodeID: [ChannelSlot]] = [:]
     private var channels: [Int32: ClientChannel] = [:]
     private var attempts: [UInt64: ChannelSlot] = [:]
-    private var transfers: [UInt64: (call: PeerCall, slot: ChannelSlot, thread: CurlThread)] = [:]
     private var unflushed: [ChannelSlot] = []
     /// The sockets whose TLS sessions may hold more input.
     private var unread: [Int32] = []
     private var nextCheck: Instant = .never
     private var now: Instant = Clock.now()
     private var lastNumber: UInt64 = 0
-    /// Nil while libcurl has no pooled connections.
-    private var lastTransferAt: Instant?
 
     package init(cluster: ClusterID, localID: NodeID, limits: PeerLimits, files: ClientFiles)
         throws(SystemError)
@@ -48,14 +45,21 @@ package final class PeerClient {
         let poller: Poller = try Poller()
         try poller.add(reports.wakeup.descriptor, token: Self.reportsToken, for: .read)
         thread = try CurlThread(named: "peers", limits: limits, files: files, reports: reports)
+        transfers = TransferPool(limits: limits, queue: queue, rootThread: thread) {
+            try? CurlThread(named: $0, limits: limits, files: files, reports: reports)
+        }
         self.cluster = cluster
         self.localID = localID
         self.limits = limits
-        self.files = files
         self.reports = reports
         self.poller = poller
         process = Entropy.seed()
         local = ClientChannel(nil, address: nil, queue: queue, at: .zero)
+    }
+
+    private static func makePing(_ headers: [String]) -> RequestTemplate {
+        RequestTemplate(
+            key: RequestTemplate.keyCount - 1, url: ChannelUpgrade.pingPath, headers: headers, isGet: true)
     }
 
     // MARK: Calls
@@ -82,7 +86,7 @@ package final class PeerClient {
 
     /// Allows this many more bytes of a response that is delivered in parts.
     package func acknowledge(_ count: Int, of call: PeerCall) {
-        transfers[call.number]?.thread.post(.acknowledge(call.number, count: count))
+        transfers.acknowledge(count, of: call)
         call.channel?.acknowledge(count, of: call)
         scheduleFlush(of: call.channel?.slot)
     }
@@ -90,21 +94,24 @@ package final class PeerClient {
     /// Ends a call without a report. Only a channel can pass on `clientClosed`.
     package func cancel(_ call: PeerCall, clientClosed: Bool = false) {
         call.handler = nil
-        transfers.removeValue(forKey: call.number)?.thread.post(.cancel(call.number))
+        transfers.cancel(call)
         scheduleFlush(of: call.channel?.slot)
         call.channel?.reset(call, clientClosed: clientClosed)
     }
 
     /// Whether a call has a connection of its own, because its peer has no channel.
-    package func isTransfer(_ call: PeerCall) -> Bool { transfers[call.number] != nil }
+    package func isTransfer(_ call: PeerCall) -> Bool { transfers.contains(call) }
     package var transferCount: Int { transfers.count }
+
+    /// Lets large requests without a channel travel in parts. All peers must accept those.
+    package func splitLargeRequests() { transfers.splitsRequests = true }
 
     // MARK: Peers
 
     /// There are no DNS lookups here, so a peer is unreachable until this has been called.
     package func setAddresses(_ addresses: [SocketAddress], of node: NodeID) {
         let route: PeerRoute = slots[node]?.first?.route ?? PeerRoute(node: node)
-        slots[node] = slots[node] ?? TrafficClass.allCases.map { _ in ChannelSlot(route: route) }
+        slots[node] = slots[node] ?? TrafficClass.allCases.map { ChannelSlot(route: route, $0) }
         route.setAddresses(addresses.map(\.description))
         for slot in slots[node] ?? [] {
             if let address = slot.current?.address, !route.addresses.contains(address) {
@@ -117,13 +124,12 @@ package final class PeerClient {
 
     /// Returns false while a peer is unreachable or silent, and then reconnects without making a call wait.
     package func probe(_ node: NodeID) -> Bool {
-        guard let slot = slots[node]?[TrafficClass.control.rawValue],
-            slot.route.isFailing || slot.current?.silentSince != nil
-        else { return true }
-        // The calls on a silent channel already test it.
-        if slot.route.isFailing || slot.current?.needsChecks != true, slot.nextAttemptAt <= Clock.now() {
-            connect(slot)
+        guard let slot = slots[node]?[TrafficClass.control.rawValue] else { return true }
+        guard slot.route.isFailing else {
+            return slot.current?.liveness.silence(at: now) ?? .zero < limits.pingInterval
         }
+        now = Clock.now()
+        if slot.nextAttemptAt <= now { connect(slot) }
         return false
     }
 
@@ -134,9 +140,7 @@ package final class PeerClient {
             slot.attempt = nil
             slot.needsReplacement = false
             for channel in slot.channels { close(channel, reason) }
-            for transfer in transfers.values where transfer.slot === slot {
-                queue.fail(transfer.call, reason)
-            }
+            transfers.failCalls(in: slot, reason)
             for call in slot.takePending() { queue.fail(call, reason) }
         }
     }
@@ -200,7 +204,7 @@ package final class PeerClient {
         while let slot = unflushed.popLast() {
             slot.needsFlush = false
             now = Clock.now()
-            nextCheck = min(nextCheck, now + limits.checkInterval)
+            nextCheck = min(nextCheck, now + min(limits.checkInterval, limits.pingDelay))
             if !slot.pending.isEmpty { sendPending(of: slot) }
             if slot.needsReplacement, slot.nextAttemptAt <= now { connect(slot) }
             for channel in slot.replaced { write(channel) }
@@ -258,15 +262,15 @@ package final class PeerClient {
             }
             return
         }
-        if slot.usesTransfers { for call in slot.takePending() { startTransfer(call, in: slot) } }
+        if slot.usesTransfers { for call in slot.takePending() { transfers.start(call, in: slot, at: now) } }
         if !slot.usesTransfers || slot.nextAttemptAt <= now { connect(slot) }
     }
 
-    private func connect(_ slot: ChannelSlot) {
+    private func connect(_ slot: ChannelSlot, isSpare: Bool = false) {
         let route: PeerRoute = slot.route
         guard slot.attempt == nil, !route.addresses.isEmpty else { return }
         lastNumber += 1
-        slot.attempt = (lastNumber, route.address)
+        slot.attempt = (lastNumber, route.address, now, isSpare)
         attempts[lastNumber] = slot
         let upgrade: ChannelUpgrade = ChannelUpgrade(
             cluster: cluster, recipient: route.node, process: process)
@@ -275,14 +279,33 @@ package final class PeerClient {
     }
 
     private func finishAttempt(_ number: UInt64, _ outcome: ChannelHandshake.Outcome) {
-        guard let slot = attempts.removeValue(forKey: number), slot.attempt?.number == number else { return }
-        let address: String? = slot.attempt.take()?.address
+        guard let slot = attempts.removeValue(forKey: number), slot.attempt?.number == number,
+            let attempt = slot.attempt.take()
+        else { return }
         slot.usesTransfers = false
         slot.nextAttemptAt = now + Self.startupRetry
         scheduleFlush(of: slot)
+        if attempt.isSpare, let channel = slot.current {
+            read(channel)
+            if channel === slot.current, channel.liveness.heardAt > attempt.startedAt {
+                // The peer was only busy.
+                slot.trustedUntil = now + limits.falseAlarmPause
+                slot.spareRetryAt = now + limits.sendTimeout
+                return
+            }
+            if case .upgraded = outcome {
+                channel.failBatches()
+            } else {
+                slot.spareRetryAt = slot.nextAttemptAt
+            }
+        }
         switch outcome {
         case .upgraded(let stream, let input):
-            let channel: ClientChannel = ClientChannel(stream, address: address, queue: queue, at: now)
+            // The handshakes of TCP and of the upgrade have taken a round trip each.
+            let elapsed: Instant.TimeAmount = min(now - attempt.startedAt, limits.connectTimeout)
+            let channel: ClientChannel = ClientChannel(
+                stream, address: attempt.address, queue: queue,
+                roundTrip: Instant.TimeAmount(nanoseconds: elapsed.nanoseconds / 2), at: now)
             channel.slot = slot
             channels[stream.socket] = channel
             slot.route.recordSuccess()
@@ -290,14 +313,18 @@ package final class PeerClient {
             slot.current = channel
             slot.route.lacksChannels = false
             slot.needsReplacement = false
+            // The first ping tells the peer that more will follow.
+            channel.pingIfDue(with: ping, limits, at: now)
             use(channel) {
                 try poller.add(number: stream.socket, token: UInt64(stream.socket), for: .read)
                 try channel.receive(input, at: now)
             }
-        case .refused(let status):
-            slot.route.recordSuccess()
+        case .refused(let status, let isFromProxy):
             slot.usesTransfers = true
-            slot.route.lacksChannels = ![403, 421, 503].contains(status)
+            // The peer may be down, or the proxy may respond like this to every upgrade.
+            guard !isFromProxy || status < 500 else { return }
+            slot.route.recordSuccess()
+            slot.route.lacksChannels = isFromProxy || ![403, 421, 503].contains(status)
             if slot.route.lacksChannels { slot.nextAttemptAt = now + Self.upgradeRetry }
         case .failed(let reason):
             slot.route.recordFailure(limits, at: now)
@@ -346,7 +373,9 @@ package final class PeerClient {
 
     private func checkTimeouts() {
         nextCheck = channels.isEmpty ? .never : now + min(Self.idleInterval, limits.idleTimeout)
-        closeIdleConnections()
+        nextCheck = min(nextCheck, transfers.checkBatches(headers: headers, at: now))
+        transfers.closeIdleConnections(
+            unless: { slots.values.joined().contains(where: \.route.lacksChannels) }, at: now)
         for slot in slots.values.joined() {
             // The attempt goes on, for the sake of later calls.
             for call in slot.takePending() {
@@ -354,13 +383,9 @@ package final class PeerClient {
                     slot.current == nil && now - call.startedAt >= call.timeout ?? limits.connectTimeout
                 if isLate { queue.fail(call, PeerCall.timeoutReason) } else { slot.pending.append(call) }
             }
-            for channel in slot.channels {
-                verify(channel)
-                guard !channel.checkProgress(limits, at: now), channel === slot.current else { continue }
-                slot.route.isFailing = true
-                slot.replaceCurrent()
-                connect(slot)
-            }
+            for channel in slot.channels { check(channel, in: slot) }
+            if slot.suspicionDeadline(limits) <= now { connect(slot, isSpare: true) }
+            nextCheck = min(nextCheck, max(slot.suspicionDeadline(limits), now + .milliseconds(1)))
             for channel in slot.unusedChannels(limits, at: now) {
                 close(channel, "the connection was replaced")
             }
@@ -372,39 +397,27 @@ package final class PeerClient {
         }
     }
 
-    // MARK: Peers without channels
-
-    /// Relayed requests have connections of their own, because closing one would alarm the peer's groups. So
-    /// do the namespaces, whose many handshakes must not delay the root group.
-    private func transferThread(for call: PeerCall) -> CurlThread {
-        guard !call.template.isOfRootGroup else { return thread }
-        let name: String = call.timeout == nil ? "relay" : "namespaces"
-        if transferThreads[name] == nil {
-            transferThreads[name] = try? CurlThread(
-                named: name, limits: limits, files: files, reports: reports)
+    /// Pings a channel, and replaces or closes it if it does not work.
+    private func check(_ channel: ClientChannel, in slot: ChannelSlot) {
+        verify(channel)
+        // The response may be waiting behind other sockets in the poller.
+        if channel.liveness.waitingSince != nil { read(channel) }
+        guard channel.slot != nil else { return }
+        let isMoving: Bool = channel.checkProgress(limits, at: now)
+        let isCurrent: Bool = channel === slot.current
+        let hasSuccessor: Bool = !isCurrent && slot.current != nil
+        let isDead: Bool =
+            channel.liveness.silence(at: now) >= (hasSuccessor ? limits.sendTimeout : limits.maxSilence)
+        if isDead { close(channel, PeerCall.silenceReason) }
+        if isCurrent, isDead || !isMoving {
+            slot.route.isFailing = true
+            slot.replaceCurrent()
+            connect(slot)
         }
-        return transferThreads[name] ?? thread
-    }
-
-    private func startTransfer(_ call: PeerCall, in slot: ChannelSlot) {
-        let thread: CurlThread = transferThread(for: call)
-        let transfer: CurlThread.Transfer = CurlThread.Transfer(
-            url: slot.route.origin + call.template.target, address: slot.route.address,
-            headers: call.template.headers,
-            body: call.template.isGet ? nil : exchange(&call.body, with: []), timeout: call.timeout)
-        call.isSent = true
-        lastTransferAt = now
-        transfers[call.number] = (call, slot, thread)
-        thread.post(.start(call.number, transfer))
-    }
-
-    /// Only a new transfer makes libcurl close old connections, and none follows once all peers have started.
-    private func closeIdleConnections() {
-        guard let lastTransferAt, now - lastTransferAt >= Self.idleInterval, transfers.isEmpty,
-            !slots.values.joined().contains(where: \.route.lacksChannels)
-        else { return }
-        self.lastTransferAt = nil
-        for thread in [thread] + transferThreads.values { thread.post(.closeIdleConnections) }
+        guard !isDead else { return }
+        channel.pingIfDue(with: ping, limits, at: now)
+        nextCheck = min(nextCheck, channel.liveness.pingDeadline(limits))
+        if channel.hasCalls { nextCheck = min(nextCheck, now + limits.pingInterval) }
     }
 
     private func receiveReports() {
@@ -413,16 +426,7 @@ package final class PeerClient {
         for report in batch {
             switch report {
             case .channel(let number, let outcome): finishAttempt(number, outcome)
-            case .transfer(let number, let report):
-                guard let (call, slot, _) = transfers[number] else { continue }
-                queue.reports.append((call, report))
-                if report.end != nil { transfers[number] = nil }
-                guard case .failure(let failure)? = report.end, !failure.reached, !failure.wasQueued else {
-                    continue
-                }
-                slot.route.recordFailure(limits, at: now)
-                // The peer may return with a later release.
-                slot.usesTransfers = false
+            case .transfer(let number, let report): transfers.receive(report, of: number, at: now)
             }
         }
     }

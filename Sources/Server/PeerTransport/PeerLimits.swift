@@ -5,11 +5,18 @@ package struct PeerLimits: Sendable {
     /// The most connections that a Raft group needs to a peer without channels.
     package static let connectionsPerGroup: Int = 4
 
-    /// The maximum number of idle connections to all peers without channels. Such a peer takes a closed
-    /// connection for its leader's death.
+    /// The maximum number of idle connections to all peers without channels.
     package var idleConnections: Int = 64
     /// When an unused channel is closed.
     package var idleTimeout: Instant.TimeAmount = .seconds(60)
+    /// How much longer than a round trip a call may be unanswered before the connection is pinged. A frozen
+    /// connection must be replaced within an election timeout.
+    package var pingDelay: Instant.TimeAmount = .milliseconds(150)
+    /// How often a quiet channel is pinged: with calls, and without.
+    package var pingInterval: Instant.TimeAmount = .seconds(1)
+    package var idlePingInterval: Instant.TimeAmount = .seconds(4)
+    /// If a peer was only busy, further connections would add to that. They are avoided for this long.
+    package var falseAlarmPause: Instant.TimeAmount = .seconds(10)
     /// The timeout for establishing a TCP connection.
     package var connectTimeout: Instant.TimeAmount = .seconds(1)
     /// The timeout for a connection with its TLS handshake and upgrade. Unlike TCP's handshake, those need
@@ -33,5 +40,7 @@ package struct PeerLimits: Sendable {
 
     package init() {}
 
+    /// How long a ping may go unanswered if the peer accepts no other channel either.
+    var maxSilence: Instant.TimeAmount { sendTimeout * 3 }
     var checkInterval: Instant.TimeAmount { Instant.TimeAmount(nanoseconds: sendTimeout.nanoseconds / 8) }
 }

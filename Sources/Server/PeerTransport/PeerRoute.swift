@@ -9,8 +9,13 @@ final class PeerRoute {
     var origin: String = ""
     /// Whether a connection has failed or stalled, and none has been opened since.
     var isFailing: Bool = false
-    /// Whether the peer runs a release that has no channels.
+    /// Whether the peer or a proxy refuses channels.
     var lacksChannels: Bool = false
+    /// The pooled connections that were opened before this time may be frozen.
+    var stalledAt: Instant?
+    /// How long a small batch usually takes on a pooled connection.
+    var transferTime: Instant.TimeAmount?
+    var nextPingAt: Instant = .zero
     private(set) var addresses: [String] = []
     private(set) var backoffUntil: Instant = .zero
     private var backoff: Instant.TimeAmount = .zero

@@ -118,7 +118,7 @@ final class StartupMonitor: EnvironmentAccess {
 
     /// Queries the peers again, and returns what is known about them and this node.
     private func observe(_ peers: Set<NodeID>, isResolving: Bool) -> [NodeID: NodeObservation] {
-        for (index, link) in root.core.node.links.enumerated() where connections.isConnected(link: index) {
+        for (index, link) in root.core.node.links.enumerated() where connections.hasCalled(link: index) {
             callers.insert(link.id)
         }
         let unreachable: Set<NodeID> = root.services.quorum.unreachableMembers

@@ -39,7 +39,15 @@ final class NamespaceRouter: EnvironmentAccess {
             return rootRouter.route(
                 root.responder.api.movingBodyParameters(of: request) ?? request, on: handle)
         }
-        if let group = request.fieldText("parley-group") {
+        guard SplitRequests.isLastPart(request) else { return routePeer(request, on: handle) }
+        guard let whole = root.transport.splitRequests.complete(request) else {
+            return root.responder.rejectPeer(handle, .overloaded, "it lacks a part of the request")
+        }
+        routePeer(whole, on: handle)
+    }
+
+    private func routePeer(_ request: Request, on handle: RequestHandle) {
+        if let group = request.fieldText("parley-group"), !SplitRequests.isEarlierPart(request) {
             return routePeer(request, group: UInt64(group).map { GroupID($0) }, on: handle)
         }
         if request.path.elementsEqual(RelayMessage.path.utf8) { return routeRelayed(request, on: handle) }

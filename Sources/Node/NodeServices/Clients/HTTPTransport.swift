@@ -24,6 +24,8 @@ package final class HTTPTransport {
     private var server: HTTPServer
     private var inbound: [Inbound]
     private let channels: ChannelServer
+    package let splitRequests: SplitRequests
+    private var nextPeerCheck: Instant = .zero
     /// The connections of peers, including their channels.
     private var peerConnections: Set<ConnectionID> = []
     private var closedPeers: [ConnectionID] = []
@@ -36,6 +38,7 @@ package final class HTTPTransport {
     package init(clock: LoopClock, server: consuming HTTPServer, inbound: [Inbound]) {
         self.clock = clock
         channels = ChannelServer(limits: server.limits, clock: clock, responseBytes: server.responseBytes)
+        splitRequests = SplitRequests(maxBytes: server.limits.partialBodies)
         self.server = server
         self.inbound = inbound
     }
@@ -77,6 +80,14 @@ package final class HTTPTransport {
 
     package func expire(on poller: borrowing Poller) {
         if server.deadline <= now { server.expire(at: now, on: poller, into: &inbound) }
+        // This needs no deadline, because gossip wakes every node that has peers.
+        guard nextPeerCheck <= now else { return }
+        nextPeerCheck = now + .seconds(1)
+        splitRequests.expire(at: now)
+        for connection in channels.silentConnections where server.isOpen(connection) {
+            server.close(connection)
+            inbound.append(.closed(connection))
+        }
     }
 
     package func forEachEvent(_ body: (Event) -> Void) {

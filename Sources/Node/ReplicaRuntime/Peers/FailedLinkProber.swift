@@ -3,7 +3,7 @@ import NodeCore
 import NodeSettings
 import Primitives
 
-/// Probes the peers whose last request failed.
+/// Probes the peers whose last request failed, and logs the links that fail their tests.
 ///
 /// Followers send each other no Raft messages, so without a probe they would report a link as down long after
 /// it has recovered.
@@ -15,6 +15,8 @@ final class FailedLinkProber: LoopComponent {
     private let core: ReplicaCore
     private let probe: (NodeID) -> Void
     private var nextProbe = Instant.zero
+    private var loggedPeers: [NodeID] = []
+    private var loggedTerm: UInt64?
 
     init(environment: NodeEnvironment, core: ReplicaCore, probe: @escaping (NodeID) -> Void) {
         self.environment = environment
@@ -27,8 +29,24 @@ final class FailedLinkProber: LoopComponent {
         scheduler.on(.timers) { [self] in if nextProbe <= now { probeFailedLinks() } }
     }
 
+    private func logLinkTests() {
+        let previous: [NodeID] = exchange(&loggedPeers, with: core.node.unreachedPeers)
+        for peer in loggedPeers where !previous.contains(peer) {
+            report(
+                .warning(
+                    "\(name(of: peer)) is running, but requests to it fail, or large ones do: check "
+                        + "firewalls, proxies and the MTU"))
+        }
+        guard exchange(&loggedTerm, with: core.node.unusableTerm) != loggedTerm else { return }
+        report(
+            .warning(
+                "handing over leadership, because requests between this node and most voters fail, although "
+                    + "heartbeats pass: check firewalls, proxies and the MTU"))
+    }
+
     private func probeFailedLinks() {
         nextProbe = now + Self.interval
+        logLinkTests()
         // The leader's heartbeats already probe every link.
         guard core.raft.leader != memberList.localID, !core.isRemoved else { return }
         for link in core.node.links where link.isFailing { probe(link.id) }

@@ -123,7 +123,9 @@ package final class PeerReceiver: EnvironmentAccess {
                 at: index)
             resources.recordMemoryLimit(request.fieldText("parley-memory-limit"), of: envelope.from)
             environment.memberList.announce(request.fieldText("parley-peer-url"), for: envelope.from)
-            if isNew { peerSender.greet(envelope.from) }
+            if isNew, peerConnections.needsGreeting(link: index, incarnation: envelope.incarnation) {
+                peerSender.greet(envelope.from)
+            }
         }
         resources.recordPeerStatus(request.query, from: envelope.from)
         lagTracker.recordStatus(request.query, from: envelope.from)
@@ -183,13 +185,20 @@ package final class PeerReceiver: EnvironmentAccess {
                 return core.step(.peerFailed(peer, batch: batch, reached: true))
             }
             let envelope = status == 200 ? try? Envelope(decoding: body) : nil
+            // A proxy may serve a page of its own with this status.
+            if status == 200, envelope == nil {
+                return core.step(.peerFailed(peer, batch: batch, reached: true))
+            }
             if let envelope { clocks.observeClock(of: envelope) }
             core.step(.peerResponded(peer, batch: batch, envelope))
         case .failed(let peer, let batch, let reason, let reached):
             if batch == 0 { membership.finishNotice(to: peer, hasResponse: false) }
-            // Log only TLS errors, which libcurl always marks with "SSL". Other failures are already visible
-            // in the members' status.
-            if reason.contains("SSL") { validator.warn(of: peer, "can't be reached: \(reason)") }
+            // Log only a proxy's responses, and TLS errors, which libcurl always marks with "SSL". Other
+            // failures are already visible in the members' status.
+            if reason.contains("SSL") || reason.hasPrefix(CallReport.proxyReason) && !policy.isMovable {
+                validator.warn(of: peer, "can't be reached: \(reason)")
+            }
+            peerConnections.recordFailure(of: peer)
             membership.relocate(peer)
             core.step(.peerFailed(peer, batch: batch, reached: reached))
         case .fetched(let id, let offset, let bytes, let isLast):

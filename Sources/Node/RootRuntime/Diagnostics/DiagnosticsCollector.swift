@@ -188,6 +188,8 @@ package final class DiagnosticsCollector: LoopComponent {
 
     /// A leader notices a cut link long before gossip does, which probes only one member in each period.
     private func heartbeatLoss(to member: MemberView) -> LinkStats.BlockedDirection? {
+        // Gossip uses small datagrams, which a blocked TCP port or a wrong MTU does not affect.
+        if member.state == .alive, core.node.unreachedPeers.contains(member.id) { return .outbound }
         let threshold: Instant.TimeAmount = .seconds(5)
         guard core.isLeader, member.state == .alive, member.reachability != .none,
             let link = core.node.links.first(where: { $0.id == member.id }), link.isFailing,

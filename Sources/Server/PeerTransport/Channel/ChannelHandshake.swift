@@ -6,7 +6,7 @@ final class ChannelHandshake {
     enum Outcome: Sendable {
         /// `input` has followed the response.
         case upgraded(CurlStream, input: [UInt8])
-        case refused(status: Int)
+        case refused(status: Int, isFromProxy: Bool)
         case failed(reason: String)
     }
 
@@ -56,7 +56,8 @@ final class ChannelHandshake {
         guard let end, response.starts(with: "HTTP/1.".utf8),
             let status = Int(String(decoding: response.dropFirst("HTTP/1.1 ".count).prefix(3), as: UTF8.self))
         else { return .failed(reason: "its response is not HTTP") }
-        return status == 101
-            ? .upgraded(stream, input: Array(response[(end + separator.count)...])) : .refused(status: status)
+        if status == 101 { return .upgraded(stream, input: Array(response[(end + separator.count)...])) }
+        let isFromProxy: Bool = CallReport.isFromProxy(status: status, lines: Array(response[..<end]))
+        return .refused(status: status, isFromProxy: isFromProxy)
     }
 }

@@ -6,19 +6,39 @@ final class ChannelSlot {
     static let maxReplaced: Int = 2
 
     let route: PeerRoute
+    let trafficClass: TrafficClass
     var current: ClientChannel?
     /// The channels that only finish their calls, oldest first.
     var replaced: [ClientChannel] = []
     var pending: [PeerCall] = []
-    /// The running attempt to open a channel.
-    var attempt: (number: UInt64, address: String?)?
+    /// The running attempt to open a channel. With `isSpare`, it was begun because the current one is silent.
+    var attempt: (number: UInt64, address: String?, startedAt: Instant, isSpare: Bool)?
+    /// Until this time, only a long silence starts such an attempt.
+    var trustedUntil: Instant = .zero
     var nextAttemptAt: Instant = .zero
     /// Whether the peer has refused the upgrade, so that each call is an HTTP request of its own.
     var usesTransfers: Bool = false
+    var spareRetryAt: Instant = .zero
     var needsReplacement: Bool = false
     var needsFlush: Bool = false
 
-    init(route: PeerRoute) { self.route = route }
+    init(route: PeerRoute, _ trafficClass: TrafficClass) {
+        self.route = route
+        self.trafficClass = trafficClass
+    }
+
+    /// When the current channel will have left its ping unanswered for long enough to open another.
+    func suspicionDeadline(_ limits: PeerLimits) -> Instant {
+        guard attempt == nil, let liveness = current?.liveness, let since = liveness.waitingSince else {
+            return .never
+        }
+        // Only heartbeats are in a hurry.
+        let delay: Instant.TimeAmount =
+            trafficClass == .control
+            ? Instant.TimeAmount(nanoseconds: limits.pingDelay.nanoseconds / 3) : limits.pingDelay * 3
+        let early: Instant = max(since + delay + liveness.roundTrip * 2, trustedUntil)
+        return max(min(early, since + limits.sendTimeout), route.backoffUntil, spareRetryAt)
+    }
 
     var channels: [ClientChannel] { current.map { replaced + [$0] } ?? replaced }
 
@@ -31,7 +51,7 @@ final class ChannelSlot {
     }
 
     /// Returns the channels that are no longer needed. One stays until its successor is open, or the peer
-    /// would take this process to be gone.
+    /// would suspect that this process is gone.
     func unusedChannels(_ limits: PeerLimits, at now: Instant) -> [ClientChannel] {
         guard attempt == nil else { return [] }
         let surplus: ArraySlice<ClientChannel> = replaced.filter(\.hasCalls).dropLast(Self.maxReplaced)

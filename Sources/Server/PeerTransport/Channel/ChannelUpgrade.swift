@@ -3,11 +3,13 @@ package import Primitives
 /// The HTTP request that turns a connection into a channel.
 package struct ChannelUpgrade: Equatable {
     package static let path: String = "/peer/channel"
+    /// Any response to a GET of this path shows that the connection works.
+    package static let pingPath: String = "/peer/ping"
     package static let protocolName: String = "parley-channel/1"
 
     package let cluster: ClusterID
     package let recipient: NodeID
-    /// Identifies the sender's process, which is taken to be gone when its last channel has closed.
+    /// Identifies the sender's process, which may be gone when its last channel has closed.
     package let process: UInt64
 
     func request(to origin: String, headers: [String]) -> [UInt8] {

@@ -28,10 +28,15 @@ final class ClientChannel {
     private var writtenBytes: Int = 0
     private var acknowledgedBytes: Int = 0
     private var acknowledgedAt: Instant
-    /// The first timeout since the last input.
-    private(set) var silentSince: Instant?
+    private(set) var liveness: ChannelLiveness
+    /// Counts down, because the numbers of calls count up.
+    private var nextPing: UInt64 = .max
 
-    init(_ stream: CurlStream?, address: String?, queue: ReportQueue, at now: Instant) {
+    init(
+        _ stream: CurlStream?, address: String?, queue: ReportQueue, roundTrip: Instant.TimeAmount = .zero,
+        at now: Instant
+    ) {
+        liveness = ChannelLiveness(roundTrip: roundTrip, at: now)
         self.stream = stream
         self.address = address
         self.queue = queue
@@ -46,23 +51,19 @@ final class ClientChannel {
 
     var hasCalls: Bool { !calls.isEmpty }
     var hasOutput: Bool { !sending.isEmpty || frames.hasOutput }
-    var needsChecks: Bool { timedCount > 0 || acknowledgedBytes < writtenBytes }
+    var needsChecks: Bool {
+        timedCount > 0 || acknowledgedBytes < writtenBytes || liveness.waitingSince != nil
+    }
 
     // MARK: Calls
 
     func open(_ call: PeerCall, at now: Instant) {
         // A stopping node needs Raft messages until its end.
         if isGoingAway, call.timeout == nil { return queue.fail(call, "it is shutting down") }
-        let template: RequestTemplate = call.template
-        if templates[template.key] !== template {
-            templates[template.key] = template
-            frames.send(.template, on: template.key, template.encode())
-        }
-        head.clear()
-        head.varint(template.key)
-        head.varint(UInt64(call.timeout == nil ? Self.window : Int(Int32.max)))
-        frames.write(
-            head: head.bytes, exchange(&call.body, with: []), isLast: true, to: call.request, at: now)
+        send(
+            call.template, exchange(&call.body, with: []), on: call.request,
+            window: call.timeout == nil ? Self.window : Int(Int32.max), at: now)
+        liveness.recordCall(at: now)
         call.isSent = true
         call.channel = self
         call.progressAt = now
@@ -70,6 +71,27 @@ final class ClientChannel {
         usedAt = now
         if call.timeout != nil { timedCount += 1 }
         recordEnd(of: call)
+    }
+
+    /// A ping is an ordinary request, so that a peer of any release responds to it.
+    func pingIfDue(with template: RequestTemplate, _ limits: PeerLimits, at now: Instant) {
+        guard liveness.needsPing(hasCalls: hasCalls, limits, at: now) else { return }
+        nextPing -= 1
+        send(template, [], on: OutgoingStream(number: nextPing), window: Self.window, at: now)
+        liveness.recordPing(endingAt: writtenBytes + sending.count + frames.framedBytes, at: now)
+    }
+
+    private func send(
+        _ template: RequestTemplate, _ body: [UInt8], on request: OutgoingStream, window: Int, at now: Instant
+    ) {
+        if templates[template.key] !== template {
+            templates[template.key] = template
+            frames.send(.template, on: template.key, template.encode())
+        }
+        head.clear()
+        head.varint(template.key)
+        head.varint(UInt64(window))
+        frames.write(head: head.bytes, body, isLast: true, to: request, at: now)
     }
 
     func acknowledge(_ count: Int, of call: PeerCall) {
@@ -83,6 +105,14 @@ final class ClientChannel {
     func reset(_ call: PeerCall, clientClosed: Bool = false) {
         remove(call)
         frames.send(clientClosed ? .clientClosed : .reset, on: call.number)
+    }
+
+    /// Fails the calls that carry Raft messages, which keep further heartbeats from being sent.
+    func failBatches() {
+        for call in calls.values.filter(\.template.isBatch).sorted(by: { $0.number < $1.number }) {
+            reset(call)
+            queue.fail(call, PeerCall.silenceReason)
+        }
     }
 
     func failCalls(_ reason: String) {
@@ -134,12 +164,15 @@ final class ClientChannel {
     }
 
     func receive(_ bytes: [UInt8], at now: Instant) throws(ByteReaderError) {
-        silentSince = nil
-        usedAt = now
+        if !bytes.isEmpty { liveness.recordInput(bytes.count, at: now) }
         try frames.receive(bytes) { frame throws(ByteReaderError) in
             if frame.kind == .goAway { isGoingAway = true }
+            if frame.kind == .head || frame.kind == .data && frame.stream == Frame.receiptStream {
+                liveness.recordProof(at: now)
+            }
             // The call may have been reset meanwhile.
             guard let call = calls[frame.stream] else { return }
+            usedAt = now
             var report: CallReport = CallReport(end: frame.isLast ? .success(()) : nil)
             switch frame.kind {
             case .head:
@@ -166,6 +199,7 @@ final class ClientChannel {
         let before: Int = acknowledgedBytes
         acknowledgedBytes = max(before, writtenBytes - stream.unacknowledgedBytes)
         let isMoving: Bool = acknowledgedBytes > before
+        if isMoving { liveness.recordAcknowledgement(upTo: acknowledgedBytes, at: now) }
         if isMoving || acknowledgedBytes == writtenBytes { acknowledgedAt = now }
         for call in timedCount > 0 ? Array(calls.values) : [] {
             guard let timeout = call.timeout else { continue }
@@ -176,12 +210,9 @@ final class ClientChannel {
             guard now - call.progressAt >= timeout || now - call.startedAt >= limits.sendLimit else {
                 continue
             }
-            silentSince = silentSince ?? now
             reset(call)
             queue.fail(call, PeerCall.timeoutReason)
         }
-        // A peer whose kernel responds is probably busy, and another handshake would add to that.
         return now - acknowledgedAt < limits.sendTimeout
-            && now - (silentSince ?? now) < limits.sendTimeout * 2
     }
 }

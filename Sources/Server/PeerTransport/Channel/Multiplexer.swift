@@ -18,6 +18,9 @@ package struct Frame {
         case goAway
     }
 
+    /// Empty data on this stream shows that a large request is arriving. No call has this number.
+    package static let receiptStream: UInt64 = 0
+
     fileprivate static let headerBytes: Int = 13
     fileprivate static let lastFlag: UInt8 = 0x80
     fileprivate static let maxPayloadBytes: Int = 1 << 20
@@ -65,6 +68,7 @@ package final class Multiplexer {
     package init() {}
 
     package var hasOutput: Bool { output.count > 0 || !queue.isEmpty }
+    package var hasPartialFrame: Bool { !partialFrame.isEmpty }
     package var framedBytes: Int { output.count }
     package var bufferedBytes: Int { output.count + retainedBytes }
 

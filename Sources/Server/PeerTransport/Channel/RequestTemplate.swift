@@ -35,6 +35,9 @@ package final class RequestTemplate: Sendable {
         self.init(key: frame.stream, url: target, headers: headers, isGet: isGet)
     }
 
+    /// Whether the request carries Raft messages.
+    var isBatch: Bool { target.hasPrefix("/peer/messages") }
+
     func encode() -> [UInt8] {
         var writer: ByteWriter = ByteWriter()
         writer.bool(isGet)

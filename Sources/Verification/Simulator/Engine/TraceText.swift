@@ -162,6 +162,8 @@ enum TraceText {
         case .quiesce: "quiesce"
         case .wake: "wake"
         case .probe: "probe"
+        case .padding: "padding"
+        case .linkFailures(let count): "\(count) link failures"
         case .checkHeartbeats: "check heartbeats"
         case .digest(let message): "digest \(message.summary)"
         }

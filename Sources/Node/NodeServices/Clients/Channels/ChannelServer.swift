@@ -9,6 +9,9 @@ final class ChannelServer {
     /// Raft messages may exceed the limits of relayed requests by this factor.
     private static let raftAllowance: Int = 4
     private static let maxFields: Int = 100
+    /// A peer pings an idle channel at least every 9 s.
+    private static let maxSilence: Instant.TimeAmount = .seconds(15)
+    private static let receiptInterval: Instant.TimeAmount = .milliseconds(100)
 
     /// The most relayed requests at a time.
     var maxStreams: Int = 1 << 16
@@ -59,6 +62,12 @@ final class ChannelServer {
         guard !byConnection.values.contains(where: { $0.peer == channel.peer }) else { return nil }
         peers = peers.filter { $0.value != channel.peer }
         return channel.peer
+    }
+
+    /// The channels that their peers have given up, although a proxy keeps them open.
+    var silentConnections: [ConnectionID] {
+        byConnection.filter { $0.value.expectsPings && clock.now - $0.value.heardAt >= Self.maxSilence }.keys
+            .sorted { $0.slot < $1.slot }
     }
 
     /// Asks the peers to relay no further requests.
@@ -122,6 +131,12 @@ final class ChannelServer {
             case .goAway: throw .malformed
             }
         }
+        channel.heardAt = clock.now
+        // On a slow link, a ping can wait behind a large request for seconds.
+        guard channel.frames.hasPartialFrame, channel.nextReceipt <= clock.now else { return }
+        channel.nextReceipt = clock.now + Self.receiptInterval
+        channel.frames.send(.data, on: Frame.receiptStream)
+        touch(channel)
     }
 
     private static func request(in frame: Frame) throws(ByteReaderError) -> Request {
@@ -146,6 +161,10 @@ final class ChannelServer {
         let stream: ChannelStream = ChannelStream(
             on: channel, response: OutgoingStream(number: frame.stream, credit: try head.count()),
             isRelayed: request.hasPathPrefix("/peer/relay"))
+        if request.method == .get, request.path.elementsEqual(ChannelUpgrade.pingPath.utf8) {
+            channel.expectsPings = true
+            return send(Response(status: 204), isLast: true, on: stream)
+        }
         stream.partialRequest = request
         channel.streams[frame.stream] = stream
         guard max(streams.count, channel.streams.count) < maxStreams * allowance(of: stream) else {

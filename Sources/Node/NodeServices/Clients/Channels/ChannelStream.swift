@@ -14,6 +14,10 @@ final class ServerChannel {
     var templates: [UInt64: Request] = [:]
     var streams: [UInt64: ChannelStream] = [:]
     var needsFlush: Bool = false
+    /// Whether the peer has sent a ping, and so will not stay silent while the channel works.
+    var expectsPings: Bool = false
+    var heardAt: Instant = .zero
+    var nextReceipt: Instant = .zero
     /// Its part of ``ChannelServer/bufferedOutput``.
     var countedBytes: Int = 0
 
