@@ -11,7 +11,8 @@ struct Solo {
     init(
         _ id: UInt64 = 1, of count: UInt64 = 3, term: UInt64 = 0, vote: UInt64? = nil,
         log terms: [UInt64] = [],
-        commit: UInt64 = 0, base: LogPosition = .origin, tune: (inout Raft.Options) -> Void = { _ in }
+        commit: UInt64 = 0, base: LogPosition = .origin, lostTail: LogPosition? = nil,
+        tune: (inout Raft.Options) -> Void = { _ in }
     ) {
         var options = Raft.Options(id: NodeID(id))
         tune(&options)
@@ -19,9 +20,10 @@ struct Solo {
         for term in terms { log.append(term: Term(term)) }
         let hardState = HardState(term: Term(term), vote: vote.map { NodeID($0) }, commit: LogIndex(commit))
         let configuration = Configuration(voters: (1...count).map { NodeID($0) })
-        let restored = Raft.Restored(
+        var restored = Raft.Restored(
             hardState: hardState, snapshot: SnapshotReference(position: base, configuration: configuration),
             log: log)
+        restored.lostTail = lostTail
         raft = Raft(options: options, restored: restored, seed: 7, now: .zero)
     }
 

@@ -155,6 +155,7 @@ final class ScenarioRunner {
         case .snapshotFailed(let reference): "failed to fetch checkpoint \(reference.position)"
         case .becameEligible: "has its vote"
         case .committedElsewhere(let position): "hears that \(position) is committed"
+        case .peerLogsEnd(let position): "peer logs end at \(position)"
         case .stateLost(let node): "\(node) knows that it has forgotten something"
         case .linkSaturated: "its line can't carry what is written"
         case .outOfService: "it is taken out of service"

@@ -20,6 +20,7 @@ new_seeds() { # new_seeds PROFILE COUNT
 new_seeds node 12
 new_seeds lifecycle 90
 new_seeds identity 20
+new_seeds damage 48
 new_seeds placement 60
 new_seeds fleet 25
 new_seeds planner 100

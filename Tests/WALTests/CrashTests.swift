@@ -111,7 +111,7 @@ import WAL
         let disk = try makeDisk()
         var wal = try openLog(disk)
         while try wal.prepareSpare() {}
-        try wal.append(entries: entries(1...3, bytes: 900))
+        try wal.append(entries: entries(1...3, bytes: 600))
         try wal.sync()
         disk.capacity = disk.usedBytes
         let more = try wal.prepareSpare()

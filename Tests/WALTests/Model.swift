@@ -58,7 +58,7 @@ struct Model: Equatable {
     /// Whether an opened log matches this model and was compacted no further than `cut`.
     func matches(_ wal: borrowing WriteAheadLog<SimulatedDisk>, cut: LogIndex) -> Bool {
         let log = wal.recovered.log
-        guard log.lastIndex == last.index, wal.recovered.hardState == recoveredState,
+        guard log.lastIndex == last.index, wal.recovered.hardState.commit == hardState.commit,
             log.base.index >= base.index, log.firstIndex <= max(cut, base.index.next)
         else { return false }
         let skipped = Int(log.base.index - base.index)
@@ -121,9 +121,14 @@ struct Tracker {
     mutating func expect(_ wal: borrowing WriteAheadLog<SimulatedDisk>, _ context: @autoclosure () -> String)
         -> Bool
     {
-        for model in possible.reversed() where model.matches(wal, cut: cut) {
+        let found = wal.recovered.hardState
+        #expect(wal.recovered.loss == nil, "\(context()): a crash is no damage")
+        for (position, model) in possible.enumerated().reversed() where model.matches(wal, cut: cut) {
+            // The trailer may add the term and the vote of a later record.
+            let states = possible[position...].map(\.recoveredState)
+            guard states.contains(where: { $0.term == found.term && $0.vote == found.vote }) else { continue }
             current = model
-            current.hardState = model.recoveredState
+            current.hardState = found
             let skipped = Int(wal.recovered.log.base.index - model.base.index)
             current.base = wal.recovered.log.base
             current.entries.removeFirst(skipped)

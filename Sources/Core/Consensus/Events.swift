@@ -50,6 +50,8 @@ public enum Event: Sendable, Equatable {
     /// without that entry. A former leader can lack a committed entry, because it may commit entries before
     /// its own disk has them.
     case committedElsewhere(LogPosition)
+    /// No other voter's log goes beyond this position, so a ``Raft/lostTail`` after it was never committed.
+    case peerLogsEnd(LogPosition)
     /// Whether the disk is full or unresponsive. A node with degraded storage leads only if no other node
     /// does.
     case storageDegraded(Bool)

@@ -65,6 +65,8 @@ extension Raft {
         /// Whether the node may have lost votes or acknowledged entries. If so, it follows the leader but
         /// does not vote, campaign or count towards commits until ``Event/becameEligible``.
         public var abstains = false
+        /// The last position of an incomplete final write; see ``Raft/lostTail``.
+        public var lostTail: LogPosition?
 
         /// Creates the restored state.
         public init(

@@ -100,7 +100,7 @@ extension Raft {
         guard hasPrevious else {
             if isPlanted(.commitsBeyondMatch) { commit = max(commit, min(append.commit, log.lastIndex)) }
             let hint = log.lastPosition(notAfter: append.previous)
-            let last = abstains ? AppendResponse.stateLost : log.lastIndex
+            let last = abstains || lostTail != nil ? AppendResponse.stateLost : log.lastIndex
             let response = AppendResponse(
                 previous: append.previous, outcome: .rejected(hint: hint, last: last))
             return send(.appendResponse(response), to: sender, into: &effects)
@@ -117,6 +117,7 @@ extension Raft {
             self.append(entry)
         }
         let lastNew = append.previous.index + UInt64(append.entries.count)
+        if lostTail != nil { regainTail(upTo: lastNew) }
         var isAbstaining = abstains
         if isPlanted(.acknowledgesWithoutVote) { isAbstaining = false }
         if isAbstaining {
@@ -156,8 +157,12 @@ extension Raft {
             // leader for reads. Round 0 confirms nothing.
             return send(.heartbeatResponse(round: 0), to: sender, into: &effects)
         }
-        // The commit index is safe to adopt, because the leader has capped it at this node's match index.
-        if heartbeat.commit <= log.lastIndex { commit = max(commit, heartbeat.commit) }
+        if lostTail != nil, heartbeat.commit > max(commit, leaderMatchIndex) {
+            withdrawAcknowledgements(to: sender, into: &effects)
+        } else if heartbeat.commit <= log.lastIndex {
+            // The commit index is safe to adopt, because the leader has capped it at this node's match index.
+            commit = max(commit, heartbeat.commit)
+        }
         send(.heartbeatResponse(round: heartbeat.round), to: sender, into: &effects)
     }
 }

@@ -7,7 +7,7 @@ extension Raft {
     /// entries may not.
     var isPromotable: Bool {
         (configuration.isVoter(id) || mayBeNeeded) && !abstains
-            && log.last.isAtLeastAsUpToDate(as: commitFloor)
+            && log.last.isAtLeastAsUpToDate(as: commitFloor) && coversLostTail(log.last)
             && (!isOutOfService || mustReplicateLog)
     }
 
@@ -21,6 +21,7 @@ extension Raft {
     /// Whether a candidate whose log ends at `last` is up to date enough for this node's vote.
     private func isUpToDate(_ last: LogPosition) -> Bool {
         last.isAtLeastAsUpToDate(as: log.last) && last.isAtLeastAsUpToDate(as: commitFloor)
+            && coversLostTail(last)
     }
 
     /// Whether the node had contact with a leader so recently that it should reject other candidates.
@@ -197,7 +198,7 @@ extension Raft {
 
     private mutating func becomeLeader(at now: Instant, into effects: inout [Effect]) {
         enter(.leader, term, id, because: .electionWon, at: now, into: &effects)
-        fetch = nil
+        (fetch, lostTail) = (nil, nil)
         // Thesis, figure 3.1: "nextIndex[]: initialized to leader last log index + 1", "matchIndex[]:
         // initialized to 0".
         let next = log.lastIndex.next

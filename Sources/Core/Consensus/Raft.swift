@@ -44,6 +44,11 @@ public struct Raft: Sendable {
     var syncLatency: SyncLatency = SyncLatency()
     /// Whether the node may have lost votes or acknowledged entries; see ``Restored/abstains``.
     public internal(set) var abstains: Bool
+    /// The last position that the node may have acknowledged before its final disk write was found
+    /// incomplete. It elects no log that ends earlier. Nil once it matches a leader's log that far.
+    public internal(set) var lostTail: LogPosition?
+    /// A committed index at which a leader's log differs from this one. The caller must stop serving.
+    public internal(set) var contradictedAt: LogIndex?
     /// Whether the disk is full or unresponsive; see ``Event/storageDegraded(_:)``.
     public internal(set) var isStorageDegraded = false
     /// Whether the node avoids leading because its state machine can't be trusted; see
@@ -64,7 +69,7 @@ public struct Raft: Sendable {
     /// Whether the node has delayed a campaign since it last knew a leader.
     var hasDeferredCampaign = false
     /// The last index known to match the current leader's log. Maintained only while the node abstains from
-    /// quorums after possible data loss.
+    /// quorums after possible data loss, or has a lost tail.
     var leaderMatchIndex = LogIndex.zero
     /// A log position that another node knows to be committed. This node must not lead while its log is
     /// behind that position.
@@ -108,6 +113,7 @@ public struct Raft: Sendable {
         generator = SeededRandom(seed: seed)
         snapshot = restored.snapshot
         abstains = restored.abstains
+        lostTail = restored.lostTail
         durability = Durability(hardState: restored.hardState, lastIndex: log.lastIndex)
         // The log can have a later term than the hard state, if a snapshot became durable before its term was
         // written. The node can't have voted in that later term, because a vote is sent only after its term
@@ -151,6 +157,7 @@ public struct Raft: Sendable {
         case .stateLost(let peer): handleStateLost(reportedBy: peer, at: now, into: &effects)
         case .committedElsewhere(let position):
             if position.isAtLeastAsUpToDate(as: commitFloor) { commitFloor = position }
+        case .peerLogsEnd(let position): limitLostTail(to: position)
         case .storageDegraded(let isStorageDegraded):
             setStorageDegraded(isStorageDegraded, at: now, into: &effects)
         case .linkSaturated: handleLinkSaturated(at: now, into: &effects)
@@ -231,6 +238,7 @@ extension Raft {
         }
         if message.term < term { return receiveStale(message, into: &effects) }
         if message.term > term && !adoptTerm(of: message, at: now, into: &effects) { return }
+        if role != .leader, isContradicted(by: message.body) { return }
         dispatch(message, at: now, into: &effects)
     }
 

@@ -151,6 +151,9 @@ public struct Node: Sendable {
     public mutating func endTurn(at now: Instant, wall: WallTime, into effects: inout [NodeEffect]) {
         if rejoining != nil { requestProof(now, wall) }
         if !historyGuard.isEmpty || outOfService != nil { checkHistory(at: now, wall: wall) }
+        if let index = replica.raft.contradictedAt {
+            takeOutOfService(.diverged(at: index), at: now, wall: wall)
+        }
         checkDiskStall(now, wall)
         if leaderCheck.deadline <= now { expireLeaderCheck(now, wall) }
         if !linkTests.byPeer.isEmpty { reviewLinkTests(now) }

@@ -10,6 +10,14 @@ public struct PeerStateReply: Sendable, Equatable {
     public var committed: LogPosition
     /// The term, vote and match index that the member remembers for the querying node, if any.
     public var lastKnownState: LastKnownPeerState?
+    /// Sent only on request, because release 0.5.0 can't decode it.
+    var logEnd: LogEnd?
+
+    struct LogEnd: Sendable, Equatable {
+        /// The member's last entry, or the origin if the member has lost data and can't be elected.
+        var last: LogPosition
+        var voters: [NodeID]
+    }
 
     /// Creates a reply.
     public init(
@@ -26,12 +34,15 @@ public struct PeerStateReply: Sendable, Equatable {
 }
 
 extension PeerStateReply {
-    /// Encodes a line with the committed position, an optional line with the last known state, and then the
-    /// voter state, if known, in its file format.
+    /// Encodes a line with the committed position, optional lines with the last known state and the log's
+    /// end, and then the voter state, if known, in its file format.
     public func encode() -> [UInt8] {
         var text = "committed \(committed.index) \(committed.term)\n"
         if let known = lastKnownState {
             text += "remembers \(known.term) \(known.matchIndex) \(known.hasVoted ? 1 : 0)\n"
+        }
+        if let logEnd {
+            text += "log \(logEnd.last.index) \(logEnd.last.term)\(logEnd.voters.map { " \($0)" }.joined())\n"
         }
         guard case .voterState(let voterState) = voterState else { return Array(text.utf8) }
         return Array(text.utf8) + voterState.encode()
@@ -49,6 +60,12 @@ extension PeerStateReply {
             guard known.count == 3 else { return nil }
             lastKnownState = LastKnownPeerState(
                 term: Term(known[0]), matchIndex: LogIndex(known[1]), hasVoted: known[2] == 1)
+        }
+        if let log = Self.numbers(after: "log", in: &rest) {
+            guard log.count >= 2 else { return nil }
+            logEnd = LogEnd(
+                last: LogPosition(index: LogIndex(log[0]), term: Term(log[1])),
+                voters: log.dropFirst(2).map { NodeID($0) })
         }
         if !rest.isEmpty {
             guard let voterState = VoterState(decoding: Array(rest)) else { return nil }

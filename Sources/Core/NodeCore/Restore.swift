@@ -136,9 +136,8 @@ public func restore<D: Disk>(
             disk: disk, directory: directory.logDirectory, identity: identity,
             limits: settings.logLimits)
         notes += log.recovered.notes
-        if log.recovered.isTruncated, let newDisk = settings.newDisk {
-            // The log file was truncated, so this node must not vote. Record that before writing to the log,
-            // because a write would erase the evidence of the truncation.
+        if log.recovered.loss != nil, let newDisk = settings.newDisk {
+            // Record that this node must not vote before writing to the log, which erases the evidence.
             voterState = VoterState(disk: newDisk, hasVote: false)
             try voterState?.write(to: directory.path, on: disk)
         }
@@ -164,6 +163,11 @@ public func restore<D: Disk>(
         if isPlanted(.emptyDiskVotes), voterState?.hasVote == false { abstains = false }
         let replica = try replay(settings, &log, &base, abstains: abstains, seed: seed, now: now)
         let isAlone = abstains && !replica.raft.abstains
+        if isAlone, let loss = log.recovered.loss, loss.isCertain {
+            throw RestoreError(
+                "\(loss.reason), and there is no other replica to repair it from: restore a backup, or save "
+                    + "the remaining data with parley recover", isDamage: true)
+        }
         if isAlone, voterState?.hasVote == false {
             voterState?.hasVote = true
             try voterState?.write(to: directory.path, on: disk)
@@ -324,6 +328,7 @@ private func replay<D: Disk>(
     let list = base.keyspace.memberList
     let memberCount = list.version > 0 ? list.active.count : settings.voters.count
     restored.abstains = abstains && (memberCount > 1 || settings.hasPeers)
+    if restored.abstains { restored.lostTail = log.recovered.lostTail }
     let raft = Raft(options: settings.options, restored: restored, seed: seed, now: now)
     return Replica(
         raft: raft, keyspace: base.keyspace, configuration: members, tail: tail, checkpoint: base.reference,

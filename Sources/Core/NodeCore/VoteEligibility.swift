@@ -28,6 +28,8 @@ public struct VoteEligibility: Sendable {
     /// The startup check that asks the peers whether this voter's data directory is stale; nil when it is not
     /// running.
     private var staleDiskCheck: StaleDiskCheck?
+    /// Runs while the log has a lost tail. It is created by the first call of `progress`.
+    private var lostTailCheck: LostTailCheck?
     /// The voter state to write next.
     private var pendingState: VoterState?
     private var nextWriteAt = Instant.zero
@@ -68,29 +70,40 @@ public struct VoteEligibility: Sendable {
     /// When ``progress(_:at:wall:directory:on:)`` is next due.
     public func deadline(of node: borrowing Node) -> Instant {
         if pendingState != nil { return nextWriteAt }
-        if let staleDiskCheck { return staleDiskCheck.deadline(hasVote: !node.replica.raft.abstains) }
-        return bootstrap?.deadline ?? .never
+        let startup: Instant? = staleDiskCheck?.deadline(hasVote: !node.replica.raft.abstains)
+        return min(startup ?? bootstrap?.deadline ?? .never, lostTailCheck?.deadline ?? .never)
     }
 
     /// Whether no work remains.
-    public var isSettled: Bool { bootstrap == nil && staleDiskCheck == nil && pendingState == nil }
+    public var isSettled: Bool {
+        bootstrap == nil && staleDiskCheck == nil && lostTailCheck == nil && pendingState == nil
+    }
 
     /// Returns the peers to query now, each with a number that must accompany its reply.
     public mutating func dueQueries(at now: Instant) -> [(node: NodeID, number: UInt64)] {
-        staleDiskCheck?.dueQueries(at: now) ?? bootstrap?.dueQueries(at: now) ?? []
+        (staleDiskCheck?.dueQueries(at: now) ?? bootstrap?.dueQueries(at: now) ?? [])
+            + (lostTailCheck?.dueQueries(at: now) ?? [])
     }
 
+    /// Whether the query with this number asks where the peer's log ends.
+    public static func asksForLogEnd(_ query: UInt64) -> Bool { query & LostTailCheck.queryFlag != 0 }
+
     /// Returns this node's reply to a query from `peer`.
-    public func stateReply(of node: Node, for peer: NodeID) -> PeerStateReply {
+    public func stateReply(of node: Node, for peer: NodeID, withLogEnd: Bool = false) -> PeerStateReply {
         let voterState = voterState ?? VoterState(disk: 0, hasVote: true)
         // Report the voter state as unknown if this node has log entries but may not vote. A cluster exists
         // in that case, but this node can't say which disks bootstrapped it.
         let isKnown = voterState.hasVote || node.replica.raft.lastIndex == .zero
         let raft = node.replica.raft
-        return PeerStateReply(
+        var reply: PeerStateReply = PeerStateReply(
             voterState: isKnown ? .voterState(voterState) : .none,
             committed: LogPosition(index: raft.commit, term: raft.term(at: raft.commit) ?? .zero),
             lastKnownState: raft.lastKnownState(of: peer))
+        if withLogEnd {
+            reply.logEnd = PeerStateReply.LogEnd(
+                last: voterState.hasVote ? raft.lastPosition : .origin, voters: raft.configuration.allVoters)
+        }
+        return reply
     }
 
     /// Handles a peer's reply, which is nil if the peer was unreachable or a different node responded.
@@ -98,6 +111,10 @@ public struct VoteEligibility: Sendable {
         _ reply: PeerStateReply?, to query: UInt64, from peer: NodeID, _ node: inout Node, at now: Instant,
         wall: WallTime
     ) -> Change? {
+        guard !Self.asksForLogEnd(query) else {
+            lostTailCheck?.record(reply, to: query, from: peer, at: now)
+            return nil
+        }
         if case .voterState(let other)? = reply?.voterState, let disk = voterState?.disk,
             other.bootstrapDisks.contains(BootstrapDisk(node: localID, disk: disk))
         {
@@ -152,6 +169,7 @@ public struct VoteEligibility: Sendable {
                 staleDiskCheck?.add(link.id)
             }
         }
+        checkLostTail(&node, at: now, wall: wall)
         if let staleDiskCheck {
             if node.replica.raft.abstains, staleDiskCheck.isSatisfied(at: now) {
                 node.becomeEligible(at: now, wall: wall)
@@ -181,6 +199,23 @@ public struct VoteEligibility: Sendable {
         return wasReplaced ? .rejoined : nil
     }
 
+    private mutating func checkLostTail(_ node: inout Node, at now: Instant, wall: WallTime) {
+        guard node.replica.raft.lostTail != nil, !node.isRemoved else { return lostTailCheck = nil }
+        var check: LostTailCheck = lostTailCheck ?? LostTailCheck(localID: localID)
+        check.add(voters: node.replica.raft.configuration.allVoters)
+        if let last = check.finishRound(at: now) { node.step(.peerLogsEnd(last), now, wall) }
+        lostTailCheck = check
+    }
+
+    /// Explains to the operator why the node can't help to elect a leader, although it has a vote.
+    public func lostTailReason(of node: borrowing Node, name: (NodeID) -> String) -> String? {
+        guard let pending = lostTailCheck?.pendingVoters, !pending.isEmpty, node.replica.raft.leader == nil
+        else { return nil }
+        return "the last write to its log is incomplete, and may have been acknowledged; it votes only for a "
+            + "node that has that write, unless no voter has it; waiting for: "
+            + pending.map(name).joined(separator: ", ") + " (if they are lost, use parley recover)"
+    }
+
     /// Explains to the operator why the node may not vote; nil if it may, or soon will.
     public func abstentionReason(name: (NodeID) -> String) -> String? {
         guard let bootstrap else { return nil }
@@ -194,4 +229,9 @@ public struct VoteEligibility: Sendable {
             : "a new cluster starts only after all members have reported an empty data directory; "
                 + "waiting for: \(names) (down, or holding data)"
     }
+}
+
+extension Configuration {
+    /// The voters, including the outgoing ones of a joint configuration.
+    fileprivate var allVoters: [NodeID] { members.filter(isVoter) }
 }

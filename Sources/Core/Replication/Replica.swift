@@ -285,6 +285,8 @@ public struct Replica: Sendable {
             stepRaft(.linkSaturated, at: now, into: &effects)
         case .committedElsewhere(let position):
             stepRaft(.committedElsewhere(position), at: now, into: &effects)
+        case .peerLogsEnd(let position):
+            stepRaft(.peerLogsEnd(position), at: now, into: &effects)
         case .stateLost(let peer):
             stepRaft(.stateLost(peer), at: now, into: &effects)
         case .removed(let peer):

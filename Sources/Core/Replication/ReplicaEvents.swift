@@ -92,6 +92,8 @@ public enum ReplicaEvent: Sendable {
     case linkSaturated
     /// A peer knows this entry to be committed: see ``Consensus/Event/committedElsewhere(_:)``.
     case committedElsewhere(LogPosition)
+    /// No other voter's log goes beyond this position: see ``Consensus/Event/peerLogsEnd(_:)``.
+    case peerLogsEnd(LogPosition)
     /// A peer has shown that the node lost state: see ``Consensus/Event/stateLost(_:)``.
     case stateLost(NodeID)
     /// A peer reports that this node was removed from the cluster, so all pending requests fail.

@@ -17,6 +17,10 @@ struct Batch {
     /// The checksum of the last record, which the next record stores to form a chain.
     private(set) var chain: UInt32
     private(set) var bytes: [UInt8] = []
+    /// Where the segment's durable records end. After a torn write, that is before `offset`.
+    var durableEnd: Int = 0
+    /// The log's state at the end of the batch.
+    var promise: Promise = Promise()
     private let seed: UInt32
     private let group: UInt64
     /// The offset in `bytes` of the last record; nil once the batch is closed.
@@ -55,8 +59,8 @@ struct Batch {
 
     /// Where the next record will start in the file.
     var end: Int { offset + bytes.count }
-    /// The number of bytes left in the segment.
-    var remainingCapacity: Int { capacity - end }
+    /// The number of bytes left for records in the segment.
+    var remainingCapacity: Int { capacity - LogExtent.trailerBytes - end }
 
     mutating func append(entry: Entry) {
         append(
@@ -113,6 +117,7 @@ struct Batch {
         precondition(last == nil)
         isNew = false
         offset += bytes.count
+        durableEnd = offset
         if bytes.capacity > min(1 << 20, max(capacity / 16, 16 << 10)) {
             bytes = []
         } else {

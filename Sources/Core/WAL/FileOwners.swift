@@ -19,7 +19,7 @@ extension OwnedFile: Sendable where D: Sendable {}
 /// The files of a ``WriteAheadLog``.
 final class LogFiles<D: Disk> {
     var directory: SegmentDirectory<D>
-    /// The segments on disk, oldest first; never empty.
+    /// The segments on disk, oldest first; never empty in an open log.
     var segments: [Segment]
 
     init(_ segments: [Segment], in directory: SegmentDirectory<D>) {
@@ -30,6 +30,7 @@ final class LogFiles<D: Disk> {
     deinit {
         for segment in segments where segment.isOpen { directory.disk.close(segment.file) }
         if let work = directory.preparing { directory.disk.close(work.file) }
+        if let file = directory.extents.file { directory.disk.close(file) }
     }
 }
 

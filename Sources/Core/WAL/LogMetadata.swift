@@ -30,6 +30,11 @@ struct LogMetadata {
 
     init(after base: LogPosition) { terms = LogTerms(after: base) }
 
+    /// Returns the state for a trailer. A lost tail takes the place of the last position.
+    func promise(lostTail: LogPosition?) -> Promise {
+        Promise(last: lostTail ?? terms.last, term: hardState?.term ?? .zero, vote: hardState?.vote)
+    }
+
     /// Records an entry, replacing those at its index and above.
     mutating func add(index: LogIndex, term: Term, at mark: Mark, bytes: Int, spacing: Int) {
         var breaks = marks.last?.sequence != mark.sequence

@@ -13,9 +13,10 @@ public struct Recovered: Sendable, Equatable {
     public var configurations: [IndexedConfiguration]
     /// Messages for the operator about truncations, repairs and cleanups.
     public var notes: [String]
-    /// Whether the newest segment's file was truncated, so that acknowledged entries and votes may be
-    /// missing.
-    public var isTruncated = false
+    /// Set if an unknown number of acknowledged entries and votes may be missing.
+    public var loss: LogLoss?
+    /// The last position of an incomplete final write, whose entries may have been acknowledged.
+    public var lostTail: LogPosition?
 }
 
 /// Reads the whole log and changes nothing.
@@ -34,8 +35,13 @@ struct LogRecovery<D: Disk> {
     private(set) var metadata = LogMetadata(after: .origin)
     private(set) var configurations: [IndexedConfiguration] = []
     private(set) var notes: [String] = []
-    /// Whether the newest segment's file is shorter than its recorded size.
-    private(set) var isTruncated = false
+    private(set) var loss: LogLoss?
+    private(set) var lostTail: LogPosition?
+    /// The newest extents in the extent file, and in the newest segment's trailer.
+    private(set) var recorded: LogExtent?
+    private(set) var trailer: LogExtent?
+    /// Whether an incomplete record follows the last valid one.
+    private var isTorn: Bool = false
     /// Where the newest segment's records end, and the last one's checksum.
     private(set) var end = 0
     private(set) var chain: UInt32 = 0
@@ -54,6 +60,7 @@ struct LogRecovery<D: Disk> {
             try withWALError { () throws(DiskError) in
                 try disk.syncDirectory(directory)
                 names = try disk.list(directory)
+                recorded = try ExtentWriter.read(in: directory, salt: identity.salt, on: disk)
             }
             try openSegments()
             try dropObsolete()
@@ -63,6 +70,7 @@ struct LogRecovery<D: Disk> {
                 if position < segments.count - 1 { segments[position].close(on: disk) }
             }
             try validate()
+            try compareWithExtents()
         } catch {
             close()
             throw error
@@ -73,7 +81,7 @@ struct LogRecovery<D: Disk> {
     var recovered: Recovered {
         Recovered(
             hardState: metadata.hardState ?? HardState(), log: metadata.terms, configurations: configurations,
-            notes: notes, isTruncated: isTruncated)
+            notes: notes, loss: loss, lostTail: lostTail)
     }
 
     /// Closes all files.
@@ -95,13 +103,6 @@ struct LogRecovery<D: Disk> {
                 }
                 let found = try SegmentHeader.decode(
                     Array(sector[..<count]), sequence: sequence, identity: identity, file: path)
-                if sequence == newest && size < found.header.capacity {
-                    isTruncated = true
-                    if isPlanted(.cutLogVotes) { isTruncated = false }
-                    notes.append(
-                        "the log segment \(path) shrank from \(found.header.capacity) to \(size) "
-                            + "bytes: entries or votes that the node acknowledged may be missing")
-                }
                 headers.append(found)
                 segments.append(Segment(sequence: sequence, file: file, size: size, base: found.header.base))
                 if sequence != newest { segments[segments.count - 1].close(on: disk) }
@@ -182,16 +183,8 @@ struct LogRecovery<D: Disk> {
                 )
             }
             (end, chain) = (scanner.offset, scanner.chain)
-            let isTorn = try withWALError { () throws(DiskError) in try scanner.isTorn(on: disk) }
+            isTorn = try withWALError { () throws(DiskError) in try scanner.isTorn(on: disk) }
             if isPlanted(.refusesTornTail), isTorn { throw corrupt(segment, scanner.offset, "torn") }
-            if isTorn {
-                notes.append(
-                    """
-                    the log was truncated after \(metadata.terms.last): the discarded data was never \
-                    acknowledged
-                    """
-                )
-            }
         } else if scanner.offset != expectedEnd || scanner.chain != headers[position + 1].header.previous {
             throw corrupt(
                 segment, scanner.offset,
@@ -264,6 +257,34 @@ struct LogRecovery<D: Disk> {
                 "the stored term was raised from \(state.term) to \(last.term) to match the last log entry")
             state = HardState(term: last.term, vote: nil, commit: state.commit)
             metadata.hardState = state
+        }
+    }
+
+    /// Finds out whether the log once reached further than its valid records.
+    private mutating func compareWithExtents() throws(WALError) {
+        let newest: Segment = segments[segments.count - 1]
+        let capacity: Int = max(headers[headers.count - 1].header.capacity, newest.size)
+        trailer = try withWALError { () throws(DiskError) in
+            try LogExtent.read(
+                2, from: newest.file, at: max(0, capacity - LogExtent.trailerBytes),
+                seed: SegmentHeader.seed(sequence: newest.sequence, salt: identity.salt), on: disk
+            ).max { $0.number < $1.number }
+        }
+        if isPlanted(.takesDamageForTornTail) { return }
+        let assessment: LossAssessment = LossAssessment(
+            directory: directory, segment: newest, capacity: capacity, end: end, trailer: trailer,
+            recorded: recorded)
+        (loss, lostTail) = (assessment.loss, assessment.lostTail(of: metadata.terms))
+        if isPlanted(.cutLogVotes) { loss = nil }
+        let state: HardState = assessment.promised(beyond: metadata.hardState ?? HardState())
+        if state != HardState() { metadata.hardState = state }
+        let last: LogPosition = metadata.terms.last
+        if let loss {
+            notes.append("\(loss.reason): entries or votes that the node acknowledged may be missing")
+        } else if let lostTail {
+            notes.append("the log ends at \(last), because its last write, up to \(lostTail), is incomplete")
+        } else if isTorn {
+            notes.append("the log was truncated after \(last): the discarded data was never acknowledged")
         }
     }
 

@@ -50,9 +50,11 @@ struct SegmentDirectory<D: Disk> {
     /// Paths of files of the right size that are ready to become segments.
     private(set) var spares: [String] = []
     private(set) var preparing: Preparing?
+    private(set) var extents: ExtentWriter
     private var nextSpare: UInt64 = 1
 
-    init(disk: D, directory: String, limits: Limits) {
+    init(disk: D, directory: String, limits: Limits, extents: ExtentWriter) {
+        self.extents = extents
         self.disk = disk
         self.directory = directory
         self.limits = limits
@@ -89,11 +91,25 @@ struct SegmentDirectory<D: Disk> {
         }
     }
 
+    /// Writes a batch and its trailer, without a sync. In this order, a killed process leaves no trailer
+    /// without its batch.
+    mutating func write(_ batch: Batch, to file: DiskFile) throws(DiskError) {
+        try extents.open(in: directory, on: disk)
+        try disk.write(batch.bytes, to: file, at: batch.offset)
+        try extents.writeTrailer(for: batch, to: file, on: disk)
+    }
+
+    /// Records in the extent file that the newest segment is durable up to `end`.
+    mutating func recordDurable(_ sequence: UInt64, end: Int) throws(DiskError) {
+        try extents.recordDurable(sequence, end: end, on: disk)
+    }
+
     /// Creates a segment with its first batch: writes a temporary file, syncs it, renames it and syncs the
     /// directory.
     ///
     /// If it throws because the disk is full, nothing has changed and it may be retried.
     mutating func createSegment(_ batch: Batch) throws(DiskError) -> Segment {
+        try extents.open(in: directory, on: disk)
         let target = path(Self.segmentName(batch.sequence))
         let usual = batch.capacity == limits.segmentBytes
         let spare = usual ? spares.last : nil
@@ -109,7 +125,7 @@ struct SegmentDirectory<D: Disk> {
                 file = opened
                 if spare == nil { try disk.allocate(opened, count: batch.capacity) }
             }
-            try disk.write(batch.bytes, to: opened, at: 0)
+            try write(batch, to: opened)
             try disk.sync(opened)
             try disk.rename(source, to: target)
             if spare != nil { spares.removeLast() }

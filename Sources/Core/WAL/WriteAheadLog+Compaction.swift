@@ -68,6 +68,8 @@ extension WriteAheadLog {
             batch = Batch(header, capacity: limits.segmentBytes, identity: identity)
         }
         batch.close()
+        let lostTail: LogPosition? = lostTail.flatMap { snapshot.isAtLeastAsUpToDate(as: $0) ? nil : $0 }
+        batch.promise = Promise(last: lostTail ?? snapshot, term: state.term, vote: state.vote)
         do {
             let segment = try files.directory.createSegment(batch)
             let old = files.segments
@@ -77,6 +79,7 @@ extension WriteAheadLog {
             unwritten = []
             metadata = LogMetadata(after: snapshot)
             metadata.hardState = state
+            self.lostTail = lostTail
             for segment in old { try files.directory.recycle(segment) }
             try files.directory.disk.syncDirectory(files.directory.directory)
         } catch {

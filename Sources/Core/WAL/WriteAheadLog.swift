@@ -21,13 +21,18 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     /// The write buffer that receives the next record.
     var tail: Batch
     var metadata: LogMetadata
+    /// Stays in the trailers until the log has passed it, so that a restart does not forget it.
+    var lostTail: LogPosition?
     private var isUsable = true
 
     /// Creates the first segment of a new log in a directory that has none. It is durable on return.
     public static func create(
         disk: D, directory: String, identity: DirectoryIdentity, limits: Limits = Limits()
     ) throws(WALError) {
-        var segmentDirectory = SegmentDirectory(disk: disk, directory: directory, limits: limits)
+        let extents: ExtentWriter = ExtentWriter(
+            directory: directory, salt: identity.salt, recorded: nil, trailer: nil)
+        let files: LogFiles<D> = LogFiles(
+            [], in: SegmentDirectory(disk: disk, directory: directory, limits: limits, extents: extents))
         let names = try withWALError { () throws(DiskError) in try disk.list(directory) }
         guard !names.contains(where: { SegmentDirectory<D>.number(in: $0, suffix: ".log") != nil }) else {
             throw .alreadyExists(directory: directory)
@@ -37,9 +42,9 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
             isReset: true, previous: 0, previousEnd: 0)
         let batch = Batch(header, capacity: limits.segmentBytes, identity: identity)
         try withWALError { () throws(DiskError) in
-            try segmentDirectory.cleanUp(names)
-            while try !segmentDirectory.prepareSlice() {}
-            disk.close(try segmentDirectory.createSegment(batch).file)
+            try files.directory.cleanUp(names)
+            while try !files.directory.prepareSlice() {}
+            files.segments = [try files.directory.createSegment(batch)]
         }
     }
 
@@ -58,28 +63,43 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         disk: D, directory: String, identity: DirectoryIdentity, limits: Limits = Limits()
     ) throws(WALError) {
         let recovery = try LogRecovery(disk: disk, directory: directory, identity: identity, limits: limits)
-        var segmentDirectory = SegmentDirectory(disk: disk, directory: directory, limits: limits)
+        let extents: ExtentWriter = ExtentWriter(
+            directory: directory, salt: identity.salt, recorded: recovery.recorded, trailer: recovery.trailer)
+        let files: LogFiles<D> = LogFiles(
+            recovery.segments,
+            in: SegmentDirectory(disk: disk, directory: directory, limits: limits, extents: extents))
         var tail = Self.continuation(of: recovery, identity: identity, limits: limits)
-        do throws(DiskError) {
-            try segmentDirectory.cleanUp(recovery.names)
-            if !tail.isNew {
-                tail.close()
-                let file = recovery.segments[recovery.segments.count - 1].file
-                try disk.write(tail.bytes, to: file, at: tail.offset)
-                try disk.sync(file)
-                tail.becameDurable()
-            }
-            for segment in recovery.obsolete { try segmentDirectory.recycle(segment) }
+        try withWALError { () throws(DiskError) in
+            try files.directory.cleanUp(recovery.names)
+            if !tail.isNew { try Self.writeRestart(&tail, after: recovery, to: files) }
+            for segment in recovery.obsolete { try files.directory.recycle(segment) }
             if !recovery.obsolete.isEmpty { try disk.syncDirectory(directory) }
-        } catch {
-            for segment in recovery.segments where segment.isOpen { disk.close(segment.file) }
-            throw error.isNoSpace ? .noSpace(error) : .disk(error)
         }
         self.identity = identity
         self.tail = tail
-        files = LogFiles(recovery.segments, in: segmentDirectory)
+        self.files = files
         metadata = recovery.metadata
+        lostTail = recovery.lostTail
         recovered = recovery.recovered
+    }
+
+    private static func writeRestart(
+        _ batch: inout Batch, after recovery: LogRecovery<D>, to files: LogFiles<D>
+    )
+        throws(DiskError)
+    {
+        batch.close()
+        batch.promise = recovery.metadata.promise(lostTail: recovery.lostTail)
+        let file: DiskFile = files.segments[files.segments.count - 1].file
+        do {
+            try files.directory.write(batch, to: file)
+            try files.directory.disk.sync(file)
+            batch.becameDurable()
+            try files.directory.recordDurable(batch.sequence, end: batch.end)
+        } catch {
+            // A node must start on a full disk, even if it has no extent file yet. The next sync retries.
+            guard error.isNoSpace else { throw error }
+        }
     }
 
     /// Returns the write buffer to use after recovery. It continues the newest segment with a restart record,
@@ -89,12 +109,11 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     ) -> Batch {
         let newest = recovery.segments[recovery.segments.count - 1]
         let start = aligned(recovery.end, to: SegmentHeader.byteCount)
-        // If the segment's file was truncated, start a new segment. Otherwise every later startup would
-        // detect the same truncation again.
-        guard start + RecordHeader.byteCount <= newest.size, !recovery.isTruncated else {
+        // After a loss, start a new segment. Otherwise every later startup would detect the same loss again.
+        guard start < newest.size - LogExtent.trailerBytes, recovery.loss == nil else {
             // A small segment shows that the disk had no space for one of the usual size.
             var limits: Limits = limits
-            if !recovery.isTruncated { limits.segmentBytes = min(limits.segmentBytes, newest.size) }
+            if recovery.loss == nil { limits.segmentBytes = min(limits.segmentBytes, newest.size) }
             return successor(
                 of: newest.sequence, end: recovery.end, chain: recovery.chain, metadata: recovery.metadata,
                 needing: 0,
@@ -103,7 +122,10 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         var batch = Batch(
             sequence: newest.sequence, capacity: newest.size, base: newest.base, identity: identity,
             offset: start, chain: recovery.chain)
+        batch.durableEnd = recovery.end
         batch.appendRestart()
+        // The term and the vote may have come from the trailer.
+        if let state = recovery.metadata.hardState { batch.append(hardState: state) }
         return batch
     }
 
@@ -139,6 +161,9 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
             metadata.add(
                 index: entry.index, term: entry.term, at: mark, bytes: size, spacing: limits.markSpacing)
         }
+        if let lostTail, !entries.isEmpty, metadata.terms.last.isAtLeastAsUpToDate(as: lostTail) {
+            self.lostTail = nil
+        }
         guard var state = hardState else { return }
         state.commit = min(state.commit, metadata.terms.lastIndex)
         guard state != metadata.hardState else { return }
@@ -153,18 +178,17 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     /// not be acknowledged, and the call may be retried. After any other error the log is unusable.
     public mutating func sync() throws(WALError) {
         try checkUsable()
-        tail.close()
+        closeTail()
         do {
             while let batch = unwritten.first {
                 try write(batch)
                 unwritten.removeFirst()
             }
-            guard !tail.bytes.isEmpty else { return }
             if tail.isNew {
                 try addSegment(tail)
-            } else {
+            } else if !tail.bytes.isEmpty {
                 let file = files.segments[files.segments.count - 1].file
-                try files.directory.disk.write(tail.bytes, to: file, at: tail.offset)
+                try files.directory.write(tail, to: file)
                 if isPlanted(.doesNotSync) { return tail.becameDurable() }
                 if isPlanted(.doesNotSyncHardState), tail.bytes.count <= SegmentHeader.byteCount {
                     return tail.becameDurable()
@@ -172,6 +196,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
                 try files.directory.disk.sync(file)
             }
             tail.becameDurable()
+            try files.directory.recordDurable(tail.sequence, end: tail.end)
         } catch {
             if isPlanted(.believesFailedSync), error.operation == .sync, unwritten.isEmpty, !tail.isNew {
                 return tail.becameDurable()
@@ -183,8 +208,13 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     private mutating func write(_ batch: Batch) throws(DiskError) {
         if batch.isNew { return try addSegment(batch) }
         let file = files.segments[files.segments.count - 1].file
-        try files.directory.disk.write(batch.bytes, to: file, at: batch.offset)
+        try files.directory.write(batch, to: file)
         try files.directory.disk.sync(file)
+    }
+
+    private mutating func closeTail() {
+        tail.close()
+        tail.promise = metadata.promise(lostTail: lostTail)
     }
 
     /// Preallocates one chunk of the next segment file (the spare), so that appends never wait long for a new
@@ -237,7 +267,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     }
 
     private mutating func rollOver(needing size: Int) {
-        tail.close()
+        closeTail()
         var end = tail.end
         if isPlanted(.wrongEndOfSegment) { end = tail.offset }
         let next = Self.successor(
@@ -256,7 +286,8 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         let header = SegmentHeader(
             sequence: sequence + 1, cluster: identity.cluster, node: identity.node, group: identity.group,
             base: metadata.terms.last, isReset: false, previous: chain, previousEnd: end)
-        let minimumSize = SegmentHeader.byteCount + RecordHeader.recordBytes(payload: 8) + size
+        let minimumSize =
+            SegmentHeader.byteCount + RecordHeader.recordBytes(payload: 8) + size + LogExtent.trailerBytes
         let capacity = max(limits.segmentBytes, aligned(minimumSize, to: SegmentHeader.byteCount))
         var batch = Batch(header, capacity: capacity, identity: identity)
         if isPlanted(.leavesHardStateBehind) { return batch }

@@ -281,8 +281,7 @@ extension DiskCore {
         count = min(count, writableBytes)
         state.change(number) { $0.write(bytes, count: count, at: offset) }
         counters.bytesWritten += count
-        if let last = synced, last.file == number, last.offset >= offset { synced = nil }
-        if state.files[number].kind == .segments { written = (number, offset) }
+        if offset + 1024 < state.files[number].bytes.count { lastWrites[number] = offset..<offset + count }
         if crashes { throw crashError(.write, file.path) }
         switch fault {
         case .writeError?, .noSpace?:
@@ -360,7 +359,6 @@ extension DiskCore {
         }
         if isArmed, try applySyncFault(number) { return number }
         if state.files[number].hasUnsyncedChanges { state.files[number].flush() }
-        if let last = written, last.file == number { synced = last }
         return number
     }
 }

@@ -29,10 +29,8 @@ struct DiskCore {
     /// Whether data at rest can be damaged.
     var isDecaying = false
     var faultRecords: [DiskFaultRecord] = []
-    /// `written` is the file and offset at which the last write to a log segment began. `synced` is the same
-    /// for the last such write that has been synced.
-    var written: (file: Int, offset: Int)?
-    var synced: (file: Int, offset: Int)?
+    /// The bytes of the last write to each file, by its number, except for a write to its last sectors.
+    var lastWrites: [Int: Range<Int>] = [:]
     /// The random generator that decides how far an operation gets before a crash interrupts it, and the
     /// order of directory listings.
     var crashRandom: SeededRandom
@@ -66,7 +64,6 @@ struct DiskCore {
         openFiles = 0
         locks.removeAll()
         isDead = false
-        (written, synced) = (nil, nil)
         crashAtChange = .max
         consumed = 0
         counters.crashes += 1

@@ -78,9 +78,16 @@ public final class SimulatedDisk {
         core.state.files[number].flip(bit: bit, ofByte: offset)
     }
 
-    /// The file and offset of the last synced write to a log segment, or nil if there is none.
-    public var lastSyncedWrite: (path: String, offset: Int)? {
-        core.synced.map { (core.state.files[$0.file].path, $0.offset) }
+    /// Returns the bytes of the last write to a log segment before its trailer, or nil if there is none.
+    public func lastWrite(to path: String) -> Range<Int>? {
+        core.state.file(path).flatMap { core.lastWrites[$0] }
+    }
+
+    /// Durably removes a file of a disk that no process is using.
+    public func delete(_ path: String) {
+        guard let number = core.state.file(path), let location = core.state.location(of: path) else { return }
+        core.state.unlink(number, in: location.directory)
+        core.state.flushDirectory(location.directory)
     }
 
     /// Makes a random durable sector in a file of these kinds unreadable. Returns false if there is none.

@@ -7,7 +7,7 @@ package import Simulator
 /// The profiles that run unmodified `parley` processes in virtual time.
 package enum NodeSimulation {
     package enum Profile: String {
-        case node, lifecycle, placement, fleet, identity
+        case node, lifecycle, placement, fleet, identity, damage
     }
 
     private enum LifecycleScenario: CaseIterable {
@@ -75,6 +75,8 @@ package enum NodeSimulation {
         case .fleet:
             try await FleetScenarios(cluster, procedures).perform(select(FleetScenarios.Kind.all))
         case .identity: try await runLogins(on: cluster)
+        case .damage:
+            try await DiskDamage(cluster).inject(select(DiskDamage.Kind.allCases), procedures: procedures)
         case .lifecycle:
             switch select(LifecycleScenario.allCases) {
             case .recovery: try await procedures.perform(.recovery)

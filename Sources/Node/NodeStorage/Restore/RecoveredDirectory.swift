@@ -64,10 +64,12 @@ public struct RecoveredDirectory: Sendable {
                 // Version 1 of the member list holds exactly the voters that bootstrapped the cluster.
                 evidence.configuration = Configuration(voters: state.memberList.all.map(\.id))
             }
-            if voterState?.hasVote == false {
+            if let loss = restored.log.recovered.loss {
+                evidence.gap = loss.reason
+            } else if voterState?.hasVote == false {
                 evidence.gap = "its disk was replaced, and it had not caught up yet"
-            } else if restored.log.recovered.isTruncated {
-                evidence.gap = "its log was truncated"
+            } else if restored.log.recovered.lostTail != nil {
+                evidence.gap = "the last write to its log is incomplete"
             }
             (node, cluster, keyspace, self.evidence) = (identity.nodeName, identity.cluster, state, evidence)
         } catch let error as StartError {

@@ -50,8 +50,10 @@ package final class PeerValidator: EnvironmentAccess {
 
     /// Rejects a request whose sender has a different history ID (comes from another bootstrap or restore).
     /// Returns true if the request was rejected.
-    package func rejectsHistory(of request: Request, from peer: NodeID, on handle: RequestHandle) -> Bool {
-        guard let stamp = request.peerParameter("history").flatMap({ HistoryStamp($0) }),
+    package func rejectsHistory(
+        of request: Request, in parameter: String = "history", from peer: NodeID, on handle: RequestHandle
+    ) -> Bool {
+        guard let stamp = request.peerParameter(parameter).flatMap({ HistoryStamp($0) }),
             core.node.rejects(stamp, of: peer)
         else { return false }
         rejectForeignHistory(request, from: peer, on: handle)

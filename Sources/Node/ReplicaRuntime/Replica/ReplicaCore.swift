@@ -146,6 +146,8 @@ import TLS
 
     /// Why the node has no vote; nil if it has one.
     package var missingVote: String? { eligibility.abstentionReason { name(of: $0) } }
+    /// Why the node withholds its vote from most candidates; nil if it does not.
+    package var lostTail: String? { eligibility.lostTailReason(of: node) { name(of: $0) } }
 
     /// Returns a function that maps the ID of a replicated timer, such as a lease's expiry, to its remaining
     /// time on this node's clock.

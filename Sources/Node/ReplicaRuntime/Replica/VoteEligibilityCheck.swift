@@ -6,6 +6,7 @@ import NodeServices
 import NodeSettings
 import PeerTransport
 import Primitives
+import Store
 import WAL
 import Workers
 
@@ -15,6 +16,8 @@ import Workers
 package final class VoteEligibilityCheck: LoopComponent {
     /// The route at which a node that has just started polls its peers.
     package static let path = "/peer/standing"
+    /// Asks for the end of the log, and carries the sender's history. Release 0.5.0 ignores it.
+    private static let logEndParameter: String = "log"
     /// Peer requests numbered from this value on are startup polls. Lower numbers are used for other
     /// requests, such as batches of Raft messages.
     private static let firstQueryNumber: UInt64 = 1 << 62
@@ -63,14 +66,17 @@ package final class VoteEligibilityCheck: LoopComponent {
                 continue
             }
             guard let member = memberList.member(peer) else { continue }
-            let url = member.url + Self.path + validator.historyQuery
+            let query: String =
+                VoteEligibility.asksForLogEnd(number)
+                ? "?\(Self.logEndParameter)=\(core.keyspace.history)" : validator.historyQuery
+            let url = member.url + Self.path + query
             _ = peerChannel.post(
                 .send(
                     peer: peer, batch: Self.firstQueryNumber | number, url: url,
                     body: validator.queryBody(from: memberList.localID, to: peer)))
         }
         log(core.eligibility.progress(&core.node, at: now, wall: logTime, write: persist))
-        guard !environment.isJoining, let missingVote = core.missingVote else { return }
+        guard !environment.isJoining, let missingVote = core.missingVote ?? core.lostTail else { return }
         if nextWarning == .never { nextWarning = now + .seconds(3) }
         if now >= nextWarning {
             nextWarning = now + .seconds(30)
@@ -115,7 +121,9 @@ package final class VoteEligibilityCheck: LoopComponent {
     /// Responds to the poll of a member that has just started.
     func respondToQuery(_ request: Request, on handle: RequestHandle) {
         let id = validator.sender(in: request)
-        if let id, validator.rejectsHistory(of: request, from: id, on: handle) { return }
+        let asksForLogEnd: Bool = request.peerParameter(Self.logEndParameter) != nil
+        let parameter: String = asksForLogEnd ? Self.logEndParameter : "history"
+        if let id, validator.rejectsHistory(of: request, in: parameter, from: id, on: handle) { return }
         if let id, core.node.replica.hasRemoved(id) {
             return validator.rejectRemoved(id, request, on: handle)
         }
@@ -130,7 +138,7 @@ package final class VoteEligibilityCheck: LoopComponent {
             environment.memberList.announce(url, for: peer.id)
             peerSender.greet(peer.id)
         }
-        let reply = core.eligibility.stateReply(of: core.node, for: peer.id)
+        let reply = core.eligibility.stateReply(of: core.node, for: peer.id, withLogEnd: asksForLogEnd)
         let response = Response(status: 200, contentType: "text/plain", body: reply.encode())
         transport.respond(to: handle, response)
     }

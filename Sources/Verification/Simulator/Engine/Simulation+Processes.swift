@@ -175,8 +175,11 @@ extension Simulation {
 }
 
 extension AcknowledgedState {
-    /// Creates the state that a node has just recovered from disk.
-    init(of raft: Raft) { (term, vote, last) = (raft.term, raft.vote, raft.lastPosition) }
+    /// Creates the state that a node has just recovered from disk. It answers for a lost tail, too.
+    init(of raft: Raft) {
+        (term, vote, last) = (raft.term, raft.vote, raft.lastPosition)
+        if let lostTail = raft.lostTail, !reaches(lostTail) { last = lostTail }
+    }
 }
 
 extension SimulatedNode {

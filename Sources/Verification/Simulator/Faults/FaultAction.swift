@@ -133,11 +133,16 @@ public enum FaultAction: Sendable, Equatable {
 
     /// The kinds of damage to durable data.
     public enum Damage: String, Sendable {
-        /// A bit flips in an older segment of the log.
-        case rotOldSegment
-        /// A bit flips in the newest log segment, before the last synced write. Because valid data follows
-        /// the damage, recovery can distinguish it from a torn write.
-        case rotNewestSegment
+        /// A bit flips anywhere in any file of the log.
+        case rotLog
+        /// A bit flips in the last records of the log.
+        case rotLogTail
+        /// The last records of the log become zeros, as if they had never been written.
+        case eraseLogTail
+        /// The newest segment's file ends before its last records.
+        case cutLog
+        /// A file of the log disappears.
+        case loseLogFile
         /// A bit flips in a checkpoint.
         case rotCheckpoint
         /// A bit flips in the newest checkpoint.
@@ -155,11 +160,12 @@ public enum FaultAction: Sendable, Equatable {
         var isSilent: Bool {
             switch self {
             case .misdirectedWrite, .lostWrite, .flippedRead: true
-            case .rotOldSegment, .rotNewestSegment, .rotCheckpoint, .rotNewestCheckpoint,
-                .unreadableCheckpoint:
-                false
+            default: false
             }
         }
+
+        /// Whether the damage occurs between a crash and the next start.
+        var needsRestart: Bool { [.rotLogTail, .eraseLogTail, .cutLog, .loseLogFile].contains(self) }
     }
 }
 

@@ -158,8 +158,8 @@ extension FaultGenerator {
         let at = moment(leaving: .seconds(4))
         addLoadSpike(at: at, duration: .seconds(1))
         let kinds: [FaultAction.Damage] = [
-            .rotNewestCheckpoint, .rotNewestCheckpoint, .rotCheckpoint, .rotNewestSegment, .rotNewestSegment,
-            .rotOldSegment, .lostWrite, .lostWrite, .misdirectedWrite,
+            .rotNewestCheckpoint, .rotNewestCheckpoint, .rotCheckpoint, .rotLog, .rotLog, .rotLog,
+            .lostWrite, .lostWrite, .misdirectedWrite,
         ]
         let kind = familyRandom.pick(kinds)
         add(.damage(node, kind), at: at + .milliseconds(900))
@@ -167,9 +167,9 @@ extension FaultGenerator {
         add(familyRandom.coinFlip() ? .kill(node) : .powerCut(node), duration: span(10, 1000), at: crashAt)
     }
 
-    /// Loses one node's disk, or rolls it back, while a second node is lagging. Then kills the leader, which
-    /// has all entries. The two nodes that lack committed entries must not carry on as if those entries never
-    /// existed.
+    /// Loses, damages or rolls back one node's disk while a second node is lagging. Then kills the leader,
+    /// which has all entries. The two nodes that lack committed entries must not carry on as if those entries
+    /// never existed.
     private mutating func drawDataLoss() {
         let node = familyRandom.pick(plan.damageableNodes)
         let (at, duration) = (moment(leaving: .seconds(8)), span(500, 3000))
@@ -177,9 +177,12 @@ extension FaultGenerator {
         add(
             .partition(.isolate(.node(otherThan(node)), sends: true, hears: true)), duration: duration,
             at: at + .milliseconds(1))
-        if familyRandom.coinFlip() {
-            add(.loseDisk(.node(node)), duration: span(1, 50), at: at + duration)
-        } else {
+        switch familyRandom.below(4) {
+        case 0: add(.loseDisk(.node(node)), duration: span(1, 50), at: at + duration)
+        case 1, 2:
+            let kinds: [FaultAction.Damage] = [.rotLogTail, .eraseLogTail, .cutLog, .loseLogFile]
+            add(.damage(.node(node), familyRandom.pick(kinds)), at: at + duration)
+        default:
             add(
                 .restoreOldDisk(.node(node)), duration: duration - .milliseconds(2), at: at + .milliseconds(2)
             )

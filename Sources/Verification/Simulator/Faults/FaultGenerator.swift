@@ -241,8 +241,8 @@ struct FaultGenerator {
     private mutating func drawDamage() {
         guard !plan.damageableNodes.isEmpty else { return }
         let kinds: [FaultAction.Damage] = [
-            .rotOldSegment, .rotNewestSegment, .rotCheckpoint, .rotNewestCheckpoint, .misdirectedWrite,
-            .lostWrite, .unreadableCheckpoint, .flippedRead,
+            .rotLog, .rotLogTail, .eraseLogTail, .cutLog, .loseLogFile, .rotCheckpoint, .rotNewestCheckpoint,
+            .misdirectedWrite, .lostWrite, .unreadableCheckpoint, .flippedRead,
         ]
         let node = Target.node(familyRandom.pick(plan.damageableNodes))
         switch familyRandom.below(10) {

@@ -216,49 +216,6 @@ extension Simulation {
         if node.isAlive { wakeCheckpoint(node) }
     }
 
-    private func damage(_ node: SimulatedNode, _ damage: FaultAction.Damage) {
-        guard plan.damageableNodes.contains(node.index) else { return }
-        node.hasDiskDamage = true
-        node.isDiskReplaced = false
-        if damage.isSilent { node.hasUndetectableDamage = true }
-        switch damage {
-        case .rotNewestSegment: rotNewestSegment(of: node)
-        case .rotNewestCheckpoint: flipBit(in: node.disk.paths(ending: ".checkpoint").last, of: node)
-        case .rotOldSegment: rotOldSegment(of: node)
-        case .rotCheckpoint: node.disk.flipRandomBit(.checkpoints, using: &node.random)
-        case .unreadableCheckpoint: node.disk.makeSectorUnreadable(.checkpoints, using: &node.random)
-        case .misdirectedWrite: node.disk.inject(.misdirectedWrite, in: .segments)
-        case .lostWrite: node.disk.inject(.lostWrite, in: .segments)
-        case .flippedRead: node.disk.inject(.flippedRead, in: .segments)
-        }
-    }
-
-    /// Flips a bit in a log segment other than the newest. The newest is avoided because damage at its end is
-    /// indistinguishable from a torn write.
-    private func rotOldSegment(of node: SimulatedNode) {
-        let paths = node.disk.paths(ending: ".log").dropLast()
-        guard !paths.isEmpty else { return }
-        flipBit(in: node.random.pick(Array(paths)), of: node)
-    }
-
-    /// Flips a bit in a segment before its last synced write. That write shows that all earlier data was
-    /// durable, so recovery cannot mistake the damage for a torn write.
-    private func rotNewestSegment(of node: SimulatedNode) {
-        // Skip the header, which has its own checksum, and the zeros that pad sectors.
-        let header = 512
-        guard let last = node.disk.lastSyncedWrite, last.path.hasSuffix(".log"), last.offset > header,
-            let bytes = node.disk.contents(last.path), last.offset <= bytes.count
-        else { return }
-        let drawn = node.random.number(in: header...last.offset - 1)
-        guard let offset = (drawn..<last.offset).first(where: { bytes[$0] != 0 }) else { return }
-        node.disk.flip(bit: node.random.below(8), ofByte: offset, in: last.path)
-    }
-
-    private func flipBit(in path: String?, of node: SimulatedNode) {
-        guard let path, let count = node.disk.contents(path)?.count, count > 0 else { return }
-        node.disk.flip(bit: node.random.below(8), ofByte: node.random.below(count), in: path)
-    }
-
     private func mayLoseDisk(_ node: SimulatedNode) -> Bool {
         plan.damageableNodes.contains(node.index) && !node.isLost && node.hasStartedBefore
             && (!node.joinsLater || node.core != nil)

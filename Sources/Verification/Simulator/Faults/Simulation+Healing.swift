@@ -206,6 +206,7 @@ extension Simulation {
             healthyNodes.removeAll { !isMember(nodes[$0]) }
             restoreHealthyQuorum()
         }
+        healVotersForLostTail()
         if areHealthyNodesUp { findLeader() } else { progress.healedAt = time }
         if let settling = progress.settling { checkSettled(since: settling) }
         if time - Int64(plan.safety.nanoseconds) > 300_000_000_000 {

@@ -117,7 +117,7 @@ extension ClusterObservations {
     func recordState(_ node: NodeGhost, _ state: NodeState) {
         node.before = node.now
         node.now = state
-        if !state.abstains { node.lost = nil }
+        if !state.abstains, !state.hasLostTail { node.lost = nil }
     }
 
     /// Records a disk write that the node requested in its last event loop iteration.

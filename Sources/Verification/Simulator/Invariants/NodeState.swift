@@ -11,6 +11,7 @@ struct NodeState: Sendable {
     var vote: NodeID?
     /// Whether the node abstains because it may have lost state.
     var abstains = false
+    var hasLostTail: Bool = false
     /// Whether the node is out of service because its state diverged.
     var hasLeftService = false
     var leader: NodeID?
@@ -45,6 +46,7 @@ struct NodeState: Sendable {
         term = node.replica.raft.term
         vote = node.replica.raft.vote
         abstains = node.replica.raft.abstains
+        hasLostTail = node.replica.raft.lostTail != nil
         if case .diverged = node.outOfService { hasLeftService = true }
         leader = node.replica.raft.leader
         commit = node.replica.raft.commit

@@ -67,7 +67,7 @@ extension Simulation {
             return transmit(slot, on: network.linkIndex(peer.index, request.node))
         }
         guard peer.state == .running, !network.isCut(request.node, peer.index),
-            let reply = peer.peerStateReply(for: nodes[request.node].id)
+            let reply = peer.peerStateReply(for: nodes[request.node].id, to: request.number)
         else { return failPeerStateRequest(slot, after: Self.timeout) }
         network.peerStateRequests[slot].response = reply.encode()
         transmit(slot, on: network.linkIndex(peer.index, request.node))
@@ -86,11 +86,12 @@ extension Simulation {
 
 extension SimulatedNode {
     /// Returns this node's last known state of a peer, without copying the node.
-    func peerStateReply(for peer: NodeID) -> PeerStateReply? {
+    func peerStateReply(for peer: NodeID, to query: UInt64) -> PeerStateReply? {
+        let withLogEnd: Bool = VoteEligibility.asksForLogEnd(query)
         func makeReply(_ core: inout Node?) -> PeerStateReply? {
             // Unknown peers get no reply.
             core == nil || core!.linkIndex(peer) == nil
-                ? nil : voteEligibility?.stateReply(of: core!, for: peer)
+                ? nil : voteEligibility?.stateReply(of: core!, for: peer, withLogEnd: withLogEnd)
         }
         return makeReply(&core)
     }

@@ -1,0 +1,71 @@
+#!/usr/bin/env bash
+# One voter's log is damaged while a second voter lags, and the only intact voter returns last. No acknowledged write
+# may be lost.
+# shellcheck source=../lib.sh
+source "$(dirname "$0")/../lib.sh"
+
+newest_segment() { find "$WORK/n$1/log" -name '*.log' | sort | tail -n 1; }
+last_write() { grep -abo "$2" "$(newest_segment "$1")" | tail -n 1 | cut -d: -f1; } # last_write NODE TEXT: its offset
+overwrite() { dd of="$(newest_segment "$1")" bs=1 seek="$2" conv=notrunc status=none; }
+flip() { printf '?' | overwrite "$1" "$(last_write "$1" "$2")"; }
+erase() { head -c 4096 /dev/zero | overwrite "$1" $(($(last_write "$1" "$2") / 512 * 512)); }
+# As after a power failure, the extent file lacks the last write.
+tear() {
+    erase "$@"
+    head -c 512 /dev/zero | dd of="$WORK/n$1/log/extent" bs=512 seek=2 conv=notrunc status=none
+}
+is_live() { [ "$(status "$(url "$1")/livez")" = 200 ]; }
+
+start_all
+wait_ready
+for damage in flip erase tear; do
+    end KILL 3
+    check "$damage: a write is acknowledged while n3 is down" \
+        within 10 get -o /dev/null -X PUT "$(url 1)/kv/$damage" -d "value-of-$damage"
+    for i in 1 2; do signal STOP "$i"; done
+    for i in 1 2; do end KILL "$i"; done
+    "$damage" 2 "value-of-$damage"
+    start 2
+    start 3
+    within 20 is_live 2
+    same "$damage: n2 and n3 elect no leader" 503 "$(status -X PUT "$(url 3)/kv/other?timeout=4s" -d 1)"
+    start 1
+    wait_ready
+    for i in $NODES; do same "$damage: n$i has the write" "value-of-$damage" "$(get "$(url "$i")/kv/$damage")"; done
+done
+check "n2 names the voter that it waited for" grep -q "last write to its log is incomplete.*waiting for: n1" "$WORK/n2.log"
+
+get -o /dev/null -X PUT "$(url 1)/kv/torn" -d value-of-torn
+for i in $NODES; do within 10 grep -qa value-of-torn "$(newest_segment "$i")"; done
+end_all
+for i in $NODES; do tear "$i" value-of-torn; done
+start_all
+wait_ready
+same "a write that is torn on all nodes needs no operator" value-of-tear "$(get "$(url 2)/kv/tear")"
+
+# Two damaged disks of three are too many. The intact node must not mix its data with the new leader's.
+end KILL 3
+signal STOP 2
+cp -a "$WORK/n2" "$WORK/copy-of-n2"
+signal CONT 2
+for key in lost-1 lost-2; do within 10 get -o /dev/null -X PUT "$(url 1)/kv/$key" -d v; done
+end_all
+rm -r "$WORK/n2"
+mv "$WORK/copy-of-n2" "$WORK/n2"
+start 2
+start 3
+wait_ready
+start 1
+check "a node whose committed entries the leader lacks stops serving" within 10 grep -q "n1 is out of service" "$WORK/n1.log"
+same "even stale reads" out_of_service "$(curl -s "$(url 1)/kv/lost-1?consistency=stale" | jq -r .code)"
+
+end_all
+rm -r "$WORK"/n[123]
+NODES=1
+start 1
+wait_ready
+get -o /dev/null -X PUT "$(url 1)/kv/alone" -d value-of-alone
+end KILL 1
+erase 1 value-of-alone
+check "a single node does not start without a write that it acknowledged" fails_with "no other replica to repair it from" \
+    timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1"
