@@ -47,10 +47,11 @@ same "it keeps its history" "$first" "$(history_of 3)"
 check "the others go on" within 15 reads 1 new
 check "their doctor names it" within 10 finds 1 n3
 
-# The first node of a grown cluster loses its disk while all are down, and comes up first.
+# The first node of a grown cluster loses its disk while all are down, and comes up first. Its orchestrator
+# has failed to update its options.
 end_all
 rm -rf "$WORK"/n?
-up 1
+up 1 --orchestrated
 up 2 --join "$(url 1)"
 up 3 --join "$(url 1)"
 within 40 tolerates_one

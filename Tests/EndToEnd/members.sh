@@ -113,7 +113,8 @@ same "a member that there is not" member_not_found "$(curl -s -X DELETE "$(url 4
 end KILL 4
 end KILL 5
 for i in 4 5 6; do
-    "$PARLEY_BIN" serve --name "n$i" --listen "$(url "$i" | sed 's#http://##')" --data-dir "$WORK/n$i" </dev/null >>"$WORK/n$i.log" 2>&1 &
+    "$PARLEY_BIN" serve --name "n$i" --listen "$(url "$i" | sed 's#http://##')" --data-dir "$WORK/n$i" \
+        --join "$(url 1)" </dev/null >>"$WORK/n$i.log" 2>&1 &
     PID[$i]=$!
 done
 wait_ready

@@ -59,7 +59,7 @@ mv "$WORK/n1" "$WORK/leftover"
 cp -a "$WORK/leftover" "$WORK/second-leftover"
 
 "$PARLEY_BIN" restore "$WORK/first.parley" --name n1 --data-dir "$WORK/n1" >/dev/null
-up 1
+up 1 --join "$(url 2)"
 wait_ready
 up 2 --join "$(url 1)"
 up 3 --join "$(url 1)"
@@ -83,13 +83,13 @@ check "while they serve" within 10 serves 2
 end TERM 1
 rm -rf "$WORK/n1"
 mv "$WORK/restored" "$WORK/n1"
-up 1
+up 1 --join "$(url 2)"
 check "with the restored directory the node serves again" within 30 serves 1
 
 end_all
 rm -rf "$WORK"/n[123]
 "$PARLEY_BIN" restore "$WORK/first.parley" --name n1 --data-dir "$WORK/n1" --cluster-name renamed >/dev/null
-up 1 --cluster-name renamed
+up 1 --cluster-name renamed --join "$(url 2)"
 wait_ready
 up 2 --join "$(url 1)"
 up 3 --join "$(url 1)"
@@ -118,7 +118,7 @@ parley 1 backup "$WORK/open.parley" >/dev/null
 end TERM 1
 mv "$WORK/n1" "$WORK/open-leftover"
 "$PARLEY_BIN" restore "$WORK/open.parley" --name n1 --data-dir "$WORK/n1" --cluster-name renamed >/dev/null
-up 1 --cluster-name renamed
+up 1 --cluster-name renamed --join "$(url 2)"
 wait_ready
 up 2 --join "$(url 1)"
 up 3 --join "$(url 1)"

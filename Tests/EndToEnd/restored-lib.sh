@@ -25,6 +25,6 @@ restore_and_join() {
     end KILL 1
     rm -r "$WORK/n1"
     parley restore "$WORK/all.parley" --name n1 --data-dir "$WORK/n1" --cluster "$(cluster)" --cluster-name second >/dev/null
-    up 1 --cluster-name second
+    up 1 --cluster-name second --join "$(url 2)"
     up 2 --cluster-name second --join "$(url 1)"
 }

@@ -74,15 +74,30 @@ end KILL 5
 PID[5]=$!
 check "it joins with --replace afterwards" within 30 serves 21
 
-# A cluster that grew from one node, with one set of flags for all.
+# A cluster that grows from one node.
 begin_again
 for i in 1 2 3; do up "$i" --join "$(url 1)"; done
-check "nodes with the same --join form a cluster" within 40 has_voters 1 "n1 n2 n3"
+check "a node that would bootstrap again accepts no second voter" \
+    within 20 grep -q "would bootstrap a second cluster .* --join $(url 2)" "$WORK/n2.log"
+same "not by hand either" unsafe_membership \
+    "$(curl -s "$(url 1)/members" --json "{\"name\":\"n4\",\"peer_url\":\"$(url 4)\"}" | jq -r .code)"
+end TERM 1
+FLAGS[1]="--join $(url 2),$(url 3)"
+up 1
+check "it accepts them once its options name a peer" within 40 has_voters 1 "n1 n2 n3"
 wait_ready
 get -o /dev/null -X PUT "$(url 1)/kv/order" -d paid
-wipe 1
+end TERM 1
+check "and no longer starts without" fails_with "would bootstrap a second cluster" \
+    timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1"
+end_all
+rm -r "$WORK/n1"
 up 1
-check "the first node rejoins instead of bootstrapping again" within 30 serves 1
+check "without its disk and its peers, it waits" within 10 grep -q "no cluster can be joined" "$WORK/n1.log"
+same "and grants no lock" 503 "$(status -X POST "$(url 1)/locks/deploy/acquire?owner=b&ttl=1m&timeout=1s")"
+up 2
+up 3
+check "it rejoins when they return" within 30 serves 1
 
 "$PARLEY_BIN" members add n4 "$(url 4)" --endpoints "$(url 2)" >/dev/null
 up 4 --join "$(url 2)"

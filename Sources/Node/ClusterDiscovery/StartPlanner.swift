@@ -63,7 +63,7 @@ package struct StartPlanner: Sendable {
     package var bootstrapsWithPeers: Bool { listed.members.count > 1 }
 
     /// Whether the node bootstraps a cluster by itself if it finds none.
-    var bootstrapsAlone: Bool { !bootstrapsWithPeers && joinURLs.isEmpty }
+    var bootstrapsAlone: Bool { configuration.bootstrapsAlone }
 
     /// The URLs from `--join` and `--cluster` at which a running cluster may be found.
     var seeds: [Seed] {
@@ -72,11 +72,7 @@ package struct StartPlanner: Sendable {
             + listedSeeds.filter { !joinURLs.contains($0.url) }
     }
 
-    /// The `--join` URLs without this node's own, so that a cluster's first node can use the same `--join` as
-    /// the others.
-    private var joinURLs: [String] {
-        configuration.joinURLs.filter { $0 != listed.localMember.url && $0 != configuration.advertise }
-    }
+    private var joinURLs: [String] { configuration.otherJoinURLs }
 
     /// Probes the seed URLs in order, until one response determines how this node starts.
     func plan(callers: [Seed], probe: (String) -> ProbeResult) -> StartPlan {

@@ -48,6 +48,12 @@ func openDataDirectory<D: Disk>(
             throw StartError.failure(
                 "the data directory \(configuration.dataDirectory) does not record the voters")
         }
+        let otherVoters: [ClusterMember] = agreed.active.filter { $0.role == .voter && $0.id != owner.node }
+        if agreed.active.contains(where: { $0.id == owner.node }),
+            let risk = configuration.secondClusterRisk(beside: otherVoters.map(\.url))
+        {
+            throw StartError.usage(risk)
+        }
         if listed.members.count > 1,
             others.count < listed.peers.count || agreed.active.count > others.count + 1
         {

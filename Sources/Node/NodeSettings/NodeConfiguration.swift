@@ -27,6 +27,8 @@ public struct NodeConfiguration: Sendable {
     public var guessesURL = false
     /// Whether `--cluster` names this node, as opposed to ``members`` having its default.
     package var isListed: Bool = true
+    /// Whether an orchestrator rewrites `--cluster` for the next start whenever the voters change.
+    package var isOrchestrated: Bool = false
     /// The node's failure domains, such as `eu-1a/m7`; empty if they are unknown.
     public private(set) var zone = ""
     /// The name of the cluster.

@@ -8,6 +8,7 @@
 {{- /* The ConfigMap may already have the generation of the next pod template. */}}
 - {name: GENERATION, value: {{ include "parley.generation" . | quote }}}
 - {name: PARLEY_LISTEN, value: ":7070"}
+- {name: PARLEY_ORCHESTRATED, value: "true"}
 - {name: PARLEY_ADVERTISE, value: {{ quote $url }}}
 {{- include "parley.clientEnv" . | nindent 0 }}
 {{- if .Values.tls.secretName }}

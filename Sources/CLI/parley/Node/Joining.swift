@@ -33,6 +33,12 @@ extension Serve {
                     + "may have the same name as this node.", valueName: "name"))
         var replace: String?
 
+        @Flag(
+            help: ArgumentHelp(
+                "An orchestrator, such as the Helm chart, rewrites --cluster whenever the voters change. "
+                    + "A node that lists only itself then accepts further voters."))
+        var orchestrated: Bool = false
+
         @Option(
             help: ArgumentHelp(
                 "The node's failure domains, from the largest to the smallest, such as eu-1a/m7. "

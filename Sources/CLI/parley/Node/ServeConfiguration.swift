@@ -156,6 +156,7 @@ extension Serve {
         var configuration = try identity.configuration(
             environment, scheme: files == nil ? "http" : "https", joinURLs: try joining.urls(environment))
         configuration.replaces = try environment.value(joining.replace, "PARLEY_REPLACE")
+        configuration.isOrchestrated = try environment.flag(joining.orchestrated, "PARLEY_ORCHESTRATED")
         if let zone = try environment.value(joining.zone, "PARLEY_ZONE") {
             do throws(StartError) { try configuration.setZone(zone) } catch { throw .usage(error.message) }
         }

@@ -33,7 +33,9 @@ package final class QuorumMonitor: EnvironmentAccess {
             if core.raft.leader != nil, core.node.isLeftBehind(at: now) {
                 return "the disk of \(configuration.name) is not responding: use another node"
             }
-            let vote = core.missingVote.map { "\(configuration.name) has no vote yet: \($0)" }
+            let vote = (core.missingVote ?? core.lostTail).map {
+                "\(configuration.name) has no vote yet: \($0)"
+            }
             let causes = [failureReason, vote].compactMap(\.self)
             return causes.isEmpty ? nil : causes.joined(separator: "; ")
         case .outcomeUnknown: return failureReason.map { "the write may yet take effect; \($0)" }
@@ -118,14 +120,20 @@ package final class QuorumMonitor: EnvironmentAccess {
         return lagTracker.stalledNodes.union(silent).sorted()
     }
 
-    /// Returns why a membership change would lose the quorum, as far as this node can tell; nil if it would
-    /// not.
-    package func quorumRisk(in operation: Store.Operation) -> String? {
+    /// Returns the members after a membership change. Nil for other operations, and for an invalid change,
+    /// which will be rejected anyway when it is applied.
+    private func members(after operation: Store.Operation) -> ClusterMembers? {
         guard case .coordinate(.act(let action)) = operation, let change = action.value as? ChangeMembers
         else { return nil }
-        var list = core.keyspace.memberList
-        // Report no risk for an invalid change, because it will be rejected anyway when it is applied.
-        guard (try? change.change(&list)) != nil else { return nil }
+        var list: ClusterMembers = core.keyspace.memberList
+        return (try? change.change(&list)) == nil ? nil : list
+    }
+
+    /// Returns why a membership change would lose the quorum or risk a second cluster, as far as this node
+    /// can tell; nil if it would not.
+    package func quorumRisk(in operation: Store.Operation) -> String? {
+        guard let list = members(after: operation) else { return nil }
+        if let risk = secondClusterRisk(of: list) { return risk }
         let present = core.raft.configuration.voters
         let voters = list.active.filter { $0.role == .voter }
         // Count only current voters as missing. A new member becomes a voter only after it has caught up, so
@@ -140,5 +148,20 @@ package final class QuorumMonitor: EnvironmentAccess {
         return
             "\(names) can't be reached, and a quorum needs \(voters.count / 2 + 1) of the "
             + "\(voters.count) voters that the cluster would have after this change"
+    }
+
+    /// Only the first voter knows whether its own command would bootstrap again, so it alone may add others.
+    private func secondClusterRisk(of list: ClusterMembers) -> String? {
+        let present: [ClusterMember] = core.keyspace.memberList.active.filter { $0.role == .voter }
+        guard present.count == 1, let first = present.first,
+            list.active.contains(where: { $0.id == first.id }),
+            let other = list.active.first(where: { $0.role == .voter && $0.id != first.id })
+        else { return nil }
+        guard first.id == memberList.localID else {
+            return "only \(first.name) can add a second voter: send the request to \(first.url)"
+        }
+        return configuration.secondClusterRisk(beside: [other.url]).map {
+            "\($0), and then add \(other.name)"
+        }
     }
 }
