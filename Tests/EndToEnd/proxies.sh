@@ -18,7 +18,7 @@ start_nginx() {
         done
         echo "}"
     } >"$WORK/nginx.conf"
-    nginx -e "$WORK/proxy.log" -c "$WORK/nginx.conf" </dev/null >>"$WORK/proxy.log" 2>&1 &
+    nginx -e stderr -c "$WORK/nginx.conf" </dev/null >>"$WORK/proxy.log" 2>&1 &
     PID[99]=$!
 }
 # The defaults section is that of Debian's package.

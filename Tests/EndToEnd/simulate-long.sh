@@ -23,6 +23,7 @@ new_seeds identity 20
 new_seeds damage 48
 new_seeds placement 60
 new_seeds fleet 25
+new_seeds proxy 45
 new_seeds planner 100
 new_seeds lite 1000
 new_seeds std 200

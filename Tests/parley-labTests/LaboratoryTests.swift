@@ -8,7 +8,9 @@ import Testing
 @Suite struct LaboratoryTests {
     /// `parley` declares the options without linking the simulator, so the two lists must match.
     @Test func `command-line option values match the simulator's names`() {
-        let processProfiles = ["lifecycle", "placement", "planner", "node", "fleet", "identity"]
+        let processProfiles = [
+            "lifecycle", "placement", "planner", "node", "fleet", "identity", "damage", "proxy",
+        ]
         #expect(ProfileName.allCases.map(\.rawValue) == Profile.allCases.map(\.rawValue) + processProfiles)
         #expect(OrderName.allCases.map(\.rawValue) == ModelChecker.Order.allCases.map(\.rawValue))
         #expect(StartName.allCases.map(\.rawValue) == ModelChecker.Start.allCases.map(\.rawValue))

@@ -48,14 +48,15 @@ final class Cluster {
     private let schedulingPeriod: Instant.TimeAmount
     private var processes: [SimulatedProcess] = []
 
-    init(scheduler: Scheduler, programs: NodeSimulation.Programs, directory: String) throws {
+    init(scheduler: Scheduler, programs: NodeSimulation.Programs, directory: String, hasCPUQuota: Bool) throws
+    {
         self.scheduler = scheduler
         self.programs = programs
         network = try Network(scheduler: scheduler, directory: directory)
         workstation = try Machine(number: Self.workstationNumber, in: directory)
         takesBackups = scheduler.random.coinFlip()
         snapshotLogSize = scheduler.pick(["1MiB", "64MiB"])
-        schedulingPeriod = .milliseconds(scheduler.pick(Self.schedulingPeriods))
+        schedulingPeriod = hasCPUQuota ? .milliseconds(scheduler.pick(Self.schedulingPeriods)) : .zero
         hasZones = scheduler.random.coinFlip()
         members = try (0..<Self.voterCount).map { _ in try addMachine() }
     }

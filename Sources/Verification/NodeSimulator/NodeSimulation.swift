@@ -7,7 +7,7 @@ package import Simulator
 /// The profiles that run unmodified `parley` processes in virtual time.
 package enum NodeSimulation {
     package enum Profile: String {
-        case node, lifecycle, placement, fleet, identity, damage
+        case node, lifecycle, placement, fleet, identity, damage, proxy
     }
 
     private enum LifecycleScenario: CaseIterable {
@@ -50,7 +50,9 @@ package enum NodeSimulation {
         }
         scheduler.run {
             try Files.createDirectory(directory)
-            let created: Cluster = try Cluster(scheduler: scheduler, programs: programs, directory: directory)
+            let created: Cluster = try Cluster(
+                scheduler: scheduler, programs: programs, directory: directory, hasCPUQuota: profile != .proxy
+            )
             cluster = created
             try await perform(profile, seed: seed, on: created)
         }
@@ -67,6 +69,8 @@ package enum NodeSimulation {
         let procedures: Procedures = Procedures(cluster)
         cluster.hasNamespacePorts = profile == .node
         if profile == .fleet { cluster.spreadOverZones() }
+        let proxyScenario: ProxyScenarios.Kind = select(ProxyScenarios.Kind.allCases)
+        if profile == .proxy { ProxyScenarios.addProxy(for: proxyScenario, to: cluster) }
         try await procedures.install()
         switch profile {
         case .node: return try await runWorkloads(on: cluster, procedures: procedures)
@@ -74,6 +78,7 @@ package enum NodeSimulation {
             try await PlacementScenarios(cluster).perform(select(PlacementScenarios.Kind.allCases))
         case .fleet:
             try await FleetScenarios(cluster, procedures).perform(select(FleetScenarios.Kind.all))
+        case .proxy: try await ProxyScenarios(cluster, procedures).perform(proxyScenario)
         case .identity: try await runLogins(on: cluster)
         case .damage:
             try await DiskDamage(cluster).inject(select(DiskDamage.Kind.allCases), procedures: procedures)

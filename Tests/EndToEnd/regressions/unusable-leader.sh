@@ -9,6 +9,7 @@ value=$(head -c 4000 /dev/zero | tr '\0' x)
 start_in_group() {
     setpriv --regid "$((4000 + $1))" --clear-groups "$PARLEY_BIN" serve --name "n$1" --data-dir "$WORK/n$1" \
         --listen "127.0.0.1:$((PORT + $1 - 1))" --cluster "$(cluster)" </dev/null >>"$WORK/n$1.log" 2>&1 &
+    # shellcheck disable=SC2034 # lib.sh ends these processes
     PID[$1]=$!
 }
 leader_field() { get -m 2 "$(url "$client")$1/leader" | jq -r ".$2"; } # leader_field PATH FIELD

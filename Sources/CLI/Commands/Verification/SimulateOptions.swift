@@ -58,7 +58,7 @@ package struct SimulateOptions: ParsableArguments {
             help: ArgumentHelp(
                 """
                 The simulation profile: lite, std, members, scarce, wide, long, lifecycle, placement, \
-                planner, node, fleet, identity or damage.
+                planner, node, fleet, identity, damage or proxy.
                 """,
                 valueName: "name"))
         package var profile = ProfileName.std
@@ -112,4 +112,5 @@ package struct SimulateOptions: ParsableArguments {
 /// The values of `--profile`.
 package enum ProfileName: String, CaseIterable, ExpressibleByArgument {
     case lite, std, members, scarce, wide, long, lifecycle, placement, planner, node, fleet, identity, damage
+    case proxy
 }

@@ -33,8 +33,10 @@ final class Network {
     var machines: [Machine] = []
     /// The one-way delay between two zones.
     var zoneDistance: Instant.TimeAmount = .zero
+    /// Carries the connections between nodes, if it is set.
+    var proxy: Proxy?
     private let listener: Descriptor
-    private let maxLatency: Instant.TimeAmount
+    var maxLatency: Instant.TimeAmount
 
     init(scheduler: Scheduler, directory: String) throws {
         self.scheduler = scheduler
@@ -65,10 +67,11 @@ final class Network {
             return false
         }
         withUnsafeBytes(of: client.machine.address) { _ = socket.send($0) }
-        client.peer = sockets.add(socket, of: server)
-        client.peer?.peer = client
+        join(client, sockets.add(socket, of: server))
         return true
     }
+
+    func join(_ client: StreamEnd, _ server: StreamEnd) { (client.peer, server.peer) = (server, client) }
 
     /// Completes a process's call of `connect`, and returns its errno.
     func connect(_ process: SimulatedProcess, to address: UInt32, port: Int) -> Int32 {
@@ -77,6 +80,10 @@ final class Network {
         guard let machine = machines.last(where: { $0.address == address }) else { return EHOSTUNREACH }
         // Otherwise the partition looks as if it had begun just after the handshake.
         if !machine.reaches(process.machine), scheduler.random.coinFlip() { return EHOSTUNREACH }
+        if let proxy, process.machine.server === process, port == API.native.rawValue {
+            proxy.accept(client, for: machine)
+            return 0
+        }
         return connect(client, to: machine, port: port) ? 0 : ECONNREFUSED
     }
 
