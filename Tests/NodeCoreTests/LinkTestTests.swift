@@ -12,11 +12,9 @@ struct LinkTestTests {
 
     init() {
         let base = subject.node.replica.checkpoint
-        var limits = Replica.Limits()
-        limits.minLevel = .liveChannels
         subject.node.replica = Replica(
             raft: subject.node.replica.raft, keyspace: Keyspace(), configuration: UnknownPeerTests.founders,
-            tail: [], checkpoint: base, limits: limits, now: .zero)
+            tail: [], checkpoint: base, now: .zero)
     }
 
     private static func isPadded(_ post: Envelope) -> Bool {

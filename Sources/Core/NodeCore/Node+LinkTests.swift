@@ -71,7 +71,7 @@ extension Node {
 
     /// Has the link tested, if one of its ends leads and the other depends on it.
     mutating func doubtLink(to peer: NodeID) {
-        guard max(replica.keyspace.agreedLevel, replica.limits.minLevel) >= .liveChannels,
+        guard replica.keyspace.agreedLevel >= .liveChannels,
             replica.raft.role == .leader
                 ? replica.raft.configuration.isVoter(peer) : peer == replica.raft.leader
         else { return }
