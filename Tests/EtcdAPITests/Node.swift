@@ -6,6 +6,7 @@ import Primitives
 
 /// A store of one node that commits at once, without users.
 final class Node: EtcdReplica, EtcdAuthority {
+    var isCurrent = true
     var keyspace = Keyspace()
     let scheduler = TestScheduler()
     let now: Instant = .zero

@@ -149,6 +149,19 @@ private final class Client: CallChannel {
         #expect(server.watcherCount == 0 && !server.hasLongCalls)
     }
 
+    @Test func `a replica without a leader reports no progress`() {
+        let client = watchAll()
+        node.put("a")
+        node.isCurrent = false
+        deliver()
+        client.call?.receive(Array(#"{"progress_request":{}}"#.utf8))
+        deliver()
+        #expect(client.summary == "2")
+        node.isCurrent = true
+        deliver()
+        #expect(client.summary == "2 p2")
+    }
+
     @Test func `a watch that catches up over many steps has each event once`() {
         for index in 0..<9_000 { node.put("k\(index % 7)") }
         let client = watchAll(#","start_revision":1"#)

@@ -1,6 +1,7 @@
 import HTTP
 import HTTPServer
 import Primitives
+import Store
 import Testing
 
 @testable import NodeServices
@@ -21,6 +22,18 @@ import Testing
         #expect(content.request.fieldText("if-match") == "\"1\"" && content.request.body == [0, 255])
         #expect(
             content.client.address == "10.0.0.9" && content.group == GroupID(5) && content.accessVersion == 6)
+    }
+
+    @Test func `only a message with a write's ID needs the new format`() throws {
+        var content = try #require(try RelayMessage(decoding: bytes).content)
+        content.write = .init(id: RequestID(high: 1, low: 2), stamp: WriteStamp(session: 3, sequence: 4))
+        let extended = RelayMessage(
+            cluster: ClusterID(7), recipient: NodeID(2), id: .init(process: 3, number: 4), content: content,
+            isMonitored: true
+        ).encode()
+        let decoded = try RelayMessage(decoding: extended)
+        #expect(decoded.isMonitored && decoded.content?.write == content.write)
+        #expect(bytes[0] == 1 && extended[0] == 2)
     }
 
     @Test func `a truncated message is never a request`() {

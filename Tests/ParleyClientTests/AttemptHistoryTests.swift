@@ -48,6 +48,12 @@ import Testing
         #expect(outcome(isWrite: false, lostResponse) == "retry, or unavailable")
     }
 
+    @Test(arguments: [404, 408, 413, 421, 429, 502, 503, 504])
+    func `a proxy's response leaves a write's outcome unknown`(status: Int) {
+        let page = ParleyResponse(status: status, headers: [], body: Array("<html>".utf8), endpoint: first)
+        #expect(outcome(.answered(page)).hasSuffix("unknownOutcome"))
+    }
+
     @Test(arguments: [429, 503])
     func `a rate limit delays all nodes, and an outage only its own`(status: Int) throws {
         var history = AttemptHistory(isWrite: true)

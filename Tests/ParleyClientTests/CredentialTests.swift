@@ -106,13 +106,15 @@ private func child(
     }
 
     @Test func `the client does not wait for a held lock's Retry-After`() throws {
-        let node = try FakeEndpoint(.response(409, fields: ["Retry-After: 1"]), .response(200))
+        let node = try FakeEndpoint(
+            .response(409, fields: ["Retry-After: 1", "Parley-Node: a"]), .response(200))
         var client = try client(node)
         #expect(try client.perform(ParleyRequest("POST", "/locks/a/acquire")).status == 409)
     }
 
     @Test func `a 401 is retried once the token is replaced`() throws {
-        let node = try FakeEndpoint(.response(200), .response(401), .response(200))
+        let node = try FakeEndpoint(
+            .response(200), .response(401, fields: ["Parley-Node: a"]), .response(200))
         // The new token appears a few reads after the rejection.
         let reads = Atomic(0)
         let source = TokenSource(token: "old") {
@@ -126,7 +128,7 @@ private func child(
     @Test(arguments: [true, false]) func `a 401 is not retried if the token is not replaced`(
         _ hasWorked: Bool
     ) throws {
-        let node = try FakeEndpoint(.response(401))
+        let node = try FakeEndpoint(.response(401, fields: ["Parley-Node: a"]))
         // A token that never worked is not waited for, however long the grace period is.
         let source = TokenSource(
             token: "old", file: nil, gracePeriod: hasWorked ? .milliseconds(100) : .seconds(600)

@@ -87,7 +87,8 @@ import Testing
         FakeReply.response(504, body: #"{"code":"outcome_unknown","applied":"unknown"}"#),
         .response(503, body: #"{"code":"shutting_down","applied":"unknown"}"#), .response(500), .close,
         .raw("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf"), .raw("not HTTP at all\r\n\r\n"),
-        .silence(.milliseconds(2500)),
+        .silence(.milliseconds(2500)), .response(502), .response(503), .response(404, body: "<html>"),
+        .response(408), .response(413), .response(421), .response(429),
     ])
     func `a conditional write of unknown outcome is never retried`(reply: FakeReply) throws {
         let first = try FakeEndpoint(reply)
@@ -126,9 +127,10 @@ import Testing
         #expect(key(first) != nil && key(first) == key(second))
     }
 
-    @Test func `a write's outcome stays unknown when its retry is rejected as not applied`() throws {
+    @Test(arguments: [503, 403, 429])
+    func `a write's outcome stays unknown when its retry is rejected as not applied`(status: Int) throws {
         let first = try FakeEndpoint(.close)
-        let second = try FakeEndpoint(.response(503, body: #"{"code":"no_leader","applied":"no"}"#))
+        let second = try FakeEndpoint(.response(status, body: #"{"code":"c","applied":"no"}"#))
         defer {
             first.stop()
             second.stop()

@@ -68,6 +68,7 @@ final class FakeEndpoint: Sendable {
         case .response(let status, let fields, let body):
             let lines =
                 ["HTTP/1.1 \(status) X", "Content-Length: \(body.utf8.count)", "Connection: close"] + fields
+                + (body.contains(#""code":"#) ? ["Parley-Node: fake"] : [])
             send(lines.joined(separator: "\r\n") + "\r\n\r\n" + body, to: connection)
         }
     }

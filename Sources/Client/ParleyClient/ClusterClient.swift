@@ -36,9 +36,19 @@ public struct ClusterClient<ClientTransport: Transport> {
     /// Within the timeout, a 429 is retried after its `Retry-After`, and a 401 is retried if the endpoints'
     /// ``TokenSource`` has a new token.
     public mutating func perform(_ request: ParleyRequest) throws(ClientError) -> ParleyResponse {
-        try retrying(request, as: endpoints[preferred]) { client, request, timeout throws(ClientError) in
-            try client.tryEndpoints(request, within: timeout)
+        // A later rejection must not hide that an attempt may have been applied.
+        var doubt: ClientError?
+        let response: ParleyResponse
+        do throws(ClientError) {
+            response = try retrying(request, as: endpoints[preferred]) {
+                client, request, timeout throws(ClientError) in
+                try client.tryEndpoints(request, within: timeout, doubt: &doubt)
+            }
+        } catch {
+            throw doubt ?? error
         }
+        if let doubt, response.status >= 400, !response.settlesEarlierAttempts { throw doubt }
+        return response
     }
 
     /// Runs a request that must succeed within the `remaining` time of a lease, which replaces ``timeout``.
@@ -90,6 +100,11 @@ public struct ClusterClient<ClientTransport: Transport> {
                 guard policy.shouldRetry(after: error) else { throw error }
                 continue
             }
+            if request.isWrite, response.status >= 400, !request.isIdempotent, !response.isRefusal,
+                !request.headers.contains(where: { $0.name == "Idempotency-Key" })
+            {
+                return response
+            }
             switch policy.decide(after: response) {
             case .retry: continue
             case .awaitingToken: throw .unavailable("the token was rejected", Problem(response))
@@ -101,7 +116,7 @@ public struct ClusterClient<ClientTransport: Transport> {
     }
 
     private mutating func tryEndpoints(
-        _ request: ParleyRequest, within timeout: Instant.TimeAmount
+        _ request: ParleyRequest, within timeout: Instant.TimeAmount, doubt: inout ClientError?
     ) throws(ClientError) -> ParleyResponse {
         var failover = Failover(request)
         let deadline = ContinuousClock.now + .nanoseconds(timeout.nanoseconds)
@@ -113,10 +128,12 @@ public struct ClusterClient<ClientTransport: Transport> {
             guard remaining > .zero else { break }
             let attempt = attempt(
                 request, at: endpoints[index], remaining: remaining, others: endpoints.count - step - 1)
-            switch failover.evaluate(attempt, at: endpoints[index]) {
+            let decision: Failover.Decision = failover.evaluate(attempt, at: endpoints[index])
+            doubt = doubt ?? failover.unknownOutcome
+            switch decision {
             case .done(let response):
                 preferred = index
-                return try followRedirect(response, request, until: deadline)
+                return try followRedirect(response, request, until: deadline, doubt: &doubt)
             case .next:
                 let took = remaining - (deadline - ContinuousClock.now).span
                 let usedShare =
@@ -133,18 +150,20 @@ public struct ClusterClient<ClientTransport: Transport> {
         // Busy nodes are slow to finish a TLS handshake, whereas stopped ones refuse at once.
         let remaining: Instant.TimeAmount = (deadline - ContinuousClock.now).span
         if slowConnections == endpoints.count, remaining >= Self.connectTimeout {
-            return try tryEndpoints(request, within: remaining)
+            return try tryEndpoints(request, within: remaining, doubt: &doubt)
         }
         if isRenewing, let index = slowEndpoint.flatMap(endpoints.firstIndex) {
             // A paused node must not use up most of the next renewal's time too.
             preferred = (index + 1) % endpoints.count
         }
         guard let slowEndpoint, let cause = quorumFailure(at: slowEndpoint, until: deadline) else {
-            throw failover.exhausted
+            throw failover.unavailable
         }
-        switch failover.exhausted {
+        if case .unknownOutcome(let reason, let id)? = doubt {
+            doubt = .unknownOutcome("\(reason); \(cause)", requestID: id)
+        }
+        switch failover.unavailable {
         case .unavailable(let reason, nil): throw .unavailable("\(cause) (\(reason))", nil)
-        case .unknownOutcome(let reason, let id): throw .unknownOutcome("\(reason); \(cause)", requestID: id)
         case let error: throw error
         }
     }
@@ -163,13 +182,15 @@ public struct ClusterClient<ClientTransport: Transport> {
     }
 
     private mutating func followRedirect(
-        _ response: ParleyResponse, _ request: ParleyRequest, until deadline: ContinuousClock.Instant
+        _ response: ParleyResponse, _ request: ParleyRequest, until deadline: ContinuousClock.Instant,
+        doubt: inout ClientError?
     ) throws(ClientError) -> ParleyResponse {
         guard response.status == 307, let location = response.header("location"),
             let path = location.firstRange(of: request.path),
             let endpoint = Endpoint(location[..<path.lowerBound])?.with(credentialsOf: response.endpoint)
         else { return response }
         var failover = Failover(request)
+        defer { doubt = doubt ?? failover.unknownOutcome }
         let remaining = max(.milliseconds(1), (deadline - ContinuousClock.now).span)
         switch failover.evaluate(
             attempt(request, at: endpoint, remaining: remaining, others: 0), at: endpoint)

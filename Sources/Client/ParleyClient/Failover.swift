@@ -2,10 +2,11 @@
 // unknown outcome is retried.
 //
 //   result                                  read     idempotent write     other write
-//   2xx, 3xx, 4xx                           done     done                 done
+//   2xx, 3xx, or a node's 4xx               done     done                 done
+//   a proxy's 4xx                           done     done, in doubt       outcome unknown
 //   never reached the node                  next     next                 next
-//   503, or any 5xx with applied "no"       next     next                 next
-//   504, or any other 5xx                   next     next, in doubt       outcome unknown
+//   a node's 5xx with applied "no"          next     next                 next
+//   any other 5xx, also a proxy's 503       next     next, in doubt       outcome unknown
 //   failed, may have reached the node       next     next, in doubt       outcome unknown
 
 /// Tracks the attempts of one request across the endpoints. Each endpoint is tried once.
@@ -25,7 +26,7 @@ struct Failover {
     private var reasons: [String] = []
     private var problem: Problem?
     /// The error of the first attempt whose outcome is unknown, if the write was then retried.
-    private var unknownOutcome: ClientError?
+    private(set) var unknownOutcome: ClientError?
 
     init(_ request: ParleyRequest) {
         isWrite = request.isWrite
@@ -33,13 +34,14 @@ struct Failover {
     }
 
     /// The error to throw when all endpoints have failed.
-    var exhausted: ClientError {
-        unknownOutcome
-            ?? .unavailable(
-                reasons.isEmpty
-                    ? "the timeout expired before any node was tried" : reasons.joined(separator: "; "),
-                problem
-            )
+    var exhausted: ClientError { unknownOutcome ?? unavailable }
+
+    /// Why no endpoint has served the request, whether or not a write is in doubt.
+    var unavailable: ClientError {
+        .unavailable(
+            reasons.isEmpty
+                ? "the timeout expired before any node was tried" : reasons.joined(separator: "; "),
+            problem)
     }
 
     /// Decides how to proceed after an attempt at `endpoint`.
@@ -51,12 +53,15 @@ struct Failover {
             reasons.append(reason)
             return .next
         case .answered(let response):
-            guard response.status >= 500 else { return .done(response) }
+            guard response.status >= 400 else { return .done(response) }
             let problem = Problem(response)
-            let applied = problem.applied ?? (response.status == 503 ? "no" : "unknown")
-            if isWrite && applied != "no" {
-                return decide(.unknownOutcome("\(endpoint): \(problem)", requestID: problem.requestID))
+            if isWrite, !response.isRefusal,
+                case .fail(let error) = decide(
+                    .unknownOutcome("\(endpoint): \(problem)", requestID: problem.requestID))
+            {
+                return .fail(error)
             }
+            guard response.status >= 500 else { return .done(response) }
             // Keep the first error response, because the nodes tried later often only repeat the same error.
             self.problem = self.problem ?? problem
             reasons.append("\(endpoint): \(problem)")

@@ -51,6 +51,10 @@ extension ClusterClient {
                 throw .unknownOutcome(problem.detail, requestID: problem.requestID)
             }
             if response.status >= 500 || response.status == 429 { return .open("\(endpoint): \(problem)") }
+            guard response.status < 400 || response.isRefusal else {
+                if problem.isTransient { return .open("\(endpoint): \(problem)") }
+                throw .unknownOutcome("\(endpoint): \(problem)", requestID: nil)
+            }
             guard ["lock_held", "election_lost", "no_permits"].contains(problem.code) else {
                 throw .refused(problem)
             }

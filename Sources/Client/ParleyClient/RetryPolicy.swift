@@ -3,7 +3,7 @@ public import Primitives
 
 /// Decides whether to resend a rejected request, and waits until the retry is due. A 401 is retried when a
 /// new token is available. A 429, or a 503 from an overloaded server, is retried after its `Retry-After`.
-/// Retrying is safe, because these responses mean that a write was not applied.
+/// A proxy's response does not prove that a write was not applied, so only an idempotent one is retried then.
 struct RetryPolicy {
     enum Decision {
         case retry

@@ -113,6 +113,10 @@ extension ClusterClient {
         case .answered(let response):
             let problem = Problem(response)
             if response.status >= 500 || response.status == 429 { return .open("\(endpoint): \(problem)") }
+            guard response.status < 400 || response.isRefusal else {
+                if problem.isTransient { return .open("\(endpoint): \(problem)") }
+                throw .unknownOutcome("\(endpoint): \(problem)", requestID: nil)
+            }
             throw .refused(problem)
         }
     }

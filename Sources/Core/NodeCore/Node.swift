@@ -3,7 +3,7 @@
 import Consensus
 public import Primitives
 public import Replication
-import Store
+package import Store
 import Wire
 
 /// One node of a cluster, as a value type.
@@ -195,6 +195,9 @@ public struct Node: Sendable {
 
     /// Whether the group makes progress without this replica.
     package mutating func isLeftBehind(at now: Instant) -> Bool { replica.isLeftBehind(at: now) }
+
+    /// Returns the outcome of a relayed write's first copy, if it may be reported again.
+    package mutating func firstOutcome(of id: RequestID) -> Outcome? { replica.firstOutcome(of: id) }
 
     /// Whether a leader transfer to this peer would probably succeed now.
     package func isSuccessor(_ id: NodeID) -> Bool {

@@ -79,7 +79,11 @@ extension Replica {
         }
         let isPut: Bool = if case .put = outcome { true } else { false }
         if !isPut { bytes -= min(entry.payload.count, Self.maxCountedBytes) }
-        if !writes.isEmpty, let id = Command.requestID(of: entry.payload), let pending = writes.remove(id) {
+        if let stamp = Command.stamp(of: entry.payload), let id = Command.requestID(of: entry.payload) {
+            finishRelayedWrite(id, stamp, outcome, into: &effects)
+        } else if !writes.isEmpty, let id = Command.requestID(of: entry.payload),
+            let pending = writes.remove(id)
+        {
             effects.append(.applied(token: pending.token, id, outcome))
         }
         handleStoreEvents(at: now, into: &effects)

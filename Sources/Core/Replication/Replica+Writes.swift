@@ -141,6 +141,8 @@ extension Replica {
         func reject(_ reason: WriteRejection) {
             effects.append(.rejected(token: write.token, write.requestID, reason))
         }
+        // Another copy is pending here, so no rejection may claim that the write is not applied.
+        if write.stamp != nil, writes[write.requestID] != nil { return reject(.unknown) }
         if raft.role != .leader && !write.mayForward { return reject(.notLeader) }
         if exceedsAllowance(for: write.operation) { return reject(.storageFull) }
         let isFull = writes.clientCount >= limits.pendingWrites || writes.bytes >= limits.pendingBytes
@@ -161,9 +163,10 @@ extension Replica {
             }
             operation = .fenced(checked, inner)
         }
-        let command = Command(
+        var command = Command(
             requestID: write.requestID, time: wall, operation: operation, principal: write.principal,
             idempotencyKey: write.idempotencyKey)
+        command.stamp = write.stamp
         let payload: [UInt8] = command.encode()
         if payload.count > LeaseTraffic.maxBytes { isLeaseTraffic = false }
         if needsReserve {

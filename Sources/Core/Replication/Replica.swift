@@ -117,6 +117,7 @@ public struct Replica: Sendable {
 
     var cache = EntryCache()
     var writes = PendingWrites()
+    var recentOutcomes: RecentOutcomes = RecentOutcomes()
     var reads = PendingReads()
     var proposals: [QueuedProposal] = []
     var scheduler: ProposalScheduler

@@ -22,6 +22,8 @@ public struct Write: Sendable {
     public var principal = ""
     /// Whether the node itself issued the write. Such writes are rare and exempt from the client limits.
     public var isInternal = false
+    /// Set for a relayed write, which other replicas may submit too.
+    package var stamp: WriteStamp?
 
     /// Creates a write request.
     public init(

@@ -10,8 +10,8 @@ from typing import Literal
 from nodes import PORT
 
 # drop: forwards the request, and loses the response. throttle: responds with 429 and Retry-After.
-# cut: ends a watch in the middle of a revision.
-Fault = Literal["drop", "throttle", "cut"]
+# cut: ends a watch in the middle of a revision. mask: forwards the request, and responds with 503.
+Fault = Literal["drop", "throttle", "cut", "mask"]
 
 
 class Proxy(ThreadingHTTPServer):
@@ -51,6 +51,9 @@ class _Handler(BaseHTTPRequestHandler):
             node.request(self.command, self.path[len("/parley") :], body or None, dict(self.headers))
             response = node.getresponse()
             if fault == "drop":
+                return
+            if fault == "mask":
+                self.wfile.write(b"HTTP/1.0 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n")
                 return
             self.send_response_only(response.status)
             for name, value in response.getheaders():

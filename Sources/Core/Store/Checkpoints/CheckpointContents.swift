@@ -18,6 +18,7 @@ struct CheckpointContents: Sendable {
     private var items = SortedMap<ByKey>.Builder()
     private var itemCount = 0
     var requests = RequestLog()
+    var relayedWrites: DuplicateFilter = DuplicateFilter()
     private var rows = SortedMap<ByKey>.Builder()
     private var rowCount = 0
     private var rowBytes = 0
@@ -178,6 +179,7 @@ struct CheckpointContents: Sendable {
         keyspace.coordination.lastNumber = lastNumber
         keyspace.coordination.recount()
         keyspace.requests = requests
+        keyspace.relayedWrites = relayedWrites
         guard let bounds = keyspace.coordination.singleton(.historyBounds, or: keyspace.historyBounds),
             let level = keyspace.coordination.singleton(.agreedLevel, or: keyspace.agreedLevel),
             let members = keyspace.coordination.singleton(.members, or: keyspace.memberList),

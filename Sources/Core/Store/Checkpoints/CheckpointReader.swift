@@ -157,6 +157,7 @@ public struct CheckpointReader: Sendable {
         if version > 1 {
             contents.lastNumber = try unsafe reader.varint()
             try unsafe contents.requests.readHead(&reader)
+            try unsafe contents.relayedWrites.read(&reader)
         }
         self.header = header
     }

@@ -213,5 +213,6 @@ extension CheckpointHeader {
         writer.sized(oldest.map { unsafe Row($0.record).key } ?? [])
         writer.varint(keyspace.coordination.lastNumber)
         keyspace.requests.encodeHead(into: &writer)
+        keyspace.relayedWrites.encode(into: &writer)
     }
 }

@@ -6,10 +6,11 @@ public import Primitives
 ///
 /// | offset | bytes | content |
 /// |---|---|---|
-/// | 0 | 1 | format version: 1 |
+/// | 0 | 1 | format version: 1, or 2 for a relayed write |
 /// | 1 | 16 | request id, high and low half, little-endian |
 /// | 17 | 8 | the leader's time, milliseconds since 1970, little-endian |
-/// | 25 | sized | principal, UTF-8 |
+/// | 25 | 20 | in version 2 only, a `WriteStamp`: session (8), sequence number (8) and copy (4) |
+/// | then | sized | principal, UTF-8 |
 /// | then | 1 | operation: 1 put, 2 delete, 3 delete range, 4 increment, 5 batch, 6 compact, 7 transaction,
 /// | | | 8 put with a lease, 9 coordination, |
 /// | | | 10 idempotency key (sized, then 8 bytes) and another operation, |
@@ -27,6 +28,8 @@ public struct Command: Sendable, Equatable {
     public var operation: Operation
     /// The client's idempotency key, which identifies retries of the request.
     public var idempotencyKey: IdempotencyKey?
+    /// Set for a relayed write, from the format level ``FormatLevel/writeIDs`` on.
+    package var stamp: WriteStamp?
 
     /// Creates a command.
     public init(
@@ -41,14 +44,17 @@ public struct Command: Sendable, Equatable {
     }
 
     static let formatVersion: UInt8 = 1
+    static let stampedVersion: UInt8 = 2
 
     /// Returns the command's binary encoding.
     public func encode() -> [UInt8] {
-        var writer = ByteWriter(capacity: 64 + principal.utf8.count + operation.payloadSize)
-        writer.byte(Command.formatVersion)
+        let fixedBytes: Int = stamp == nil ? 64 : 64 + WriteStamp.byteCount
+        var writer = ByteWriter(capacity: fixedBytes + principal.utf8.count + operation.payloadSize)
+        writer.byte(stamp == nil ? Command.formatVersion : Command.stampedVersion)
         writer.fixed(requestID.high)
         writer.fixed(requestID.low)
         writer.fixed(time.milliseconds)
+        stamp?.encode(into: &writer)
         writer.string(principal)
         if let idempotencyKey {
             writer.byte(OperationCode.idempotencyKey.rawValue)
@@ -77,12 +83,15 @@ public struct Command: Sendable, Equatable {
             }
         }
         self = try result.get()
+        stamp = Command.stamp(of: payload)
     }
 
     /// Returns the request id of an encoded command without decoding the rest. Returns nil if the payload is
     /// too short or has another version.
     public static func requestID(of payload: [UInt8]) -> RequestID? {
-        guard payload.count >= 25, payload[0] == formatVersion else { return nil }
+        guard payload.count >= 25, payload[0] == formatVersion || payload[0] == stampedVersion else {
+            return nil
+        }
         return unsafe payload.withUnsafeBytes { bytes in
             unsafe RequestID(
                 high: UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: 1, as: UInt64.self)),

@@ -7,6 +7,7 @@ import Primitives
 @unsafe struct CommandView: ~Copyable {
     let requestID: RequestID
     let time: WallTime
+    let stamp: WriteStamp?
     let principal: UnsafeRawBufferPointer
     let operation: OperationView
     let idempotencyKey: IdempotencyKey?
@@ -29,9 +30,13 @@ import Primitives
     private init(parsing payload: UnsafeRawBufferPointer) throws {
         var reader = unsafe RawReader(payload)
         let version = try unsafe reader.byte()
-        guard version == Command.formatVersion else { throw CommandError.unknownVersion(version) }
+        guard version == Command.formatVersion || version == Command.stampedVersion else {
+            throw CommandError.unknownVersion(version)
+        }
         let requestID = unsafe RequestID(high: try reader.fixed(), low: try reader.fixed())
         let time = unsafe WallTime(milliseconds: try reader.fixed())
+        let stamp: WriteStamp? =
+            version == Command.stampedVersion ? try unsafe WriteStamp(reading: &reader) : nil
         let principal = try unsafe reader.sized(upTo: 65_535)
         guard unsafe CommandView.isValidUTF8(principal) else { throw CommandError.malformed }
         var number = try unsafe reader.byte()
@@ -62,6 +67,7 @@ import Primitives
         try unsafe reader.expectEnd()
         unsafe self.requestID = requestID
         unsafe self.time = time
+        unsafe self.stamp = stamp
         unsafe self.principal = unsafe principal
         unsafe self.operation = unsafe operation
         unsafe self.idempotencyKey = idempotencyKey

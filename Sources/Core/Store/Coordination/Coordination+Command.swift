@@ -137,7 +137,7 @@ public enum CoordinationRejection: Sendable, Equatable {
     /// The coordination state is full: see ``Limits/coordinationRows``.
     case full
     /// The idempotency key was used before, but the stored outcome has been evicted. The request is not
-    /// applied again.
+    /// applied again. A further copy of a relayed write is rejected alike.
     case outcomeEvicted
     /// A queue command was rejected.
     case queue(QueueRejection)

@@ -44,6 +44,10 @@ extension Keyspace {
         let before = changeCount
         let id = unsafe command.requestID
         let idempotencyKey = unsafe command.idempotencyKey
+        // An idempotency key has its own record, which also lets a waiting request resume.
+        if let stamp = unsafe command.stamp, !relayedWrites.admit(stamp, of: id), idempotencyKey == nil {
+            return .duplicate
+        }
         let fences = unsafe command.fences
         let outcome: Outcome
         let sender =

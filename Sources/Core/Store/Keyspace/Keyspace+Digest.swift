@@ -68,6 +68,7 @@ extension Keyspace {
         hash.add(requests.checksum.value)
         hash.add(UInt64(requests.count))
         hash.add(UInt64(bitPattern: requests.evictedUpTo.milliseconds))
+        relayedWrites.add(to: &hash)
         hash.add(coordination.lastNumber)
         unsafe coordination.rows.scan(from: start, to: nil) { record in
             hash.add(record)

@@ -67,6 +67,7 @@ public struct Keyspace: Sendable {
 
     /// The results of recent requests.
     var requests = RequestLog()
+    var relayedWrites: DuplicateFilter = DuplicateFilter()
     /// The replicated state other than keys and values.
     public internal(set) var coordination: Coordination
     private let addressOnly = AddressOnlyMarker()

@@ -106,7 +106,8 @@ extension Keyspace {
         usage[.loggedMessages] = rows[.loggedMessages]
         usage[.idempotencyRecords] = rows[.idempotencyRecords]
         usage[.evictedKeys] = rows[.evictedKeys]
-        usage[.requestOutcomes] = requests.count * MemoryLayout<RequestRecord>.stride
+        usage[.requestOutcomes] =
+            requests.count * MemoryLayout<RequestRecord>.stride + relayedWrites.byteCount
         usage[.coordination] = rows[.access] + rows[.other] + access.tokens.byteCount
         return usage
     }

@@ -31,6 +31,8 @@ final class EtcdReplicaAdapter: ReplicaAdapter, EtcdReplica {
         return header
     }
 
+    var isCurrent: Bool { handle.staleness.outage(maxLag: .zero) == nil || core.isQuiescent }
+
     var status: ReplicaStatus {
         let (raft, list) = (core.raft, core.keyspace.memberList)
         var status = ReplicaStatus()

@@ -5,6 +5,7 @@ import NodeServices
 import Primitives
 import ReplicaRuntime
 import Store
+import WatchProtocol
 
 /// Passes one request to a replica on another node, and its response back to the client.
 final class ForwardedRequest: RelayedWork {
@@ -16,9 +17,13 @@ final class ForwardedRequest: RelayedWork {
     private let namespace: Namespace
     private let handle: RequestHandle
     private let call: RelayCall
+    private let id: RequestID?
     private let isLongLived: Bool
     private var writer: StreamWriter
     private var isEndless = false
+    private var format: WatchFormat = .lines
+    /// The last two bytes that the client has got of a watch.
+    private var tail: [UInt8] = Array("\n\n".utf8)
     private var unacknowledged = 0
     private var remainingGrowth: Int = 1 << 20
     private var nextSilenceCheck: Instant
@@ -30,8 +35,8 @@ final class ForwardedRequest: RelayedWork {
         var sent = request
         // The response to the relaying POST must have the body that its head announces.
         if sent.method == .head { sent.method = .get }
-        call = RelayCall(
-            sent, to: namespace, for: handle, through: service.client)
+        id = service.client.requestID(for: request, on: handle)
+        call = RelayCall(sent, to: namespace, for: handle, id: id, through: service.client)
         isLongLived = service.services.responder.api.isLongLived(request)
         writer = StreamWriter(transport: transport, handle: handle)
         nextSilenceCheck = service.now + LongPollManager.maxSilence
@@ -44,8 +49,8 @@ final class ForwardedRequest: RelayedWork {
 
     private func handle(_ event: RelayCall.Event) {
         guard case .part(let head, let length, let body, let isLast) = event else {
-            guard case .failed(let problem) = event, !writer.hasBegun else { return service.abort(handle) }
-            return service.reject(request, problem, on: handle)
+            if case .failed(let problem) = event { fail(problem) }
+            return
         }
         if var head {
             let hold = head.fieldText(HoldDescriptor.header.description).flatMap {
@@ -62,6 +67,9 @@ final class ForwardedRequest: RelayedWork {
                 return service.respond(head, on: handle)
             }
             isEndless = length == nil && !request.path.elementsEqual("/kv".utf8)
+            if call.isWatch, head.fieldText("Content-Type")?.hasPrefix("text/event-stream") == true {
+                format = .events
+            }
             guard writer.begin(head, length: length, isFinite: !isEndless) else {
                 service.finish(handle)
                 return clientClosed()
@@ -75,8 +83,24 @@ final class ForwardedRequest: RelayedWork {
         }
         if isLast { return end(body) }
         writer.write(body)
+        if call.isWatch { for byte in body.suffix(2) { (tail[0], tail[1]) = (tail[1], byte) } }
         unacknowledged += body.count
         resume()
+    }
+
+    /// Responds with an error, or ends a watch with one. Any other response that has begun is broken off.
+    private func fail(_ problem: Problem) {
+        guard writer.hasBegun else {
+            return service.reject(request, problem, on: handle, id: id, in: namespace.name)
+        }
+        let isBetweenLines: Bool = tail.suffix(format == .events ? 2 : 1).allSatisfy {
+            $0 == UInt8(ascii: "\n")
+        }
+        guard call.isWatch, isEndless, isBetweenLines else { return service.abort(handle) }
+        // A watch changes nothing, even if it is a POST.
+        let error: Problem =
+            problem.code == .outcomeUnknown ? Problem(.namespaceUnavailable, problem.detail) : problem
+        end(service.services.responder.api.lastLine(error, format, context: .init(revision: .zero)))
     }
 
     private func end(_ last: [UInt8]) {
@@ -114,7 +138,6 @@ final class ForwardedRequest: RelayedWork {
     func endIfLongLived() {
         guard isEndless || isLongLived && !writer.hasBegun else { return }
         call.cancel()
-        if writer.hasBegun { return service.abort(handle) }
-        service.reject(request, Problem(request.method.isSafe ? .shuttingDown : .outcomeUnknown), on: handle)
+        fail(Problem(request.method.isSafe || call.isWatch ? .shuttingDown : .outcomeUnknown))
     }
 }

@@ -14,6 +14,8 @@ final class MergedRequest: RelayedWork {
     private let merger: any ShardMerger
     private let shards: [Namespace]
     private let isHead: Bool
+    /// A write has the same ID in all shards.
+    private let id: RequestID?
     private var writer: StreamWriter
     private var calls: [RelayCall?]
     private var unacknowledged: [Int]
@@ -47,6 +49,7 @@ final class MergedRequest: RelayedWork {
         limitedOwner = waits ? nil : shards.first.map { service.client.owner(of: handle, in: $0.name) }
         fanOut = merger.isEndless ? service.startingWatches : service.listCalls
         unsent = request
+        id = service.client.requestID(for: request, on: handle)
         deadline = service.now + api.timeout(of: request)
     }
 
@@ -81,7 +84,8 @@ final class MergedRequest: RelayedWork {
             }
             unsent = nil
             counted.insert(shard)
-            let call = RelayCall(request, to: shards[shard], for: writer.handle, through: service.client)
+            let call = RelayCall(
+                request, to: shards[shard], for: writer.handle, id: id, through: service.client)
             (calls[shard], unacknowledged[shard]) = (call, 0)
             call.start { [self] in receive($0, from: shard) }
             return true
@@ -150,6 +154,7 @@ final class MergedRequest: RelayedWork {
     }
 
     private func withFreshness(_ response: consuming Response) -> Response {
+        if let id { response.identifyError(by: id) }
         if let consistency { response.setField("Parley-Consistency", consistency) }
         if let lag { response.setField("Parley-Lag-Ms", String(lag)) }
         return response
@@ -169,7 +174,9 @@ final class MergedRequest: RelayedWork {
         end()
         let problem: Problem = Problem(
             .overloaded, "the request waited too long behind this client's other requests that span shards")
-        service.reject(unsent, problem, on: writer.handle)
+        service.reject(
+            unsent, problem, on: writer.handle, id: id,
+            in: Namespace.split(shards.first?.name ?? "").namespace)
     }
     func clientClosed() { end() }
 

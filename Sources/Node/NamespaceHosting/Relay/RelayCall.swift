@@ -12,8 +12,8 @@ import Primitives
 import ReplicaRuntime
 import Store
 
-/// One request to a namespace's replicas. It tries another replica only if the last one has certainly not
-/// executed the request, or if repeating the request is harmless.
+/// One request to a namespace's replicas. It tries again only if Parley itself has refused the request, if
+/// the request was never sent, or if the replicas apply it once however often it arrives.
 final class RelayCall {
     typealias Attempt = (node: NodeID, call: PeerCall)
 
@@ -32,6 +32,8 @@ final class RelayCall {
     private static let grace = Instant.TimeAmount.seconds(5)
 
     private static let maxControlBytes: Int = 1 << 10
+    /// A node can't confirm a request until its body has arrived, which may take long for a larger one.
+    private static let maxQuickBodyBytes: Int = 64 << 10
 
     private unowned let client: RelayClient
     private let name: String
@@ -40,6 +42,7 @@ final class RelayCall {
     private var handler: ((Event) -> Void)?
     /// Whether the response's head may wait for an event, and whether the call may last indefinitely.
     private let waits: Bool, isLongLived: Bool
+    let isWatch: Bool
     /// Any other replica would forward a write once more. A snapshot is created where it will be read.
     private let preference: ReplicaSelector.Preference
     /// When a read of one key gives up on its first replica, so that another can still respond in time.
@@ -50,6 +53,8 @@ final class RelayCall {
     /// Nil between two rounds of attempts.
     private var attempt: Attempt?
     private var (sentAt, wasAlive, hasHead) = (Instant.zero, false, false)
+    private var monitor: ResponseMonitor = ResponseMonitor()
+    private var isMonitored: Bool = false
     private var untried: [NodeID] = []
     private var failures: [String] = []
     /// The last 503 response of a replica, which the client gets if no other replica serves the request.
@@ -59,7 +64,7 @@ final class RelayCall {
 
     init(
         _ request: Request, to namespace: Namespace, for handle: RequestHandle, hold: HoldDescriptor? = nil,
-        through client: RelayClient
+        id: RequestID? = nil, through client: RelayClient
     ) {
         let api = client.root.responder.api
         (self.client, name, startedAt) = (client, namespace.name, client.now)
@@ -68,12 +73,14 @@ final class RelayCall {
         content = .init(
             request: request, group: namespace.group, accessVersion: client.root.accessVersion, client: info,
             hold: hold)
+        if let id { content.write = RelayMessage.Write(id: id, stamp: client.stamp(for: namespace.group)) }
         preference =
             request.hasPathPrefix("/snapshots") ? .stable : request.method.isSafe ? .nearest : .leader
         let timeout = api.timeout(of: request)
         retryUntil = startedAt + min(Self.retryDuration, timeout - .milliseconds(200))
         let wait = api.longestWait(of: request)
-        (waits, isLongLived) = (wait > .zero, api.isLongLived(request) || api.isWatch(request))
+        isWatch = api.isWatch(request)
+        (waits, isLongLived) = (wait > .zero, api.isLongLived(request) || isWatch)
         deadline = startedAt + timeout + wait + Self.grace
         if request.method.isSafe, !isLongLived, request.hasPathPrefix("/kv/") {
             failoverAt = startedAt + max(Self.quickRejection, .milliseconds(Int(timeout.milliseconds / 2)))
@@ -106,9 +113,15 @@ final class RelayCall {
             ? .control : .relay
     }
 
+    /// Whether a replica keeps a lease or a place in a queue for as long as it takes the call to be open.
+    var keepsResources: Bool {
+        isMonitored && (content.hold != nil || isLongLived && !isWatch && !content.request.method.isSafe)
+    }
+
     var isUrgent: Bool { !hasHead && (node == nil || !waits) }
 
     func acknowledge(_ count: Int) {
+        monitor.acknowledge(count)
         if count > 0, let attempt { client.peers.acknowledge(count, of: attempt.call) }
     }
 
@@ -149,16 +162,18 @@ final class RelayCall {
         client.end(number, attempt.take())
         number = client.register(self)
         if let next = untried.popLast() {
-            let call: PeerCall = client.send(content, to: next, as: number, trafficClass) { [self] in
-                receive($0)
-            }
+            monitor = ResponseMonitor()
+            isMonitored = client.monitorsCalls
+            let call: PeerCall = client.send(
+                content, to: next, as: number, trafficClass, isMonitored: isMonitored
+            ) { [self] in receive($0) }
             attempt = (next, call)
             sentAt = client.now
             wasAlive = client.selector.gossipState(of: next) == .alive
             return
         }
         if let rejection, !isUncertain { return finish(rejection) }
-        guard isUncertain || retryUntil <= client.now else { return }
+        guard isUncertain && content.write == nil || retryUntil <= client.now else { return }
         let causes = failures.isEmpty ? "" : " (\(failures.joined(separator: "; ")))"
         finish(
             .failed(
@@ -178,7 +193,9 @@ final class RelayCall {
         avoidReplica()
         let cause = "\(client.name(of: node)): \(reason)"
         let isSafe = content.request.method.isSafe
-        let mayRepeat = !mayHaveExecuted || isSafe || content.request.field("idempotency-key") != nil
+        let mayRepeat =
+            !mayHaveExecuted || isSafe || content.write != nil
+            || content.request.field("idempotency-key") != nil
         if !hasHead, mayRepeat, client.now < deadline {
             failures.append(cause)
             if mayHaveExecuted, !isSafe { isUncertain = true }
@@ -189,20 +206,29 @@ final class RelayCall {
             .failed(Problem(isSafe ? .namespaceUnavailable : .outcomeUnknown, detail)))
     }
 
+    /// Handles a response that no replica has served. A proxy may send any status after passing a request on.
+    private func receiveUnserved(_ response: Response, body: [UInt8]) {
+        let status: Int = response.status
+        if status == 403, let node { client.root.gate.keyring.compare(with: client.name(of: node)) }
+        let json: JSONValue? = try? JSONValue(parsing: body)
+        guard response.isRefusal(withBody: json) else {
+            return fail("a proxy has responded with \(status)", mayHaveExecuted: true)
+        }
+        let detail: String? = status == 503 ? json?["detail"]?.string : nil
+        let hint: String = client.root.core.isRemoved ? "; this node was removed" : ""
+        fail(detail ?? "it rejected the request with \(status)\(hint)", mayHaveExecuted: false)
+    }
+
     private func receive(_ report: CallReport) {
         guard handler != nil else { return }
+        var report: CallReport = report
         var head: Response?
         if let (status, lines) = report.head {
             var response = Response(status: status, fieldLines: lines)
-            guard response.fieldText(RelayMessage.servedHeader.description) != nil else {
-                if status == 403, let node {
-                    client.root.gate.keyring.compare(with: client.name(of: node))
-                }
-                let detail = status == 503 ? (try? JSONValue(parsing: report.body))?["detail"]?.string : nil
-                let hint: String = client.root.core.isRemoved ? "; this node was removed" : ""
-                let reason = detail ?? "it rejected the request with \(status)\(hint)"
-                return fail(reason, mayHaveExecuted: false)
+            guard let mark = response.fieldText(RelayMessage.servedHeader.description) else {
+                return receiveUnserved(response, body: report.body)
             }
+            monitor.recordHead(isTerminated: isMonitored && mark == RelayMessage.terminatedValue.description)
             response.removeField(RelayMessage.servedHeader)
             if preference == .leader, let leader = response.fieldText("Parley-Served-By") {
                 client.selector.recordLeader(leader, of: content.group)
@@ -211,6 +237,11 @@ final class RelayCall {
                 client.selector.recordLeader(client.name(of: node), of: content.group)
             }
             head = response
+        }
+        monitor.record(&report.body)
+        if case .success? = report.end, !monitor.isComplete {
+            if hasHead { handler?(.part(head: nil, length: nil, body: report.body, isLast: false)) }
+            return fail("its response was cut off", mayHaveExecuted: true)
         }
         if case .failure(let error)? = report.end, head != nil || !hasHead {
             if !error.reached, let node { client.recordConnectFailure(of: node) }
@@ -226,18 +257,17 @@ final class RelayCall {
                 error.reason, mayHaveExecuted: error.reached)
         }
         let isLast = if case .success? = report.end { true } else { false }
-        let length = isLast ? nil : report.field("content-length").flatMap { Int($0) }
-        let event = Event.part(head: head, length: length, body: report.body, isLast: isLast)
-        // These rejections come before the idempotency key is looked up, so they say nothing of the first
-        // attempt.
-        if isUncertain, let status = head?.status, [401, 403, 429, 507].contains(status) {
+        let length = isLast || monitor.isTerminated ? nil : report.field("content-length").flatMap { Int($0) }
+        if isUncertain, let head, head.status != 503, !head.accountsForEarlierAttempts {
             let detail =
-                "one replica of '\(name)' did not respond, and the next rejected the request with \(status)"
+                "one replica of '\(name)' did not respond, and the next rejected it with \(head.status)"
             return finish(.failed(Problem(.outcomeUnknown, detail)))
         }
+        if let id = content.write?.id { head?.identifyError(by: id) }
+        let event = Event.part(head: head, length: length, body: report.body, isLast: isLast)
         if head?.status == 503 {
             avoidReplica()
-            if isLast, isUncertain || client.now - startedAt < Self.quickRejection {
+            if isUncertain || isLast && client.now - startedAt < Self.quickRejection {
                 rejection = event
                 return tryNext()
             }
@@ -251,6 +281,22 @@ final class RelayCall {
         if case .failure(let error)? = report.end, handler != nil {
             fail(error.reason, mayHaveExecuted: true)
         }
+    }
+
+    // MARK: Liveness
+
+    func confirm(sent: UInt64) { monitor.confirm(sent: sent) }
+
+    /// Called once a second. Returns the node that must confirm the attempt, if it has no channel.
+    func checkLiveness() -> NodeID? {
+        guard handler != nil, let (node, call) = attempt else { return nil }
+        let needsReport: Bool = isMonitored && client.peers.isTransfer(call)
+        let isUploading: Bool = !monitor.hasArrived && content.request.body.count > Self.maxQuickBodyBytes
+        monitor.tick(needsConfirmation: needsReport && !isUploading)
+        if monitor.isUnconfirmed || monitor.isIdle && isWatch && hasHead {
+            fail("its response has stalled", mayHaveExecuted: true)
+        }
+        return needsReport ? node : nil
     }
 
     func checkTimeouts() {

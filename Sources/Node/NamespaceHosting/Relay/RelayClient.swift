@@ -1,5 +1,6 @@
 import Admission
 import Gossip
+import HTTP
 import HTTPServer
 import NamespaceRuntime
 import NodeServices
@@ -14,13 +15,15 @@ import Store
 
 /// Sends relayed requests to the nodes that have a replica, and passes the responses to their calls.
 final class RelayClient: EnvironmentAccess {
-    private static let noticeDelivery: PeerCall.Delivery = .whole(maxBytes: 64 << 10, timeout: .seconds(2))
+    private static let noticeDelivery: PeerCall.Delivery = .whole(maxBytes: 2 << 20, timeout: .seconds(2))
     /// The memory that the limit on calls assumes for one on a channel, and for one with a connection.
     private static let callBytes: Int = 8 << 10
     private static let transferBytes: Int = 128 << 10
     private static let minTransfers: Int = 512
     private static let heartbeatInterval: Instant.TimeAmount = .seconds(1)
     private static let cancellationTimeout: Instant.TimeAmount = .seconds(10)
+    /// The uploads of a restore, leader transfers and backups.
+    private static let unloggedPaths: [StaticString] = ["/ns/", "/leader", "/snapshots"]
 
     let environment: NodeEnvironment
     let root: RootReplica
@@ -38,9 +41,12 @@ final class RelayClient: EnvironmentAccess {
     private var waiting: [UInt64: RelayCall] = [:]
     /// Without a channel, a cancellation can overtake its call. So it is repeated until the call has ended.
     private var cancellations: [(number: UInt64, attempt: RelayCall.Attempt, deadline: Instant)] = []
+    /// A proxy that has frozen a connection does not pass on its end, so the node is told separately.
+    private var abandoned: [(number: UInt64, node: NodeID, deadline: Instant)] = []
     private var callsByNode: [NodeID: Int] = [:]
     private var nodeStates: [NodeID: MemberState] = [:]
     private var shares: RelayShares = RelayShares()
+    private var sessions: WriteSessions = WriteSessions()
     private var nextHeartbeat: Instant = .zero
 
     init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
@@ -78,9 +84,25 @@ final class RelayClient: EnvironmentAccess {
 
     var callCount: Int { calls.count }
 
+    /// Returns the ID for a client's write. Nil for a request that no log records, and while some replicas
+    /// may be of a release that assigns its own IDs.
+    func requestID(for request: Request, on handle: RequestHandle) -> RequestID? {
+        guard !request.method.isSafe, root.level >= .writeIDs,
+            !Self.unloggedPaths.contains(where: { request.hasPathPrefix($0) })
+        else { return nil }
+        return root.core.nextRequestID().sent(by: root.services.inFlight.caller(on: handle))
+    }
+
+    func stamp(for group: GroupID) -> WriteStamp {
+        sessions.stamp(for: group) { Set(host.catalogue.values.map(\.group)) }
+    }
+
+    /// Whether nodes report on the calls that have a connection of their own.
+    var monitorsCalls: Bool { root.level >= .liveChannels }
+
     // MARK: Event loop
 
-    var isIdle: Bool { calls.isEmpty && cancellations.isEmpty }
+    var isIdle: Bool { calls.isEmpty && cancellations.isEmpty && abandoned.isEmpty }
 
     /// Checks the timeouts, and returns whether any call has one that is due soon.
     func checkTimeouts() -> Bool {
@@ -98,14 +120,33 @@ final class RelayClient: EnvironmentAccess {
     }
 
     /// Tells the replicas' nodes that this process still watches the clients that hold or wait for something.
+    /// Their responses confirm the calls that have no channel.
     private func sendHeartbeats() {
         nextHeartbeat = now + Self.heartbeatInterval
+        var monitored: Set<NodeID> = []
+        for call in Array(calls.values) { if let node = call.checkLiveness() { monitored.insert(node) } }
         for node in callsByNode.keys where !selector.isPartitioned(from: node) {
-            _ = send(nil, to: node, as: RelayMessage.heartbeatNumber, .control) { _ in }
+            _ = send(
+                nil, to: node, as: RelayMessage.heartbeatNumber, .control,
+                isMonitored: monitored.contains(node)
+            ) { [self] in receive(report: $0) }
         }
     }
 
+    private func receive(report response: CallReport) {
+        guard response.head?.status == 200, let report = try? RelayReport(decoding: response.body),
+            report.process == processID
+        else { return }
+        for call in report.calls { calls[call.number]?.confirm(sent: call.sent) }
+    }
+
     private func repeatCancellations() {
+        abandoned.removeAll { $0.deadline <= now }
+        for (number, node, _) in abandoned {
+            _ = send(nil, to: node, as: number, .control, isMonitored: true) { [self] response in
+                if response.head?.status == 204 { abandoned.removeAll { $0.number == number } }
+            }
+        }
         for (_, attempt, deadline) in cancellations where deadline <= now { peers.cancel(attempt.call) }
         cancellations.removeAll { !peers.isTransfer($0.attempt.call) }
         for (number, attempt, _) in cancellations {
@@ -129,11 +170,11 @@ final class RelayClient: EnvironmentAccess {
     /// Sends a request, or without content a notice about the request with this number.
     func send(
         _ content: RelayMessage.Content?, to node: NodeID, as number: UInt64, _ trafficClass: TrafficClass,
-        handler: @escaping (CallReport) -> Void
+        isMonitored: Bool = false, handler: @escaping (CallReport) -> Void
     ) -> PeerCall {
         let message: RelayMessage = RelayMessage(
             cluster: memberList.cluster, recipient: node, id: .init(process: processID, number: number),
-            content: content)
+            content: content, isMonitored: isMonitored)
         if content != nil { callsByNode[node, default: 0] += 1 }
         return peers.start(
             currentTemplate(), body: message.encode(), to: node, as: trafficClass,
@@ -158,11 +199,15 @@ final class RelayClient: EnvironmentAccess {
 
     /// Ends an attempt. With `clientClosed`, its node learns that the client has disconnected.
     func end(_ number: UInt64, _ attempt: RelayCall.Attempt?, clientClosed: Bool = false) {
-        if let call = calls.removeValue(forKey: number) { shares.add(-1, for: call.owner) }
+        let ended: RelayCall? = calls.removeValue(forKey: number)
+        if let ended { shares.add(-1, for: ended.owner) }
         waiting[number] = nil
         guard let (node, call) = attempt else { return }
         callsByNode[node] = callsByNode[node].flatMap { $0 > 1 ? $0 - 1 : nil }
         if callsByNode[node] == nil { nodeStates[node] = nil }
+        if !clientClosed, ended?.keepsResources == true, peers.isTransfer(call) {
+            abandoned.append((number, node, now + Self.cancellationTimeout))
+        }
         guard clientClosed, peers.isTransfer(call) else {
             return peers.cancel(call, clientClosed: clientClosed)
         }

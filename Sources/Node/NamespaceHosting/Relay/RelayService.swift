@@ -74,9 +74,14 @@ final class RelayService: EnvironmentAccess {
         services.transport.respond(to: handle, response)
     }
 
-    func reject(_ request: Request, _ problem: Problem, on handle: RequestHandle) {
-        let api = services.responder.api
-        var response = api.problem(problem, traits: api.traits(of: request), context: .init(revision: .zero))
+    /// `id` is that of a write to the namespace or shard `name`.
+    func reject(
+        _ request: Request, _ problem: Problem, on handle: RequestHandle, id: RequestID?, in name: String
+    ) {
+        let api = services.responder.api.inNamespace(name)
+        var context: ResponseContext = ResponseContext(revision: .zero)
+        context.requestID = id
+        var response = api.problem(problem, traits: api.traits(of: request), context: context)
         response.removeField("Parley-Revision")
         respond(response, on: handle)
     }

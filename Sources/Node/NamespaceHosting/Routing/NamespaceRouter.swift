@@ -123,11 +123,17 @@ final class NamespaceRouter: EnvironmentAccess {
         }
         http.recordRelayMessage(message.id, level: root.core.keyspace.agreedLevel)
         guard let content = message.content else {
-            http.closeRelayed(message.id)
-            return http.respond(to: handle, Response(status: 204))
+            http.closeRelayed(message.id, clientClosed: !message.isMonitored)
+            guard message.isMonitored, message.id.number == RelayMessage.heartbeatNumber else {
+                return http.respond(to: handle, Response(status: 204))
+            }
+            let report: [UInt8] = http.report(to: message.id.process).encode()
+            return http.respond(
+                to: handle, Response(status: 200, contentType: "application/octet-stream", body: report))
         }
         let origin: RelayOrigin = RelayOrigin(
-            id: message.id, handle: handle, client: content.client, hold: content.hold)
+            id: message.id, handle: handle, client: content.client, hold: content.hold, write: content.write,
+            isMonitored: message.isMonitored && !http.isOnChannel(handle))
         if NamespacePath(content.request.path).map({ RestorePlan.isRoute($0.rest) }) == true {
             http.setOrigin(origin)
             return rootRouter.route(content.request, on: handle)

@@ -42,7 +42,7 @@ extension ClientTransport {
     package func rendersElsewhere(_: RequestHandle) -> Bool { false }
 
     package func respond(to handle: RequestHandle, _ response: consuming Response) {
-        send(.respond(marked(response, for: handle)), to: handle)
+        send(.respond(marked(response, for: handle, hasLength: true)), to: handle)
     }
 
     package func respond(to handle: RequestHandle, _ response: PendingResponse) {
@@ -54,21 +54,30 @@ extension ClientTransport {
     package func beginStream(
         _ handle: RequestHandle, _ head: Response, length: Int? = nil, isFinite: Bool = false
     ) -> Bool {
-        send(.beginStream(marked(head, for: handle), length: length, isFinite: isFinite), to: handle)
+        let head: Response = marked(head, for: handle, hasLength: length != nil)
+        return send(.beginStream(head, length: length, isFinite: isFinite), to: handle)
     }
 
     /// Returns false if the client is gone or too much output is buffered for it.
     package func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
-        fits(bytes.count, on: handle) && send(.write(bytes, mayBatch: false), to: handle)
+        write(bytes, mayBatch: false, to: handle)
     }
 
     /// Like ``write(_:_:)``, but during a large fan-out the bytes may wait briefly for more.
     package func writeBatched(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
-        fits(bytes.count, on: handle) && send(.write(bytes, mayBatch: true), to: handle)
+        write(bytes, mayBatch: true, to: handle)
+    }
+
+    @inline(__always) private func write(_ bytes: [UInt8], mayBatch: Bool, to handle: RequestHandle) -> Bool {
+        guard fits(bytes.count, on: handle), send(.write(bytes, mayBatch: mayBatch), to: handle) else {
+            return false
+        }
+        origin(of: handle)?.recordSent(bytes.count)
+        return true
     }
 
     package func endStream(_ handle: RequestHandle, _ last: [UInt8] = []) {
-        send(.endStream(last), to: handle)
+        send(.endStream(origin(of: handle)?.end(last) ?? last), to: handle)
     }
 
     /// Aborts the response. The components' cleanup hooks do not run unless the caller also calls
@@ -89,8 +98,10 @@ extension ClientTransport {
         send(.enableKeepalive(timeout), to: handle)
     }
 
-    private func marked(_ response: consuming Response, for handle: RequestHandle) -> Response {
-        if origin(of: handle) != nil { response.addField(RelayMessage.servedHeader, "1" as StaticString) }
+    private func marked(_ response: consuming Response, for handle: RequestHandle, hasLength: Bool)
+        -> Response
+    {
+        origin(of: handle)?.begin(&response, hasLength: hasLength)
         return response
     }
 }

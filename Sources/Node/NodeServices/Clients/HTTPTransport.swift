@@ -161,6 +161,8 @@ package final class HTTPTransport {
     /// Whether this node has sent the request itself.
     package func isLocal(_ handle: RequestHandle) -> Bool { stream(of: handle)?.channel === channels.local }
 
+    package func isOnChannel(_ handle: RequestHandle) -> Bool { stream(of: handle) != nil }
+
     private func stream(of handle: RequestHandle) -> ChannelStream? {
         handles.connection(of: handle).flatMap { channels.streams[$0] }
     }
@@ -216,12 +218,18 @@ package final class HTTPTransport {
         heartbeats.record(id.process, at: now) { origins.processes }
     }
 
-    /// Treats a relayed request as if its client had been connected to this node and had disconnected.
-    package func closeRelayed(_ id: RelayMessage.ID) {
+    package func report(to process: UInt64) -> RelayReport {
+        RelayReport(
+            process: process,
+            calls: origins.monitored(by: process).filter { isWaiting($0.handle) }.map(\.progress))
+    }
+
+    /// Closes a relayed request. With `clientClosed`, it is as if the client had been connected to this node.
+    package func closeRelayed(_ id: RelayMessage.ID, clientClosed: Bool = true) {
         guard id.number != RelayMessage.heartbeatNumber, let origin = origins[id], isWaiting(origin.handle),
             let connection = handles.openConnection(of: origin.handle)
         else { return }
-        origin.recordClientClosed()
+        if clientClosed { origin.recordClientClosed() }
         server.close(connection)
         inbound.append(.closed(connection))
     }

@@ -2,25 +2,40 @@ package import Admission
 package import HTTP
 package import HTTPServer
 package import Primitives
+package import Store
 import TLS
 
 /// The body of `POST /peer/relay`, with which a node passes a client's request to a node that has a replica.
 /// The response to the POST is the response for the client.
 package struct RelayMessage {
     package static let path = "/peer/relay"
-    /// Marks the response of a replica. A response without it means that the request was not executed.
+    /// Marks the response of a replica. One without it is the node's refusal, or comes from a proxy.
     package static let servedHeader: StaticString = "Parley-Relayed"
+    /// The value of ``servedHeader`` if the body has no length, and ends with the ``terminator``.
+    package static let terminatedValue: StaticString = "terminated"
+    package static let terminator: UInt8 = 0
 
     /// A notice about this number, which no request has, is a heartbeat of the relaying process.
     package static let heartbeatNumber: UInt64 = 0
 
     /// Identifies one attempt to relay a request.
     package struct ID: Hashable, Sendable {
-        let process: UInt64, number: UInt64
+        package let process: UInt64, number: UInt64
 
         package init(process: UInt64, number: UInt64) {
             self.process = process
             self.number = number
+        }
+    }
+
+    /// The identity of a write, which is the same in all attempts.
+    package struct Write: Sendable, Equatable {
+        package let id: RequestID
+        package let stamp: WriteStamp
+
+        package init(id: RequestID, stamp: WriteStamp) {
+            self.id = id
+            self.stamp = stamp
         }
     }
 
@@ -33,6 +48,8 @@ package struct RelayMessage {
         package var client: ConnectionInfo
         /// The hold that the request continues.
         package var hold: HoldDescriptor?
+        /// Needs the format level ``FormatLevel/writeIDs``.
+        package var write: Write?
 
         package init(
             request: Request, group: GroupID, accessVersion: UInt64, client: ConnectionInfo,
@@ -49,8 +66,14 @@ package struct RelayMessage {
     package let cluster: ClusterID, recipient: NodeID, id: ID
     /// Nil in the notice that the client of an earlier request has disconnected.
     package let content: Content?
+    /// Whether a request is to appear in each ``RelayReport``, or a heartbeat asks for one. In any other
+    /// notice, it means that the relay has given up the attempt, and that the client may still be connected.
+    /// Needs the format level ``FormatLevel/liveChannels``.
+    package let isMonitored: Bool
 
-    package init(cluster: ClusterID, recipient: NodeID, id: ID, content: Content?) {
+    package init(cluster: ClusterID, recipient: NodeID, id: ID, content: Content?, isMonitored: Bool = false)
+    {
+        self.isMonitored = isMonitored
         self.cluster = cluster
         self.recipient = recipient
         self.id = id
@@ -59,12 +82,16 @@ package struct RelayMessage {
 }
 
 extension RelayMessage {
-    private static let version: UInt8 = 1
+    private static let plainVersion: UInt8 = 1
+    /// Adds `isMonitored` and `write`.
+    private static let extendedVersion: UInt8 = 2
     private static let maxFields = 1_024
 
     package func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 512 + (content?.request.body.count ?? 0))
-        writer.byte(Self.version)
+        let isExtended: Bool = isMonitored || content?.write != nil
+        writer.byte(isExtended ? Self.extendedVersion : Self.plainVersion)
+        if isExtended { writer.bool(isMonitored) }
         for number in [cluster.rawValue, recipient.rawValue, id.process, id.number] { writer.varint(number) }
         guard let content else { return writer.take() }
         writer.varint(content.group.rawValue)
@@ -77,6 +104,12 @@ extension RelayMessage {
             writer.bool(certificate.isNode)
         }
         writer.string(content.hold?.encoded ?? "")
+        if isExtended { writer.bool(content.write != nil) }
+        if let write = content.write {
+            writer.fixed(write.id.high)
+            writer.fixed(write.id.low)
+            write.stamp.encode(into: &writer)
+        }
         let (request, fields) = (content.request, content.request.fields)
         writer.byte(request.method.rawValue)
         writer.sized(request.path)
@@ -92,14 +125,19 @@ extension RelayMessage {
 
     package init(decoding bytes: [UInt8]) throws(ByteReaderError) {
         var reader = ByteReader(bytes)
-        guard try reader.byte() == Self.version else { throw .malformed }
+        let version: UInt8 = try reader.byte()
+        let isExtended: Bool = version == Self.extendedVersion
+        guard isExtended || version == Self.plainVersion else { throw .malformed }
+        isMonitored = isExtended ? try reader.bool() : false
         (cluster, recipient) = (ClusterID(try reader.varint()), NodeID(try reader.varint()))
         id = ID(process: try reader.varint(), number: try reader.varint())
-        content = reader.isAtEnd ? nil : try Self.content(&reader)
+        content = reader.isAtEnd ? nil : try Self.content(&reader, isExtended: isExtended)
         try reader.expectEnd()
     }
 
-    private static func content(_ reader: inout ByteReader) throws(ByteReaderError) -> Content {
+    private static func content(_ reader: inout ByteReader, isExtended: Bool) throws(ByteReaderError)
+        -> Content
+    {
         let (group, accessVersion) = (GroupID(try reader.varint()), try reader.varint())
         var client = ConnectionInfo(address: try reader.string())
         client.isEncrypted = try reader.bool()
@@ -107,6 +145,11 @@ extension RelayMessage {
             client.certificate = ClientCertificate(name: try reader.string(), isNode: try reader.bool())
         }
         let hold = HoldDescriptor(encoded: try reader.string())
+        var write: Write?
+        if isExtended, try reader.bool() {
+            let id: RequestID = RequestID(high: try reader.fixed(), low: try reader.fixed())
+            write = Write(id: id, stamp: try WriteStamp(reading: &reader))
+        }
         guard let method = Method(rawValue: try reader.byte()) else { throw .malformed }
         let (path, query, count) = (Array(try reader.sized()), Array(try reader.sized()), try reader.count())
         guard path.first == UInt8(ascii: "/"), count <= maxFields else { throw .malformed }
@@ -119,8 +162,10 @@ extension RelayMessage {
         var request = Request(
             method: method, path: path, query: query, fields: fields, body: Array(try reader.sized()))
         request.isHostVerified = true
-        return Content(
+        var content: Content = Content(
             request: request, group: group, accessVersion: accessVersion, client: client, hold: hold)
+        content.write = write
+        return content
     }
 }
 

@@ -1,3 +1,4 @@
+import HTTP
 package import HTTPServer
 import Primitives
 import Synchronization
@@ -9,10 +10,42 @@ package final class RelayOrigin: Sendable {
     let client: ConnectionInfo
     /// The hold that the request continues.
     package let hold: HoldDescriptor?
+    package let write: RelayMessage.Write?
+    /// Whether the request appears in each ``RelayReport``.
+    let isMonitored: Bool
     private let isClosed: Atomic<Bool> = Atomic(false)
+    private let sent: Atomic<UInt64> = Atomic(0)
+    private let isTerminated: Atomic<Bool> = Atomic(false)
 
-    package init(id: RelayMessage.ID, handle: RequestHandle, client: ConnectionInfo, hold: HoldDescriptor?) {
+    package init(
+        id: RelayMessage.ID, handle: RequestHandle, client: ConnectionInfo, hold: HoldDescriptor?,
+        write: RelayMessage.Write? = nil, isMonitored: Bool = false
+    ) {
         (self.id, self.handle, self.client, self.hold) = (id, handle, client, hold)
+        self.write = write
+        self.isMonitored = isMonitored
+    }
+
+    /// Marks a response as the replica's. `hasLength` is false if only its end delimits the body.
+    func begin(_ response: inout Response, hasLength: Bool) {
+        let needsTerminator: Bool = isMonitored && !hasLength
+        isTerminated.store(needsTerminator, ordering: .relaxed)
+        let value: StaticString = needsTerminator ? RelayMessage.terminatedValue : "1"
+        response.addField(RelayMessage.servedHeader, value)
+        recordSent(1 + response.body.count)
+    }
+
+    func recordSent(_ count: Int) { if isMonitored { sent.add(UInt64(count), ordering: .relaxed) } }
+
+    /// Returns the last bytes of a streaming response as they must be sent.
+    func end(_ last: [UInt8]) -> [UInt8] {
+        let bytes: [UInt8] = isTerminated.load(ordering: .relaxed) ? last + [RelayMessage.terminator] : last
+        recordSent(bytes.count)
+        return bytes
+    }
+
+    var progress: RelayReport.Call {
+        RelayReport.Call(number: id.number, sent: sent.load(ordering: .relaxed))
     }
 
     /// Whether the relaying node has reported that the client disconnected. A closed connection alone proves
@@ -54,6 +87,10 @@ struct RelayOrigins {
     subscript(id: RelayMessage.ID) -> RelayOrigin? { bySlot.first { $0?.id == id } ?? nil }
 
     var processes: Set<UInt64> { Set(bySlot.compactMap { $0?.id.process }) }
+
+    func monitored(by process: UInt64) -> [RelayOrigin] {
+        bySlot.compactMap { $0?.isMonitored == true && $0?.id.process == process ? $0 : nil }
+    }
 
     mutating func remove(_ handle: RequestHandle) {
         if self[handle] != nil { bySlot[Int(handle.slot)] = nil }

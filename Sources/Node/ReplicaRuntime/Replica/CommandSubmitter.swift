@@ -31,12 +31,17 @@ package final class CommandSubmitter: EnvironmentAccess {
 
     package func submit(
         _ operation: Store.Operation, token: UInt64, id: RequestID, deadline: Instant,
-        idempotencyKey: IdempotencyKey? = nil, on handle: RequestHandle?
+        idempotencyKey: IdempotencyKey? = nil, stamp: WriteStamp? = nil, on handle: RequestHandle?
     ) {
         let trace = handle.flatMap { tracer.trace(of: $0) }
         var write = Write(
             token: token, requestID: id, operation: operation, deadline: deadline, trace: trace,
             idempotencyKey: idempotencyKey)
+        if stamp != nil {
+            // The stamp shows that the cluster has the level, which this group may not have recorded yet.
+            if core.keyspace.agreedLevel < .writeIDs { submitInternal(.agree(.writeIDs)) }
+            write.stamp = stamp
+        }
         permissions.sign(&write, on: handle)
         propose(write)
     }

@@ -27,10 +27,11 @@ final class ImportHandler: EnvironmentAccess {
         guard let ticket = inFlight[handle],
             responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle)
         else { return }
-        perform(
-            PendingRequest.ImportState(
-                handle: handle, ticket: ticket, plan: plan, deadline: now + plan.timeout,
-                requestID: nextID(on: handle)))
+        let (id, stamp): (RequestID, WriteStamp?) = inFlight.assignID(core.nextRequestID(), on: handle)
+        let importing: PendingRequest.ImportState = PendingRequest.ImportState(
+            handle: handle, ticket: ticket, plan: plan, deadline: now + plan.timeout, requestID: id)
+        importing.stamp = stamp
+        perform(importing)
     }
 
     private func nextID(on handle: RequestHandle) -> RequestID {
@@ -43,7 +44,12 @@ final class ImportHandler: EnvironmentAccess {
         scheduler.proceed(importing.ticket, .bulk, isWrite: true) { [self, queuedAt = now] in
             guard core.pending.remove(token) != nil else { return }
             importing.deadline = importing.deadline + (now - queuedAt)
-            if let outcome { importing.plan.record(outcome) }
+            if case .outcome(let result)? = outcome, result.isDuplicate, importing.mayBeDuplicate {
+                // Another replica has begun this import, and may have stored any part of it.
+                importing.plan.record(.failed(.outcomeUnknown))
+            } else if let outcome {
+                importing.plan.record(outcome)
+            }
             perform(importing)
         }
     }
@@ -60,9 +66,13 @@ final class ImportHandler: EnvironmentAccess {
             advance(importing, after: .failed(.upgradeUnfinished))
         case .commit(let batch, let idempotencyKey):
             if case .batch(let puts, _) = batch.operation { importing.ticket.readKey = puts.first?.key }
+            let id: RequestID =
+                exchange(&importing.hasSubmitted, with: true) ? nextID(on: handle) : importing.requestID
+            importing.mayBeDuplicate = importing.stamp != nil && idempotencyKey == nil
             submitter.submit(
-                batch.operation, token: core.pending.insert(.importing(importing)), id: nextID(on: handle),
-                deadline: importing.deadline, idempotencyKey: idempotencyKey, on: handle)
+                batch.operation, token: core.pending.insert(.importing(importing)), id: id,
+                deadline: importing.deadline, idempotencyKey: idempotencyKey, stamp: importing.stamp.take(),
+                on: handle)
         case .finish:
             if let code = importing.plan.failure {
                 return responder.reject(handle, code, importing.plan.traits, requestID: importing.requestID)

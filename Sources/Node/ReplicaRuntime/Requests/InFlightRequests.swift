@@ -25,6 +25,8 @@ package final class InFlightRequest: Ticket {
     package var namespace: String?
     /// The request ID of a write.
     var id: RequestID?
+    /// Set for a relayed write, until its first command is submitted.
+    var relayedWrite: RelayMessage.Write?
     fileprivate var generation: UInt32 = 0
     fileprivate var owner: Int = 0
     /// The request without its body. It is kept while authentication is off, so that its credentials can be
@@ -114,6 +116,17 @@ package final class InFlightRequests {
 
     /// Returns a request's authenticated caller.
     package func caller(on handle: RequestHandle) -> ResolvedPrincipal? { last(on: handle)?.caller }
+
+    /// Returns the ID of a request's first command: the relaying node's with its stamp, or else `fresh`.
+    func assignID(_ fresh: RequestID, on handle: RequestHandle) -> (id: RequestID, stamp: WriteStamp?) {
+        guard let request = last(on: handle) else { return (fresh, nil) }
+        let relayed: RelayMessage.Write? = request.relayedWrite.take()
+        let id: RequestID = relayed?.id ?? fresh.sent(by: request.caller)
+        var stamp: WriteStamp? = relayed?.stamp
+        stamp?.copy = UInt32(truncatingIfNeeded: fresh.low)
+        request.id = id
+        return (id, stamp)
+    }
 
     /// Records a write's request ID.
     func record(_ id: RequestID, on handle: RequestHandle) { last(on: handle)?.id = id }

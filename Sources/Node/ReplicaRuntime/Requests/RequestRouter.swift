@@ -67,6 +67,7 @@ package final class RequestRouter: EnvironmentAccess {
         }
         if let origin = transport.origin(of: handle) {
             record.metering = .unmetered
+            record.relayedWrite = origin.write
             // A hold that moves to another replica was admitted when it began.
             if origin.hold == nil { record.deferredLimit = request.deferredLimit }
         }

@@ -59,7 +59,12 @@ package enum PendingRequest {
         let ticket: Ticket
         var plan: ImportPlan
         var deadline: Instant
+        /// The ID of the first command, without which no other one is applied.
         let requestID: RequestID
+        var stamp: WriteStamp?
+        var hasSubmitted: Bool = false
+        /// Whether the store may reject the pending command as a copy of a relayed one.
+        var mayBeDuplicate: Bool = false
 
         init(handle: RequestHandle, ticket: Ticket, plan: ImportPlan, deadline: Instant, requestID: RequestID)
         {

@@ -2,6 +2,7 @@ package import API
 import Admission
 import HTTP
 import HTTPServer
+import NodeCore
 package import NodeServices
 import NodeSettings
 import Primitives
@@ -9,6 +10,9 @@ import Store
 
 /// Proposes client writes, and responds when they are applied or rejected.
 package final class WriteHandler: LoopComponent {
+    private static let duplicateDetail: String =
+        "the response to an earlier attempt was lost between the nodes; the write was not applied again"
+
     package let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
@@ -57,6 +61,7 @@ package final class WriteHandler: LoopComponent {
     }
 
     func finish(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle) {
+        if outcome.isDuplicate, plan.idempotencyKey == nil { return finishDuplicate(plan, id, on: handle) }
         audit(outcome, of: plan, on: handle)
         if plan.setting != nil, core.keyspace.leftSettingUnchanged(id) {
             inFlight[handle]?.audited.details.isUnchanged = true
@@ -74,6 +79,16 @@ package final class WriteHandler: LoopComponent {
             }
         }
         coordination.endAttempt(plan, on: handle)
+        respond(to: plan, outcome, explainer.writeContext(plan, id), on: handle)
+    }
+
+    /// Responds to a further copy of a relayed write. Only the first copy's request may hold a lease or keep
+    /// waiting for work, and only its replica releases what an absent client has acquired.
+    private func finishDuplicate(_ plan: WritePlan, _ id: RequestID, on handle: RequestHandle) {
+        guard plan.hold == nil, plan.retry == nil, let outcome = core.node.firstOutcome(of: id) else {
+            return fail(plan, id, .outcomeUnknown, detail: Self.duplicateDetail, on: handle)
+        }
+        audit(outcome, of: plan, on: handle)
         respond(to: plan, outcome, explainer.writeContext(plan, id), on: handle)
     }
 
@@ -133,12 +148,11 @@ package final class WriteHandler: LoopComponent {
             return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }
         let token = core.pending.insert(.write(handle, plan))
-        let id = core.nextRequestID().sent(by: inFlight.caller(on: handle))
-        inFlight.record(id, on: handle)
+        let (id, stamp): (RequestID, WriteStamp?) = inFlight.assignID(core.nextRequestID(), on: handle)
         if plan.traits.flags.contains(.explain) { explainer.begin(id) }
         submitter.submit(
             operation, token: token, id: id, deadline: now + plan.timeout,
-            idempotencyKey: plan.idempotencyKey, on: handle)
+            idempotencyKey: plan.idempotencyKey, stamp: stamp, on: handle)
     }
 
     /// Takes over a heartbeat, or rejects a check that can't run. Returns false for all other actions.

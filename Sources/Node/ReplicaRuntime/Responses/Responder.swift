@@ -96,10 +96,22 @@ package final class Responder: LoopComponent {
     }
 
     package func send(_ handle: RequestHandle, _ response: consuming Response) {
+        if response.status >= 400 { addRequestID(to: &response, for: handle) }
         if response.body.count > ChunkedBody.threshold { return sendInParts(handle, response) }
         recordResponse(on: handle, response)
         addHeaders(to: &response, for: handle)
         transport.respond(to: handle, response)
+    }
+
+    /// Gives the error of a write an ID, even if it was rejected early. A relaying node adds its own.
+    private func addRequestID(to response: inout Response, for handle: RequestHandle) {
+        guard let request = inFlight[handle], !request.audited.method.isSafe,
+            transport.origin(of: handle) == nil, response.fieldText("Parley-Request-Id") == nil,
+            // A new ID is in no log, so it would misreport a request that may have had an effect.
+            request.id != nil || response.status != 500 && response.status != 504
+        else { return }
+        let id: RequestID = request.id ?? core.nextRequestID().sent(by: request.caller)
+        response.addField("Parley-Request-Id", id.description)
     }
 
     /// Whether it pays to leave the rendering of a response to the thread of its connection. That thread

@@ -127,6 +127,14 @@ public struct HTTPAPI: Sendable {
         storage = Storage(settings, HostRules(settings), Router(routes))
     }
 
+    /// Returns the API whose links lead into a namespace or shard.
+    package func inNamespace(_ name: String) -> HTTPAPI {
+        var (api, settings): (HTTPAPI, Settings) = (self, settings)
+        settings.pathPrefix = "/ns/\(name)"
+        api.storage = Storage(settings, storage.hosts, storage.router)
+        return api
+    }
+
     /// Updates the names of the cluster's members.
     public mutating func update(members: [String]) {
         var settings = settings

@@ -44,6 +44,8 @@ package protocol EtcdReplica: AnyObject {
     var status: ReplicaStatus { get }
     /// Whether the replica belongs to a namespace, whose members and users are managed elsewhere.
     var isNamespace: Bool { get }
+    /// Whether a leader has confirmed the replica's state recently.
+    var isCurrent: Bool { get }
 
     /// Reads the store without copying it. `body` must not use the replica.
     func withKeyspace(_ body: (Keyspace) -> Void)

@@ -275,6 +275,7 @@ final class WatchService {
 
     /// Reports the current revision, if every watch of the stream has been sent all events up to it.
     private func answerProgress(on stream: Stream) -> Bool {
+        guard executor.replica.isCurrent else { return false }
         let current = executor.replica.header.revision
         guard stream.watches.isEmpty || hub.hasCaughtUp(stream.call, to: current) else { return false }
         let started: [Int64] = stream.futureStarts.prefix { $0.value <= current.next }.map(\.key)
@@ -295,6 +296,8 @@ final class WatchService {
     func notifyProgress(at now: Instant) {
         guard let due = nextProgress else { return nextProgress = now + executor.limits.progressInterval }
         guard due <= now else { return }
+        // A client takes a notification as proof that it has missed nothing.
+        guard executor.replica.isCurrent else { return nextProgress = now + .milliseconds(250) }
         nextProgress = now + executor.limits.progressInterval
         for stream in streams.values where stream.call.hasCapacity {
             for (id, watch) in stream.watches where watch.wantsProgress {

@@ -51,6 +51,14 @@ def lost_response_is_applied_once(test: Context) -> None:
 
 
 @scenario()
+def error_of_a_proxy_is_an_unknown_outcome(test: Context) -> None:
+    with Proxy(["mask"] * 1000) as proxy:
+        client = test.driver(endpoints=proxy.url, timeout="2s")
+        client.start("increment", key="masked").fails("outcome_unknown")
+    same(test.cluster.call("GET", "/kv/masked"), 1)
+
+
+@scenario()
 def retry_after_is_honoured(test: Context) -> None:
     with Proxy(["throttle"]) as proxy:
         same(test.driver(endpoints=proxy.url).call("increment", key="n")["number"], 1)

@@ -40,8 +40,7 @@ struct AttemptHistory {
         case .answered(let response):
             let problem = Problem(response)
             // A proxy's response has neither `applied` nor `retry`.
-            let mayBeApplied =
-                problem.applied.map { $0 != "no" } ?? (problem.status >= 500 && problem.status != 503)
+            let mayBeApplied = !response.isRefusal
             let mayRetry = (try? response.json())?.text("retry").map { $0 != "no" } ?? problem.isTransient
             recordFailure(
                 "\(problem)", at: endpoint, mayBeApplied: mayBeApplied, requestID: problem.requestID)
@@ -57,12 +56,7 @@ struct AttemptHistory {
                 if problem.status == 429 { earliest = time } else { earliestByURL[endpoint.url] = time }
                 return nil
             }
-            // These rejections precede the lookup of the idempotency key, so they settle no earlier attempt.
-            if let unknownOutcome,
-                [401, 403].contains(problem.status) || problem.status >= 500 || problem.code.isEmpty
-            {
-                throw unknownOutcome
-            }
+            if let unknownOutcome, !response.settlesEarlierAttempts { throw unknownOutcome }
             return response
         }
     }

@@ -198,7 +198,8 @@ final class ChannelServer {
     private func allowance(of stream: ChannelStream) -> Int { stream.isRelayed ? 1 : Self.raftAllowance }
 
     private func reject(_ stream: ChannelStream, _ detail: StaticString) {
-        send(Response(status: 503, body: Array(#"{"detail":"\#(detail)"}"#.utf8)), isLast: true, on: stream)
+        let body: [UInt8] = Array(#"{"detail":"\#(detail)","applied":"no"}"#.utf8)
+        send(Response(status: 503, body: body), isLast: true, on: stream)
     }
 
     // MARK: Responses

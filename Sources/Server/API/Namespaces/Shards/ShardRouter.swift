@@ -77,6 +77,9 @@ package struct ShardRouter {
             if case .transaction(let transaction) = read.target {
                 return route(request, to: shards(of: transaction))
             }
+            if addressed == nil, case .request(.id, _) = read.target {
+                return .merged(RequestMerger(context(request, read.traits)))
+            }
             if case .watch(let watch) = read.target {
                 return routeWatch(
                     hasPosition ? plain : request, watch, position: hasPosition ? start : nil, read)
@@ -110,6 +113,9 @@ package struct ShardRouter {
                 return needsShard(request, "a fenced deletion of this range")
             }
             return .merged(BroadcastMerger(.delete, context(request, write.traits)))
+        }
+        if addressed == nil, case .coordinate(.cancel(.id)) = operation {
+            return .merged(RequestMerger(context(request, write.traits)))
         }
         // Each shard has its own delay.
         if (operation.action as? BreakLock)?.lock == LockDelay.longLocks {

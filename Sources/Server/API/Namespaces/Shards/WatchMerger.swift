@@ -12,6 +12,10 @@ final class WatchMerger: ShardMerger {
         var input: [UInt8] = [], start = 0, searched = 0
         var isInSnapshot: Bool
         var hasEnded = false
+        /// Whether no line has arrived since the last heartbeat of the merged stream.
+        var isSilent: Bool = true
+        /// The heartbeat of a stream that starts at a future revision.
+        var waitingLine: [UInt8]?
 
         var isStreaming: Bool { response.head?.status == 200 }
 
@@ -50,6 +54,7 @@ final class WatchMerger: ShardMerger {
     private var snapshotsLeft: Int
     private var revisionsLeft: Int
     private var output: [UInt8] = []
+    private var isHeartbeatDue: Bool = false
 
     init(_ watch: WatchRequest, from: ShardPosition?, _ context: MergeContext) {
         (self.watch, self.from, self.context) = (watch, from, context)
@@ -145,6 +150,8 @@ final class WatchMerger: ShardMerger {
             end(with: Problem(json: error), from: index)
             return false
         }
+        shards[index].isSilent = false
+        shards[index].waitingLine = nil
         if let bookmark = json["bookmark"]?.unsigned { position.next[index] = bookmark + 1 }
         if json["bye"] != nil {
             bookmark(event: "bye") { $0.field("bye", "shutting_down") }
@@ -154,8 +161,10 @@ final class WatchMerger: ShardMerger {
             (shards[index].isInSnapshot, snapshotsLeft) = (false, snapshotsLeft - 1)
             bookmark { $0.field("snapshot_end", true) }
         } else if json["bookmark"] != nil {
-            // The first shard's bookmarks set the pace, so that their number does not grow with the shards.
-            if index == 0 { bookmark() }
+            isHeartbeatDue = true
+        } else if json["waiting_for"] != nil, json["current_revision"] == nil {
+            shards[index].waitingLine = Array(line)
+            isHeartbeatDue = true
         } else if json["events"] != nil, let revision = json["revision"]?.unsigned {
             isMidRevision = json["more"] != nil
             if !isMidRevision { (position.next[index], revisionsLeft) = (revision + 1, revisionsLeft - 1) }
@@ -163,7 +172,20 @@ final class WatchMerger: ShardMerger {
         } else if json["items"] != nil || watch.filter.format == .lines {
             write(line, from: index, hasPosition: false)
         }
+        if isHeartbeatDue, !isMidRevision, revisionsLeft > 0 { writeHeartbeat() }
         return revisionsLeft > 0
+    }
+
+    /// A heartbeat vouches for all shards, so it waits until each has sent something since the last one.
+    private func writeHeartbeat() {
+        guard !shards.contains(where: { $0.isSilent && !$0.hasEnded }) else { return }
+        isHeartbeatDue = false
+        for index in shards.indices {
+            shards[index].isSilent = true
+            guard let line = shards[index].waitingLine.take(), watch.filter.format == .lines else { continue }
+            write(line[...], from: index, hasPosition: false)
+        }
+        bookmark()
     }
 
     // MARK: Output

@@ -48,7 +48,8 @@ def _may_have_applied(failure: Failure) -> bool:
         return not isinstance(failure, httpx.ConnectError | httpx.ConnectTimeout)
     if "applied" in failure.problem:
         return bool(failure.problem["applied"] != "no")
-    return failure.status >= 500 and failure.status != 503
+    # A proxy may respond with any status after it has passed the request on.
+    return "Parley-Node" not in failure.headers or (failure.status >= 500 and failure.status != 503)
 
 
 class Attempts:
@@ -103,7 +104,11 @@ class Attempts:
     def _final_error(self, failure: Failure | None) -> ParleyError:
         reasons = "; ".join(self._reasons.values())
         # These statuses come from the store, which would have replayed the response of an applied attempt.
-        if isinstance(failure, APIError) and failure.status in (404, 409, 412, 422) and failure.code:
+        if (
+            isinstance(failure, APIError)
+            and failure.status in (404, 409, 412, 422)
+            and not _may_have_applied(failure)
+        ):
             return failure
         if self._in_doubt:
             return OutcomeUnknownError(f"the write may have been applied: {reasons}", self.idempotency_key)

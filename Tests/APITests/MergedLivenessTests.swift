@@ -1,0 +1,52 @@
+import HTTP
+import JSON
+import Primitives
+import Store
+import Testing
+
+@testable import API
+
+@Suite struct MergedLivenessTests {
+    private func start(_ request: HTTP.Request) throws -> any ShardMerger {
+        let route = ShardRouter("s", Sharding { $0.count = 3 }, api: api).route(request)
+        let merger: (any ShardMerger)? = if case .merged(let merger) = route { merger } else { nil }
+        for _ in 0..<3 { _ = merger?.next() }
+        return try #require(merger)
+    }
+
+    private func output(of merger: any ShardMerger) -> String {
+        var bytes: [UInt8] = []
+        while let step = merger.next() { if case .write(let part) = step { bytes += part } }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    @Test func `a merged watch sends a heartbeat only when all shards have shown life`() throws {
+        let merger = try start(request(.get, "/watch"))
+        var head = HTTP.Response(status: 200)
+        head.setField("Parley-Revision", 1)
+        for shard in 0..<3 { merger.receive(head: head, body: [], isLast: false, from: shard) }
+        _ = output(of: merger)
+        let hasHeartbeat = [0, 0, 1, 0, 2, 0, 1].map { shard in
+            merger.receive(head: nil, body: Array("{\"bookmark\":1}\n".utf8), isLast: false, from: shard)
+            return output(of: merger).contains("position")
+        }
+        #expect(hasHeartbeat == [false, false, false, false, true, false, false])
+    }
+
+    @Test(arguments: [
+        (["pending", "applied", "expired"], "applied"), (["never", "expired", "never"], "expired"),
+        (["never", "pending", "never"], "pending"), (["never", "never", "never"], "never"),
+    ])
+    func `a request has had no effect only if every shard says so`(outcomes: [String], expected: String)
+        throws
+    {
+        let merger = try start(request(.get, "/requests/\(RequestID(high: 1, low: 1))"))
+        for (shard, outcome) in outcomes.enumerated() {
+            let body = Array(#"{"outcome":"\#(outcome)"}"#.utf8)
+            merger.receive(head: HTTP.Response(status: 200), body: body, isLast: true, from: shard)
+        }
+        let response: HTTP.Response? =
+            if case .respond(let response)? = merger.next() { response } else { nil }
+        #expect(try JSONValue(parsing: response?.body ?? [])["outcome"]?.string == expected)
+    }
+}
