@@ -55,7 +55,8 @@ kill_leader_of() { # kill_leader_of PATH
 }
 check_during_kills() { # check_during_kills PATH ENDPOINTS
     local checker code=0
-    "$PARLEY_BIN" check --json --duration 60s --clients 8 --exclusive --endpoints "$2" >"$WORK/verdict" 2>"$WORK/check.log" </dev/null &
+    "$PARLEY_BIN" check --json --duration 60s --clients 8 --exclusive --endpoints "$2" --out "$WORK/history.jsonl" \
+        >"$WORK/verdict" 2>"$WORK/check.log" </dev/null &
     checker=$!
     for _ in 1 2 3; do kill_leader_of "$1"; done
     kill -TERM "$checker" 2>/dev/null || true
