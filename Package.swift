@@ -126,19 +126,20 @@ let package = Package(
         .systemLibrary(
             name: "CNghttp2", path: "Sources/Server/CNghttp2", pkgConfig: "libnghttp2",
             providers: [.apt(["libnghttp2-dev"])]),
-        target("Server/GRPC", ["Primitives", "CNghttp2"]),
+        target("Server/Reservations", ["Primitives"], pure),
+        target("Server/GRPC", ["Primitives", "CNghttp2", "Reservations"]),
         target("Server/DiskIO", ["Primitives", "Platform", "WAL"]),
         target("Server/Workers", ["Primitives", "Platform"]),
         target("Server/Telemetry", ["Primitives", "Platform", log]),
 
         // Protocols of clients and peers
-        target("Server/HTTPServer", ["Primitives", "HTTP", "Platform", "TLS"]),
+        target("Server/HTTPServer", ["Primitives", "HTTP", "Platform", "Reservations", "TLS"]),
         target("Server/PeerTransport", ["Primitives", "Platform", "Curl"]),
         target(
             "Server/BackupStorage",
             ["Primitives", "HTTP", "Store", "WAL", "Platform", "DiskIO", "Curl", "Cryptography"]),
         target("Server/DNS", ["Primitives"], pure),
-        target("Server/Admission", ["Primitives", "Store", "Cryptography"], pure),
+        target("Server/Admission", ["Primitives", "Store", "Cryptography", "Reservations"], pure),
         target("Server/JWT", ["Primitives", "JSON", "Store", "Cryptography"], pure),
         target("Server/COpenAPI"),
         target("Server/CWebUI", [], exclude: ["page", "monitoring"]),
@@ -188,7 +189,8 @@ let package = Package(
                 "API", "Admission", "Clocks", "ClusterDiscovery", "Cryptography", "Curl", "Diagnostics",
                 "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "Links", "NodeCore",
                 "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform",
-                "Primitives", "Replication", "Store", "TLS", "Telemetry", "WatchProtocol", "Wire", "Workers",
+                "Primitives", "Replication", "Reservations", "Store", "TLS", "Telemetry", "WatchProtocol",
+                "Wire", "Workers",
             ]),
         target(
             "Node/ReplicaRuntime",
@@ -196,7 +198,8 @@ let package = Package(
                 "API", "Admission", "BackupStorage", "Clocks", "Consensus", "ConsulAPI", "DNS", "Diagnostics",
                 "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore",
                 "NodeServices", "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport",
-                "Platform", "Primitives", "Replication", "Store", "TLS", "Telemetry", "WAL", "WatchProtocol",
+                "Platform", "Primitives", "Replication", "Reservations", "Store", "TLS", "Telemetry", "WAL",
+                "WatchProtocol",
                 "Watches", "Wire", "Workers",
             ]),
         target(
@@ -223,7 +226,8 @@ let package = Package(
                 "Gossip", "HTTP",
                 "HTTPServer", "JSON", "NamespaceRuntime", "NodeCore", "NodeServices", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
-                "ReplicaRuntime", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol", "Workers",
+                "ReplicaRuntime", "RootRuntime", "Reservations", "Store", "TLS", "WAL", "WatchProtocol",
+                "Workers",
             ]),
         target(
             "Node/APIPorts",
@@ -232,7 +236,7 @@ let package = Package(
                 "Gossip",
                 "HTTP", "HTTPServer", "JSON", "NamespaceHosting", "NamespaceRuntime", "NodeCore",
                 "NodeServices", "NodeSettings", "Platform", "Primitives", "ReplicaRuntime", "Replication",
-                "RootRuntime", "Store", "Telemetry",
+                "RootRuntime", "Reservations", "Store", "Telemetry",
             ]),
         target(
             "Node/NodeRuntime",
@@ -316,7 +320,8 @@ let package = Package(
         tests("JSON"),
         tests("HTTP"),
         tests("DNS"),
-        tests("GRPC"),
+        tests("Reservations"),
+        tests("GRPC", ["Primitives", "Reservations"]),
         tests("Consensus", exclude: ["Scenarios"]),
         tests("Store"),
         tests("WAL", ["DiskSimulator", "Consensus", "Primitives"]),
@@ -325,7 +330,7 @@ let package = Package(
         tests("NodeCore", ["WAL", "Wire", "Replication", "Store", "Consensus", "Primitives"]),
         tests("Platform"),
         tests("Workers", ["Platform", "Primitives"]),
-        tests("HTTPServer", ["HTTP", "Platform", "Primitives", "TLS", "Curl"]),
+        tests("HTTPServer", ["HTTP", "Platform", "Primitives", "Reservations", "TLS", "Curl"]),
         tests("Curl", ["PeerTransport", "HTTPServer", "HTTP", "Platform", "Primitives"]),
         tests(
             "API",
@@ -335,8 +340,8 @@ let package = Package(
             ]),
         tests("Watches", ["WatchProtocol", "Store", "JSON", "Primitives"]),
         tests("JWT", ["Cryptography", "Store", "Primitives"]),
-        tests("Admission", ["Cryptography", "Store", "Primitives"]),
-        tests("ConsulAPI", ["Admission", "Store", "HTTP", "JSON", "Primitives"]),
+        tests("Admission", ["Cryptography", "Reservations", "Store", "Primitives"]),
+        tests("ConsulAPI", ["Admission", "Reservations", "Store", "HTTP", "JSON", "Primitives"]),
         tests("EtcdAPI", ["Admission", "Store", "JSON", "Primitives"]),
         tests("Telemetry", ["Platform", "Primitives", log]),
         tests(

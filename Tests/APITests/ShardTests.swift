@@ -63,6 +63,21 @@ private func makeMerger(_ request: HTTP.Request) -> (any ShardMerger)? {
 }
 
 @Suite struct ShardMergerTests {
+    @Test func `a list reports its pages, and can end early with a token for the rest`() throws {
+        let merger = try #require(makeMerger(request(.get, "/kv?limit=100")))
+        #expect(merger.bufferedBytes == 0 && merger.paging?.isExport == false)
+        let value = String(repeating: "x", count: 300_000)
+        for _ in 0..<3 {
+            guard case .request(_, let shard) = merger.next() else { continue }
+            #expect(merger.endEarly() == nil)
+            let page = #"{"revision":1,"items":[{"key":"\#(shard)","value":"\#(value)"}],"next":"t"}"#
+            merger.receive(head: Response(status: 200), body: Array(page.utf8), isLast: true, from: shard)
+        }
+        #expect(merger.bufferedBytes > 3 * value.utf8.count)
+        _ = merger.next()
+        let page = try JSONValue(parsing: try #require(merger.endEarly()).body)
+        #expect(page["items"]?.elements?.count == 1 && page["next"] != nil)
+    }
     @Test(arguments: 1...20 as ClosedRange<UInt64>)
     func `a merged watch has every change in its shard's order, however the streams are split`(seed: UInt64)
         throws

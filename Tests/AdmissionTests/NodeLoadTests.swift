@@ -1,4 +1,5 @@
 import Primitives
+import Reservations
 import Testing
 
 @testable import Admission
@@ -54,7 +55,9 @@ import Testing
             calls[1].hasMemory(for: Ticket(client: ClientInfo(address: address)), bytes: 1 << 20)
         }
         first.node.responses.limit = 100 << 20
-        for node in nodes { node.responses.measure = { 50 << 20 } }
+        var output = Reservation()
+        output.hold(50 << 20, in: first.node.responses.buffers.responses)
+        defer { output.release() }
         let stalled = Ticket(client: ClientInfo(address: "a"))
         calls[0].begin(stalled) {}
         calls[0].trackResponse(of: stalled) { unsent }

@@ -1,4 +1,5 @@
 import Primitives
+import Reservations
 import Testing
 
 @testable import Admission
@@ -150,20 +151,32 @@ private final class Source {
     }
 
     @Test func `a source that does not read waits, and leaves memory to the others`() {
-        var unsent = 50 << 20
+        var unsent = Reservation()
         var hasRun = false
         let stalled = heavy.call()
         test.node.responses.limit = 100 << 20
-        test.node.responses.measure = { unsent }
+        unsent.hold(50 << 20, in: test.node.responses.buffers.responses)
         test.calls.awaitMemory(stalled, bytes: 1 << 20) { hasRun = true }
-        test.calls.trackResponse(of: stalled.ticket) { unsent }
+        test.calls.trackResponse(of: stalled.ticket) { unsent.bytes }
         test.turn()
         #expect(!hasRun && test.node.deadline > test.now)
         #expect(test.calls.hasMemory(for: light.call().ticket, bytes: 20 << 20))
-        unsent = 0
+        unsent.release()
         #expect(test.node.deadline == .zero)
         test.turn()
         #expect(hasRun)
+    }
+
+    @Test func `a page gets a quarter of the free memory while it is rendered`() {
+        test.node.responses.limit = 100 << 20
+        let rendering = test.node.responses.buffers.rendering
+        var (granted, reserved) = (0, 0)
+        let work = PoolWork<Int>(key: nil, responseBytes: 1 << 20, upTo: 64 << 20) { bytes in
+            (granted, reserved) = (bytes, rendering.used)
+            return { 0 }
+        }
+        test.calls.offload(heavy.call(), work) { _ in }
+        #expect(granted == 25 << 20 && reserved == granted)
     }
 
     @Test func `a write that scans many keys delays only its own source`() {

@@ -1,5 +1,6 @@
 import Admission
 import HTTP
+import Reservations
 import Testing
 
 @testable import ConsulAPI
@@ -34,7 +35,9 @@ import Testing
         node.put("kv/large", String(repeating: "v", count: 10_000))
         #expect(node.get("kv/large").render != nil)
         node.scheduler.node.responses.limit = 8 << 20
-        node.scheduler.node.responses.measure = { 200 << 10 }
+        var unsent = Reservation()
+        unsent.hold(200 << 10, in: node.scheduler.node.responses.buffers.responses)
+        defer { unsent.release() }
         let large = node.get("kv/large")
         #expect(large.status == 200 && large.render == nil)
         #expect(node.get("kv/a").render != nil)

@@ -1,11 +1,13 @@
 import GRPC
 import Primitives
+import Reservations
 import Testing
 
 /// The client side of a connection, which writes HTTP/2 frames without compression.
 private final class Client {
     private let connection = GRPCConnection(
-        budget: GRPCBudget(maxMessageBytes: 100, maxBodyBytes: 100, maxPartialBytes: 100) { _ in },
+        budget: GRPCBudget(
+            maxMessageBytes: 100, maxBodyBytes: 100, maxStreams: 100_000, buffers: BufferBudget()),
         keptHeaders: ["token"], callerHeaders: 1)
     private var nextID: UInt32 = 1
     var now = Instant.zero

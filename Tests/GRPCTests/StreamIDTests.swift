@@ -1,11 +1,13 @@
 import GRPC
 import Primitives
+import Reservations
 import Testing
 
 @Suite struct StreamIDTests {
     @Test func `a connection serves the last stream ID, and does not reuse the first`() {
         let connection = GRPCConnection(
-            budget: GRPCBudget(maxMessageBytes: 100, maxBodyBytes: 100, maxPartialBytes: 100) { _ in },
+            budget: GRPCBudget(
+                maxMessageBytes: 100, maxBodyBytes: 100, maxStreams: 100_000, buffers: BufferBudget()),
             keptHeaders: [], callerHeaders: 0)
         defer { connection.close() }
         let emptySettings: [UInt8] = [0, 0, 0, 4, 0, 0, 0, 0, 0]

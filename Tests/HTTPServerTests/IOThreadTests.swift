@@ -3,6 +3,7 @@ import HTTP
 import HTTPServer
 import Platform
 import Primitives
+import Reservations
 import Testing
 
 /// Resets its wake-up in each turn.
@@ -115,6 +116,6 @@ private final class IdleLoop: NestedLoop {
             for client in clients { client.reset() }
         }
         #expect(server.reaches { $0.counters.closed == 200 && $0.openConnections == 0 })
-        #expect(server.responseBytes.value == 0)
+        #expect(server.buffers.responses.used == 0)
     }
 }

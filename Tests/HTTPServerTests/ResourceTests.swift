@@ -3,6 +3,7 @@ import HTTP
 import HTTPServer
 import Platform
 import Primitives
+import Reservations
 import Testing
 
 @Suite(.serialized, .timeLimit(.minutes(1))) struct ResourceTests {
@@ -158,9 +159,8 @@ import Testing
 
     @Test(arguments: ioThreadCounts)
     func `when concurrent uploads exceed the buffer budget, at least one succeeds`(ioThreads: Int) throws {
-        var limits = Limits()
-        limits.partialBodies = 1 << 20
-        let server = try TestServer(limits: limits, ioThreads: ioThreads)
+        let server = try TestServer(ioThreads: ioThreads)
+        server.buffers.requests.limit = 1 << 20
         let clients = try (0..<4).map { _ in try Client(server) }
         let half = [UInt8](repeating: 120, count: 400 << 10)
         for client in clients {

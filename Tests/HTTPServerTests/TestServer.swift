@@ -5,6 +5,7 @@ import HTTP
 import HTTPServer
 import Platform
 import Primitives
+import Reservations
 import Synchronization
 import TLS
 
@@ -26,7 +27,7 @@ final class TestServer: Sendable {
 
     let address: String
     let port: UInt16
-    let responseBytes: SharedCounter
+    let buffers: BufferBudget
     private let orders: Mailbox<Command>
     private let status: Shared
     let pool: IOThreadPool
@@ -45,7 +46,7 @@ final class TestServer: Sendable {
             shared: status)
         address = loop.server.boundAddress.description
         port = loop.server.boundAddress.port
-        responseBytes = loop.server.responseBytes
+        buffers = loop.server.buffers
         self.orders = orders
         self.status = status
         thread = Mutex(try startThread(named: "server", owning: loop) { $0.run() })

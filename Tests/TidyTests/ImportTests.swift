@@ -16,6 +16,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "Primitives": (["CChecksum"], []), "CSimulationPreload": (["CSimulation"], []),
     ],
+    ["Reservations": (["Primitives"], ["Synchronization"])],
     [
         "Clocks": (["Primitives"], []),
         "Links": (["Primitives"], []),
@@ -29,11 +30,11 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Platform": (["Primitives", "CPlatform"], ["Glibc", "Synchronization"]),
         "Curl": (["Primitives", "CCurl"], ["Glibc"]),
         "Cryptography": (["Primitives", "COpenSSL"], []),
-        "GRPC": (["Primitives", "CNghttp2"], ["Synchronization"]),
+        "GRPC": (["Primitives", "CNghttp2", "Reservations"], ["Synchronization"]),
     ],
     [
         "JWT": (["Primitives", "JSON", "Store", "Cryptography"], []),
-        "Admission": (["Primitives", "Store", "Cryptography"], ["Synchronization"]),
+        "Admission": (["Primitives", "Store", "Cryptography", "Reservations"], ["Synchronization"]),
         "Diagnostics": (["Primitives", "JSON"], []),
         "Workers": (["Primitives", "Platform"], ["Synchronization"]),
         "TLS": (["Primitives", "Platform", "COpenSSL"], ["Glibc", "Synchronization"]),
@@ -41,7 +42,9 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "WAL": (["Primitives", "Consensus", "CMemory"], []),
         "Replication": (["Primitives", "Consensus", "Store"], []),
-        "HTTPServer": (["Primitives", "HTTP", "Platform", "TLS"], ["Glibc", "Synchronization"]),
+        "HTTPServer": (
+            ["Primitives", "HTTP", "Platform", "Reservations", "TLS"], ["Glibc", "Synchronization"]
+        ),
         "PeerTransport": (["Primitives", "Platform", "Curl"], []),
         "Telemetry": (["Primitives", "Platform", "Logging"], ["Glibc", "Synchronization"]),
         "ParleyClient": (["Primitives", "JSON", "Curl", "TLS"], ["Glibc", "Synchronization"]),
@@ -154,7 +157,8 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "API", "Admission", "Clocks", "ClusterDiscovery", "Cryptography", "Curl", "Diagnostics",
                 "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "Links", "NodeCore",
                 "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform",
-                "Primitives", "Replication", "Store", "TLS", "Telemetry", "WatchProtocol", "Wire", "Workers",
+                "Primitives", "Replication", "Reservations", "Store", "TLS", "Telemetry", "WatchProtocol",
+                "Wire", "Workers",
             ], ["Glibc", "Synchronization"]
         )
     ],
@@ -164,7 +168,8 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "API", "Admission", "BackupStorage", "Clocks", "Consensus", "ConsulAPI", "DNS", "Diagnostics",
                 "DiskIO", "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore",
                 "NodeServices", "NodeSettings", "NodeStorage", "PeerAuthentication", "PeerTransport",
-                "Platform", "Primitives", "Replication", "Store", "TLS", "Telemetry", "WAL", "WatchProtocol",
+                "Platform", "Primitives", "Replication", "Reservations", "Store", "TLS", "Telemetry", "WAL",
+                "WatchProtocol",
                 "Watches", "Wire", "Workers",
             ], ["Synchronization"]
         )
@@ -197,7 +202,8 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "Gossip", "HTTP",
                 "HTTPServer", "JSON", "NamespaceRuntime", "NodeCore", "NodeServices", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
-                "ReplicaRuntime", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol", "Workers",
+                "ReplicaRuntime", "RootRuntime", "Reservations", "Store", "TLS", "WAL", "WatchProtocol",
+                "Workers",
             ], ["Synchronization"]
         )
     ],
@@ -208,7 +214,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
                 "Gossip",
                 "HTTP", "HTTPServer", "JSON", "NamespaceHosting", "NamespaceRuntime", "NodeCore",
                 "NodeServices", "NodeSettings", "Platform", "Primitives", "ReplicaRuntime", "Replication",
-                "RootRuntime", "Store", "Telemetry",
+                "RootRuntime", "Reservations", "Store", "Telemetry",
             ], []
         )
     ],
@@ -297,7 +303,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
         "Glibc": ["HTTPServer+Sockets.swift", "Acceptor.swift"],
         "Synchronization": [
             "AccountTable.swift", "ConnectionAccount.swift", "ConnectionHandle.swift", "IOThreadPool.swift",
-            "SharedCounter.swift", "UnsentBytes.swift", "WorkerChannel.swift",
+            "UnsentBytes.swift", "WorkerChannel.swift",
         ],
     ],
     // The sink: a thread writes lines to standard error.

@@ -13,6 +13,21 @@ extension Connection {
         case untilClose
     }
 
+    /// Whether a request was handed to the handler and its response is not yet complete.
+    public var isResponding: Bool { phase == .responding || phase == .streaming }
+
+    /// Whether the current response is a stream.
+    public var isStreaming: Bool { phase == .streaming }
+
+    /// Whether the current response is a stream that a half-close by the client ends.
+    public var isStreamingEndlessly: Bool { phase == .streaming && !isFinite }
+
+    /// Whether the connection carries another protocol, which the caller parses.
+    public var isTunnel: Bool { phase == .tunnel }
+
+    /// Whether the head of a request has arrived, and its body has not.
+    public var isReceivingBody: Bool { if case .length = phase { true } else { phase == .chunks } }
+
     /// Sends the response to the current request. Does nothing if the connection has ended. Traps if no
     /// request is awaiting a response.
     public mutating func respond(_ response: Response, at context: TickContext) {

@@ -49,6 +49,9 @@ public struct Connection: Sendable {
     private var pending: Request?
     private var body: [UInt8] = []
     private var bodyLimit = 0
+    /// The memory that the next request will take, as far as it is known; 0 once it has been passed on.
+    public private(set) var requestBytes: Int = 0
+    private var discardsInput: Bool = false
 
     // The properties of the current request that affect its response.
     var method = Method.get
@@ -63,6 +66,8 @@ public struct Connection: Sendable {
     var outgoing: [UInt8] = []
     private var written = 0
     private var outputProgress: Instant
+    /// The written bytes that the socket still holds, if the driver reports them.
+    private var sendQueue: Int = 0
 
     // Timeouts and shutdown.
     private var headDeadline: Instant
@@ -133,7 +138,7 @@ extension Connection {
     /// Returns whether new input should be buffered. After the connection has ended, input is counted and
     /// discarded.
     private mutating func accepts(_ count: Int) -> Bool {
-        guard phase != .ended, !isAbandoned else {
+        guard phase != .ended, !isAbandoned, !discardsInput else {
             lingered += count
             return false
         }
@@ -184,6 +189,8 @@ extension Connection {
             if left == count { completeBody() }
         case .chunks:
             let isComplete = try chunks.advance(input, from: &cursor, into: &body, limit: bodyLimit, limits)
+            // In steps, so that the driver does not reserve memory for each read.
+            if body.count > requestBytes { requestBytes = body.count + min(body.count, 64 * 1024) }
             guard isComplete else { return false }
             completeBody()
         case .ready, .responding, .streaming, .tunnel, .ended: return false
@@ -197,6 +204,7 @@ extension Connection {
         method = request.method
         minorVersion = request.minorVersion
         keepsAlive = request.keepsAlive
+        requestBytes = parser.end
         guard parser.framing != .none else {
             pending = request
             phase = .ready
@@ -212,7 +220,7 @@ extension Connection {
         }
         if parser.expectsContinue {
             willOutput(at: context)
-            append("HTTP/1.1 100 Continue\r\n\r\n", to: &outgoing)
+            outgoing += Self.continueResponse
         }
         pending = request
         bodyBegan = context.now
@@ -221,6 +229,7 @@ extension Connection {
         if case .length(let length) = parser.framing {
             // Cap the reservation, so that a client can't allocate much memory just by declaring a length.
             body.reserveCapacity(min(length, 64 * 1024))
+            requestBytes = max(requestBytes, length)
             phase = .length(left: length)
         } else {
             chunks = ChunkDecoder()
@@ -228,16 +237,29 @@ extension Connection {
         }
     }
 
-    /// The request whose body is still being received, without the body.
-    public var partialRequest: Request? { body.isEmpty ? nil : pending }
+    private static let continueResponse: [UInt8] = Array("HTTP/1.1 100 Continue\r\n\r\n".utf8)
+
+    /// The next request, with its body only if that is complete.
+    public var pendingRequest: Request? { pending }
 
     /// The number of body bytes received so far.
     public var partialBodyBytes: Int { body.count }
 
-    /// Rejects the request whose body is still being received, and ends the connection.
-    public mutating func rejectPartialRequest(_ response: Response, at context: TickContext) {
-        guard !body.isEmpty else { return }
-        (pending, body) = (nil, [])
+    /// The memory of the input that is not parsed yet.
+    public var inputBytes: Int { input.isEmpty ? 0 : input.capacity }
+
+    /// Rejects the next request, and ends the connection. A response in progress is completed instead, and
+    /// the requests behind it are dropped.
+    public mutating func refuseInput(_ response: Response, at context: TickContext) {
+        guard phase != .ended, phase != .tunnel else { return }
+        guard !isResponding else {
+            (input, cursor, discardsInput) = ([], 0, true)
+            return keepsAlive = false
+        }
+        // The client must not be asked for a body that has no memory.
+        if bodyBegan == context.now, output.elementsEqual(Self.continueResponse) {
+            outgoing.removeLast(outputCount)
+        }
         reject(response, at: context)
     }
 
@@ -264,17 +286,9 @@ extension Connection {
     public mutating func nextRequest() -> Request? {
         guard phase == .ready, !isAbandoned else { return nil }
         phase = .responding
+        requestBytes = 0
         return pending.take()
     }
-
-    /// Whether a request was handed to the handler and its response is not yet complete.
-    public var isResponding: Bool { phase == .responding || phase == .streaming }
-
-    /// Whether the current response is a stream.
-    public var isStreaming: Bool { phase == .streaming }
-
-    /// Whether the current response is a stream that a half-close by the client ends.
-    public var isStreamingEndlessly: Bool { phase == .streaming && !isFinite }
 
     /// Starts a graceful shutdown: at most one more response is sent, with `Connection: close`, for the
     /// current request or one in transit. An idle connection ends after ``Limits/drainIdle`` of inactivity.
@@ -310,6 +324,7 @@ extension Connection {
         cursor = 0
         pending = nil
         body = []
+        requestBytes = 0
     }
 
     /// Abandons the connection: nothing more is read or written, and ``shouldClose`` becomes true.
@@ -345,9 +360,6 @@ extension Connection {
         return true
     }
 
-    /// Whether the connection carries another protocol, which the caller parses.
-    public var isTunnel: Bool { phase == .tunnel }
-
     /// Removes and returns the bytes of the other protocol. Those of HTTP/2 begin with the preface.
     public mutating func takeTunnelInput() -> [UInt8] {
         defer { input = [] }
@@ -377,7 +389,16 @@ extension Connection {
     public var bufferedOutput: Int { outgoing.isEmpty ? 0 : outgoing.capacity }
 
     /// The time of the last progress in writing queued output to the client; nil if nothing is queued.
-    public var stalledSince: Instant? { outputCount > 0 ? outputProgress : nil }
+    public var stalledSince: Instant? { outputCount > 0 || sendQueue > 0 ? outputProgress : nil }
+
+    /// Records how many written bytes the socket still holds. The connection does not close before they are
+    /// gone, so that the driver can account for them.
+    public mutating func recordSendQueue(_ count: Int, at context: TickContext) {
+        if count < sendQueue { outputProgress = context.now }
+        sendQueue = count
+    }
+
+    private var awaitsOutput: Bool { outputCount > 0 || phase == .ended && sendQueue > 0 && !isDraining }
 
     /// Calls `body` with the bytes queued for writing.
     public func withOutput<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
@@ -419,7 +440,7 @@ extension Connection {
     /// Whether the driver should shut down the sending side now. All output is written, but input in transit
     /// must still be read, so that a TCP reset does not discard the response (RFC 9112, section 9.6).
     public var wantsShutdown: Bool {
-        phase == .ended && outputCount == 0 && !peerHasEnded && !hasShutDown && !isAbandoned
+        phase == .ended && !awaitsOutput && !peerHasEnded && !hasShutDown && !isAbandoned
     }
 
     /// Records that the caller has shut down the socket's sending side.
@@ -434,14 +455,14 @@ extension Connection {
         if isAbandoned { return true }
         // The half-close has arrived before the stream began.
         if peerHasEnded, isStreamingEndlessly { return true }
-        guard phase == .ended, outputCount == 0 else { return false }
+        guard phase == .ended, !awaitsOutput else { return false }
         return peerHasEnded || hasShutDown && lingered >= limits.lingerBytes
     }
 
     /// When ``expire(at:)`` is due; ``Instant/never`` while the connection only waits for the handler.
     public var deadline: Instant {
         if isAbandoned { return .never }
-        let write = outputCount > 0 ? outputProgress + limits.writeTimeout : .never
+        let write = awaitsOutput ? outputProgress + limits.writeTimeout : .never
         switch phase {
         case .head where outputCount <= limits.outputBuffer: return min(write, headDeadline)
         case .length, .chunks: return min(write, bodyDeadline)
@@ -461,7 +482,7 @@ extension Connection {
     /// Handles a timeout. Call it at or after ``deadline``.
     public mutating func expire(at context: TickContext) {
         guard context.now >= deadline, deadline != .never else { return }
-        if outputCount > 0, context.now >= outputProgress + limits.writeTimeout {
+        if awaitsOutput, context.now >= outputProgress + limits.writeTimeout {
             abandon()
             return
         }

@@ -17,9 +17,6 @@ public struct Limits: Sendable {
     public var body = 2 * 1024 * 1024
     /// Body limits by raw path prefix (without `/api/v1` and `/ns/NAME`). The first match applies.
     public var bodyLimits: [BodyLimit] = []
-    /// The maximum total size of all partially received request bodies in a server; beyond it, requests get
-    /// status 503. One body is exempt from the total.
-    public var partialBodies = 256 * 1024 * 1024
     /// The maximum length of a chunk size line, including extensions (400).
     public var chunkLine = 256
     /// The maximum total size of a body's chunk extensions (400).

@@ -13,7 +13,7 @@ public struct Request: Sendable {
     /// The part of the target after the first `?`, still percent-encoded; empty if there is none.
     public var query: [UInt8]
     /// The body, without its transfer coding.
-    public var body: [UInt8]
+    public var body: [UInt8] { didSet { if body.isEmpty { reservation = nil } } }
     /// The minor HTTP version: 0 for HTTP/1.0, 1 for HTTP/1.1. Later minor versions count as 1 (RFC 9110,
     /// section 2.5).
     public let minorVersion: UInt8
@@ -23,6 +23,8 @@ public struct Request: Sendable {
     public var isHostVerified = false
     /// How long the complete request lay unread in its socket; zero if that was brief.
     package var socketWait: Instant.TimeAmount = .zero
+    /// Keeps the memory of a large body reserved for as long as a copy of the request has that body.
+    package var reservation: (any AnyObject & Sendable)?
     /// The raw request line and header lines, which the stored offsets point into.
     let head: [UInt8]
     let lines: [FieldLine]
@@ -146,7 +148,10 @@ public struct Request: Sendable {
         let added = changes.compactMap { name, value in
             value.map { (ArraySlice(name.utf8), ArraySlice($0.utf8)) }
         }
-        return Request(method: method, path: path, query: query, fields: kept + added, body: body)
+        var copy: Request = Request(
+            method: method, path: path, query: query, fields: kept + added, body: body)
+        copy.reservation = reservation
+        return copy
     }
 
     @inline(__always) private func named(_ name: StaticString, _ line: FieldLine) -> Bool {

@@ -198,7 +198,6 @@ private func readSecrets(_ files: TLSFiles) throws(StartError) -> TLSCredentials
 private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
     var limits = HTTP.Limits()
     limits.requestLine = SizeLimits.requestLineBytes
-    limits.partialBodies = memory.share(of: limits.partialBodies)
     limits.bodyLimits = [
         .init(prefix: PeerKeyring.path, bytes: PeerKeyring.maxBodyBytes),
         .init(prefix: ClusterView.path, bytes: 1 << 10),

@@ -5,6 +5,7 @@ package import NodeSettings
 package import NodeStorage
 package import Platform
 package import Primitives
+import Reservations
 package import TLS
 
 /// What the replicas of one event loop use in common. Nothing here depends on a replica's state.
@@ -60,11 +61,10 @@ package struct SharedServices {
         probes = ProbeService(configuration)
         passwords = main.passwords.verified
         diskDelay = main.faultControl?.diskDelay
-        ledger = ResourceLedger(directory: configuration.dataDirectory, responses: transport.responseBytes)
+        ledger = ResourceLedger(directory: configuration.dataDirectory)
         scheduler = NodeScheduler(
             meter: Self.makeMeter(), memoryLimit: configuration.memory.limit, reads: workers.reads,
-            passwords: workers.passwords)
-        scheduler.responses.measure = { [ledger] in ledger.responseBytes }
+            passwords: workers.passwords, buffers: transport.buffers)
     }
 
     /// Returns the services of another event loop.
@@ -82,7 +82,6 @@ package struct SharedServices {
         shared.scheduler = NodeScheduler(
             meter: Self.makeMeter(), memoryLimit: configuration.memory.limit,
             reads: reads, passwords: reads, first: scheduler)
-        shared.scheduler.responses.measure = { [ledger] in ledger.responseBytes }
         return shared
     }
 

@@ -49,6 +49,18 @@ package struct MemoryBudget: Sendable, Equatable {
     /// were buffered.
     package func responseLimit(using used: Int) -> Int { max(limit / 16, (full - used) / 2) }
 
+    /// Returns the limit on the bodies of clients' requests, and likewise on the pages of merged lists.
+    package func requestLimit(using used: Int) -> Int { max(limit / 16, 4 << 20, (full - used) / 5) }
+
+    /// Returns the size of the largest import or merged list, of which up to three copies exist.
+    package func largestRequest(using used: Int) -> Int { (critical - used) / 3 }
+
+    /// The limit on the Raft messages that are arriving, whatever else is in use.
+    package var peerRequestLimit: Int { 4 * share(of: 256 << 20) }
+
+    /// The number of gRPC streams that a port serves at a time.
+    package var maxStreams: Int { min(100_000, limit / (16 << 10)) }
+
     /// Returns a group's part of a buffer that each replica has, given the group's divisor.
     package func share(of usual: Int, divisor: Int) -> Int {
         min(share(of: usual), max(limit / 16 / divisor, 128 << 10))

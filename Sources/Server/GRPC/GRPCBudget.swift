@@ -1,38 +1,33 @@
+public import Reservations
 import Synchronization
 
 /// Limits what all connections of a server may buffer together, on all threads.
 public final class GRPCBudget: Sendable {
-    /// The maximum number of open streams of the server.
-    private static let maxStreams: Int = 100_000
+    /// A connection may always have this many streams, whatever the others use.
+    private static let minStreams: Int = 8
 
     let maxMessageBytes: Int
     /// The maximum size of the body of a ``PlainRequest``.
     let maxBodyBytes: Int
-    /// The maximum total size of the messages that are still arriving.
-    private let maxPartialBytes: Int
-    private let partialBytes: Atomic<Int> = Atomic(0)
+    let buffers: BufferBudget
+    private let maxStreams: Int
     private let streams: Atomic<Int> = Atomic(0)
-    private let countUnsent: @Sendable (Int) -> Void
 
-    /// `countUnsent` gets each change in the bytes that wait for flow control or for the socket.
-    public init(
-        maxMessageBytes: Int, maxBodyBytes: Int, maxPartialBytes: Int,
-        countUnsent: @escaping @Sendable (Int) -> Void
-    ) {
-        self.countUnsent = countUnsent
+    /// `maxStreams` limits the open streams of the server.
+    public init(maxMessageBytes: Int, maxBodyBytes: Int, maxStreams: Int, buffers: BufferBudget) {
         self.maxMessageBytes = maxMessageBytes
         self.maxBodyBytes = maxBodyBytes
-        self.maxPartialBytes = maxPartialBytes
+        self.maxStreams = maxStreams
+        self.buffers = buffers
     }
 
-    var hasTooManyPartialBytes: Bool { partialBytes.load(ordering: .relaxed) > maxPartialBytes }
-
-    func addPartial(_ bytes: Int) { if bytes != 0 { partialBytes.add(bytes, ordering: .relaxed) } }
-    func addUnsent(_ bytes: Int) { countUnsent(bytes) }
-
-    /// Returns false if there are too many streams.
-    func addStream() -> Bool {
-        guard streams.add(1, ordering: .relaxed).newValue > Self.maxStreams else { return true }
+    /// Returns whether a connection with `count` streams may have another. Small responses never wait for
+    /// memory, so this is what stops a client that does not read them.
+    func addStream(after count: Int, hasUnreadOutput: Bool) -> Bool {
+        let total: Int = streams.add(1, ordering: .relaxed).newValue
+        guard count >= Self.minStreams,
+            total > maxStreams || hasUnreadOutput && buffers.responses.isOverdrawn
+        else { return true }
         removeStream()
         return false
     }

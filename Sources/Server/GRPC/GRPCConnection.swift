@@ -1,5 +1,6 @@
 import CNghttp2
 public import Primitives
+import Reservations
 
 /// The server side of a gRPC connection, without the socket. nghttp2 does the HTTP/2 framing, header
 /// compression and flow control. Proxies also send plain HTTP requests on such a connection.
@@ -26,15 +27,11 @@ public final class GRPCConnection {
     /// before the next, so that their memory is reused while it is in the CPU's cache.
     private static let limitedInputBytes: Int = 1 << 10
     private static let maxEarlyOutputBytes: Int = 64 << 10
-    /// A connection may always buffer this much of incomplete messages, whatever the others use.
-    private static let smallPartialBytes = 64 << 10
     /// More queued frames than this mean that the client sends without reading.
     private static let maxQueuedFrames = 20_000
     private static let stallTimeout = Instant.TimeAmount.seconds(30)
     /// A message is preceded by a compression flag and its length.
     static let prefixBytes = 5
-    /// Small messages take this many times their size while they wait on a paused stream.
-    private static let queuedMessageFactor: Int = 6
     /// Requests such as `GET /metrics` pass no admission, so only this limits their unread responses.
     private static let maxProbes: Int = 64
 
@@ -54,15 +51,21 @@ public final class GRPCConnection {
     /// The open streams whose method is not POST.
     private var probes: Set<Int32> = []
     private var events: [Event] = []
-    private var partialBytes = 0
+    private var input: InputMemory
+    private var outputMemory: Reservation = Reservation()
+    private var unsentBytes: Int = 0 {
+        didSet { outputMemory.hold(unsentBytes, in: budget.buffers.responses) }
+    }
     private var isBroken = false
     private let callerHeaders: Int
     private var limits: [CallLimit] = []
     private var lastInput: Instant = .zero
 
     /// Creates a connection that keeps the request headers with these lowercase names. The first
-    /// `callerHeaders` of them identify the caller.
-    public init(budget: GRPCBudget, keptHeaders: [StaticString], callerHeaders: Int) {
+    /// `callerHeaders` of them identify the caller. Connections with the same `owner` have one share of the
+    /// memory.
+    public init(budget: GRPCBudget, keptHeaders: [StaticString], callerHeaders: Int, owner: Int = 0) {
+        input = InputMemory(budget: budget, owner: owner)
         self.callerHeaders = callerHeaders
         self.budget = budget
         headers = RequestHeaders(keeping: keptHeaders)
@@ -139,13 +142,14 @@ public final class GRPCConnection {
         onActivity()
     }
 
-    /// Resets the streams whose request or last response has not advanced for 30 s. Call it every few
-    /// seconds.
+    /// Resets the streams whose request or last response has not advanced for 30 s, or whose request is too
+    /// slow while others need its memory. Call it every second.
     public func resetStalledStreams(at now: Instant) {
         for stream in streams.values {
             let isIncomplete: Bool = !stream.partial.isEmpty && stream.withheldBytes == nil
             guard stream.expectsMessage || isIncomplete || stream.status != nil else { continue }
-            reset(stream, with: NGHTTP2_CANCEL, ifStalledFor: Self.stallTimeout, at: now)
+            let yields: Bool = isIncomplete && input.mustYield(stream, at: now)
+            reset(stream, with: NGHTTP2_CANCEL, ifStalledFor: yields ? .zero : Self.stallTimeout, at: now)
         }
     }
 
@@ -198,7 +202,7 @@ public final class GRPCConnection {
         let limit: CallLimit? =
             headers.isGRPC ? limits.first { $0.covers(headers.path, headers.metadata) } : nil
         if let limit, !limit.hasRoom { return rejectExcess(id, over: limit) }
-        guard budget.addStream() else {
+        guard budget.addStream(after: streams.count, hasUnreadOutput: outputMemory.bytes > 0) else {
             nghttp2_submit_rst_stream(session, 0, id, NGHTTP2_REFUSED_STREAM.rawValue)
             return
         }
@@ -218,14 +222,13 @@ public final class GRPCConnection {
             if !stream.isGRPC { nghttp2_session_consume_stream(session, id, data.count) }
             return
         }
-        let bufferedBefore: Int = partialBytes
         if let withheld = stream.withheldBytes {
             stream.withheldBytes = withheld + data.count
-            countPartial(data.count * Self.queuedMessageFactor)
         } else {
             nghttp2_session_consume_stream(session, id, data.count)
         }
         stream.stalledSince = nil
+        stream.pace?.record(bytes: data.count, at: lastInput)
         guard stream.isGRPC else { return receivePlain(data, on: stream) }
         let before = stream.partial.count
         let failure: GRPCStatus?
@@ -238,20 +241,16 @@ public final class GRPCConnection {
             if result.used > 0 { stream.partial = Array(stream.partial[result.used...]) }
             failure = result.failure
         }
-        countPartial(stream.partial.count - before)
         if let failure { return reject(stream, failure) }
-        if partialBytes > bufferedBefore, isOverBudget {
-            reject(stream, GRPCStatus(code: 8, message: "too many large requests at a time"))
-        }
+        if !input.update(stream) { reject(stream, Self.noMemory) }
     }
 
-    private var isOverBudget: Bool {
-        partialBytes > Self.smallPartialBytes && budget.hasTooManyPartialBytes
-    }
+    private static let noMemory: GRPCStatus = GRPCStatus(
+        code: 8, message: "too many large requests at a time")
 
     func setReceiving(_ isReceiving: Bool, on stream: GRPCStream) {
         guard isReceiving, let withheld = stream.withheldBytes.take() else { return stream.withheldBytes = 0 }
-        countPartial(-withheld * Self.queuedMessageFactor)
+        input.update(stream)
         nghttp2_session_consume_stream(session, stream.id, withheld)
         stream.stalledSince = nil
         onActivity()
@@ -273,6 +272,7 @@ public final class GRPCConnection {
                     "grpc: received message larger than max (\(length) vs. \(budget.maxMessageBytes))"
                 return (offset, GRPCStatus(code: 8, message: text))
             }
+            guard input.reserveMessage(of: length, on: stream) else { return (offset, Self.noMemory) }
             guard data.count - start >= length else { break }
             events.append(
                 .message(stream, Array(UnsafeBufferPointer(rebasing: data[start..<start + length]))))
@@ -299,22 +299,17 @@ public final class GRPCConnection {
         if let context = stream.context.take(), stream.status == nil { events.append(.cancelled(context)) }
     }
 
-    private func countPartial(_ bytes: Int) {
-        partialBytes += bytes
-        budget.addPartial(bytes)
-    }
-
     func closeStream(_ id: Int32) {
         guard id <= lastAcceptedID, let stream = streams.removeValue(forKey: id) else { return }
         recent = nil
         cancel(stream)
-        countPartial(-stream.partial.count)
         budget.removeStream()
         stream.limit?.remove(stream)
         if !stream.isPost { probes.remove(id) }
-        budget.addUnsent(-stream.unsentBytes)
-        countPartial(-(stream.withheldBytes ?? 0) * Self.queuedMessageFactor)
+        unsentBytes -= stream.unsentBytes
         stream.partial = []
+        stream.withheldBytes = nil
+        input.finishMessage(of: stream)
         stream.output = OutputQueue()
         stream.connection = nil
     }
@@ -357,18 +352,17 @@ public final class GRPCConnection {
 
     private func receivePlain(_ data: UnsafeBufferPointer<UInt8>, on stream: GRPCStream) {
         stream.partial.append(contentsOf: data)
-        countPartial(data.count)
         if stream.partial.count - (stream.fields.last?.valueEnd ?? 0) > budget.maxBodyBytes {
             rejectPlain(stream, 413, "the body must be at most \(budget.maxBodyBytes) bytes")
-        } else if isOverBudget {
+        } else if !input.reserveMessage(of: stream.partial.count, on: stream) || !input.update(stream) {
             rejectPlain(stream, 503, "too many large requests at a time")
         }
     }
 
     private func endPlain(_ stream: GRPCStream) {
         events.append(.request(stream, PlainRequest(stream.partial, fields: stream.fields)))
-        countPartial(-stream.partial.count)
         stream.partial = []
+        input.update(stream)
         stream.fields = []
         stream.expectsMessage = false
     }
@@ -419,7 +413,8 @@ public final class GRPCConnection {
     func send(_ message: [UInt8], on stream: GRPCStream) {
         let before: Int = stream.unsentBytes
         stream.output.append(message: message, isFramed: stream.isGRPC)
-        budget.addUnsent(stream.unsentBytes - before)
+        unsentBytes += stream.unsentBytes - before
+        input.finishMessage(of: stream)
         if !stream.hasSentHeaders {
             stream.hasSentHeaders = true
             var provider = SessionCallbacks.dataProvider
@@ -430,8 +425,8 @@ public final class GRPCConnection {
 
     func finish(_ stream: GRPCStream, _ status: GRPCStatus) {
         if status.isExcess { limitCalls(like: stream) }
-        countPartial(-stream.partial.count)
         (stream.status, stream.partial, stream.stalledSince) = (status, [], nil)
+        input.finishMessage(of: stream)
         if !stream.hasSentHeaders {
             withTrailers(status) { trailers in
                 let headers = Self.responseHeaders + trailers
@@ -457,7 +452,7 @@ public final class GRPCConnection {
             return nil
         }
         stream.stalledSince = nil
-        budget.addUnsent(-count)
+        unsentBytes -= count
         guard stream.unsentBytes == 0, let status = stream.status else { return (count, 0) }
         guard stream.isGRPC else { return (count, NGHTTP2_DATA_FLAG_EOF.rawValue) }
         withTrailers(status) { nghttp2_submit_trailer(session, id, $0, $0.count) }

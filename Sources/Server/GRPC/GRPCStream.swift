@@ -1,4 +1,5 @@
 import Primitives
+import Reservations
 
 /// The status with which a gRPC call ends.
 public struct GRPCStatus: Sendable, Equatable {
@@ -46,6 +47,11 @@ public final class GRPCStream {
     let isGRPC: Bool
     /// The start of a message or plain request that is still arriving.
     var partial: [UInt8] = []
+    /// The memory of a large message, from its first byte until it is answered.
+    var message: Reservation = Reservation()
+    /// The stream's part of the connection's other input.
+    var looseBytes: Int = 0
+    var pace: UploadPace?
     /// The positions of a plain request's header fields in ``partial``.
     var fields: [HeaderBlock.Field] = []
     var output: OutputQueue = OutputQueue()

@@ -3,6 +3,7 @@
 public import HTTP
 public import Platform
 public import Primitives
+import Reservations
 
 extension HTTPServer {
     /// Parses a request on the thread of its connection. Returns nil to leave that to the application.
@@ -23,11 +24,10 @@ extension HTTPServer {
         self.remote = remote
         movesTunnels = makeTunnelHandler != nil
         for (thread, channel) in zip(pool.threads, remote.writer.channels) {
-            thread.add { [limits, reserve, name, tag, totalBodyBytes, responseBytes] in
+            thread.add { [limits, reserve, name, tag, buffers] in
                 ConnectionWorker(
                     server: HTTPServer(
-                        limits: limits, reserve: reserve, name: name, tag: tag, bodyBytes: totalBodyBytes,
-                        responseBytes: responseBytes),
+                        limits: limits, reserve: reserve, name: name, tag: tag, buffers: buffers),
                     channel: channel, tunnels: makeTunnelHandler?(), parse: parse)
             }
         }
@@ -51,7 +51,7 @@ extension HTTPServer {
         }
         table[index].handle?.output.close()
         let handle: ConnectionHandle = ConnectionHandle(
-            table[index], id: id, thread: nil, total: responseBytes)
+            table[index], id: id, thread: nil, total: buffers.responses)
         table[index].handle = handle
         return handle
     }
@@ -111,7 +111,7 @@ extension HTTPServer {
         table[index].isTouched = false
         let id: ConnectionID = table.id(at: index)
         let slot: Slot = table.detach(index)
-        remote?.add(slot, as: id, isShared: isShared, total: responseBytes)
+        remote?.add(slot, as: id, isShared: isShared, total: buffers.responses)
     }
 
     func flushRemote(on poller: borrowing Poller) {
@@ -189,7 +189,10 @@ extension HTTPServer {
             remove(index)
             return id
         }
-        if table[index].isTunnel { tunnelInput.append(table[index].takeTunnelInput(as: id, at: Clock.now())) }
+        if table[index].isTunnel {
+            tunnelInput.append(table[index].takeTunnelInput(as: id, at: Clock.now()))
+            movedInput.waiting.append(exchange(&table[index].memory.input, with: Reservation()))
+        }
         if table[index].bodyBytes > Self.smallBody { largeBodies.insert(index) }
         touch(index)
         return id

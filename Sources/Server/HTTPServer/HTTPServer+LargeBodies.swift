@@ -19,16 +19,18 @@ extension HTTPServer {
 
     /// The head of the request whose body is still arriving, if there is one.
     public func arriving(on id: ConnectionID) -> Request? {
-        table.index(of: id).flatMap { table[$0].http.partialRequest } ?? remote?.arriving[id]
+        table.index(of: id).flatMap { table[$0].arrivingBytes > 0 ? table[$0].http.pendingRequest : nil }
+            ?? remote?.arriving[id]
     }
 
     /// Responds to the request whose body is still arriving, drops the body and ends the connection.
     public mutating func rejectArriving(on id: ConnectionID, _ response: Response, at now: Instant) {
         remote?.arriving[id] = nil
         guard let index = table.index(of: id) else { return forward(.rejectArriving(response), to: id) }
+        guard table[index].arrivingBytes > 0 else { return }
         advance(to: now)
-        table[index].http.rejectPartialRequest(response, at: tickContext)
-        countBody(of: index)
+        table[index].http.refuseInput(response, at: tickContext)
+        recordBodyProgress(of: index)
         touch(index)
     }
 }

@@ -5,10 +5,11 @@
 public import HTTP
 import Platform
 public import Primitives
+import Reservations
 
 extension HTTPServer {
     /// The limit on a large response's unsent bytes in the socket buffer. By default the kernel would buffer
-    /// megabytes, which count against a container's memory limit but not against the node's memory budget.
+    /// megabytes, which count against the memory for responses.
     public static var largeOutputInKernel: Int32 { 256 << 10 }
 
     /// Performs a command, or passes it to the connection's I/O thread. Returns false if the command adds
@@ -64,6 +65,7 @@ extension HTTPServer {
             return send(.beginStream(head, length: length, isFinite: isFinite), to: id)
         }
         advance(to: now)
+        table[index].memory.request.release()
         table[index].http.beginStream(head, length: length, isFinite: isFinite, at: tickContext)
         touch(index)
         return true
@@ -89,7 +91,7 @@ extension HTTPServer {
         advance(to: now)
         let accepted = table[index].http.writeStream(bytes, ignoresLimit: true, at: tickContext)
         if mayBatch, table[index].outputCount < FlushBatch.maxStreamBytes {
-            responseBytes.add(table[index].takeOutputGrowth())
+            countOutput(of: index)
             if !table[index].isBatched { batch.append(id) }
             table[index].isBatched = true
         } else {
@@ -167,6 +169,7 @@ extension HTTPServer {
     public mutating func beginLongPoll(on id: ConnectionID) {
         guard let index = indexAwaitingResponse(id) else { return forward(.beginLongPoll, to: id) }
         table[index].isLongPoll = true
+        table[index].memory.request.release()
         if table[index].peerHasEnded { touch(index) }
     }
 
@@ -205,7 +208,10 @@ extension HTTPServer {
     /// Appends the connection's next request to `inbox`, unless an earlier request is still waiting for its
     /// response.
     mutating func dispatchNextRequest(_ index: Int, into inbox: inout [Inbound]) {
-        guard let request = table[index].nextRequest() else { return }
+        if table[index].needsInputMemory { reserveInput(index) }
+        guard !holdsBackRequests(index), let request = table[index].nextRequest(at: tickContext.now) else {
+            return
+        }
         let isUnproven: Bool = table[index].reserved == .unproven
         if isUnproven || table[index].isAbandoned {
             // Reject a request that does not qualify for the reserve. The rejection needs no

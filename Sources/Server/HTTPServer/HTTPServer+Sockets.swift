@@ -5,6 +5,7 @@ import Glibc
 import HTTP
 public import Platform
 public import Primitives
+import Reservations
 
 extension HTTPServer {
     /// Ends the event loop iteration with one write per connection that has output. Appends pipelined
@@ -61,7 +62,7 @@ extension HTTPServer {
 
     /// Marks a connection to be flushed at the end of the event loop iteration.
     mutating func touch(_ index: Int) {
-        responseBytes.add(table[index].takeOutputGrowth())
+        countOutput(of: index)
         guard !table[index].isTouched else { return }
         table[index].isTouched = true
         touched.append(UInt32(index))
@@ -74,6 +75,7 @@ extension HTTPServer {
         switch table[index].receive(into: buffer.bytes, at: tickContext) {
         case .bytes(let count):
             counters.bytesReceived += UInt64(count)
+            table[index].memory.pace?.record(bytes: count, at: tickContext.now)
             // The other tunnels are those of peers.
             if limits.tunnelsHTTP2 || !table[index].isTunnel {
                 table[index].dateInput(count, at: tickContext.now, promptUntil: &promptUntil)
@@ -90,34 +92,26 @@ extension HTTPServer {
                 place(index, mayMove: movesTunnels)
             }
             // The input moves with the connection.
-            guard table[index].placement == .stays else { return }
+            guard table[index].placement == .stays else {
+                if !reserveUnparsedInput(index) { drop(index, into: &inbox) }
+                return
+            }
             let id: ConnectionID = table.id(at: index)
             return tunnelInput.append(table[index].takeTunnelInput(as: id, at: tickContext.now))
         }
-        if table[index].bodyBytes != table[index].arrivingBytes { countBody(of: index) }
+        if table[index].bodyBytes != table[index].arrivingBytes { recordBodyProgress(of: index) }
         dispatchNextRequest(index, into: &inbox)
     }
 
-    /// Updates the total size of all partially received request bodies. If this connection's body is large
-    /// and has grown while the total is over the limit, its request is rejected, unless it is the only body
-    /// being received.
-    mutating func countBody(of index: Int) {
+    /// Updates the total size of the partially received request bodies, and notes those that grow large.
+    mutating func recordBodyProgress(of index: Int) {
         let count = table[index].arrivingBytes
         if count > Self.smallBody, table[index].bodyBytes <= Self.smallBody { largeBodies.insert(index) }
-        totalBodyBytes.add(count - table[index].bodyBytes)
-        let total: Int = totalBodyBytes.value
         bodyBytes += count - table[index].bodyBytes
         table[index].bodyBytes = count
-        guard total > limits.partialBodies, count > Self.smallBody, count < total,
-            let request = table[index].http.partialRequest, !reserve.matches(request)
-        else { return }
-        table[index].http.rejectPartialRequest(
-            Self.overloadedResponse("too many large requests at a time"), at: tickContext)
-        countBody(of: index)
     }
 
-    /// A request body up to this size is accepted even when the total size of all partially received bodies
-    /// is over its limit.
+    /// A larger body is reported to the application while it arrives.
     static var smallBody: Int { 64 * 1024 }
 
     private mutating func flushConnection(
@@ -153,7 +147,7 @@ extension HTTPServer {
     @discardableResult mutating func writeOutput(_ index: Int) -> Bool {
         guard let bytes = table[index].write(at: tickContext) else { return false }
         counters.bytesSent += UInt64(bytes)
-        responseBytes.add(table[index].takeOutputGrowth())
+        recordWrite(of: bytes, on: index)
         return true
     }
 
@@ -193,8 +187,8 @@ extension HTTPServer {
         }
         table[index].account.release(isClosed: true)
         bodyBytes -= table[index].bodyBytes
-        totalBodyBytes.add(-table[index].bodyBytes)
-        responseBytes.add(-table[index].countedOutput)
+        discardSendQueue(index)
+        table[index].memory = SlotMemory()
         if table[index].tlsState == .handshake { table[index].socket.shutDown() }
         guard isWorker, let original = table[index].handle?.id else {
             table[index].handle?.close()
@@ -211,7 +205,7 @@ extension HTTPServer {
     /// The response for a client over the connection limit.
     static let overloadedResponse = overloadedResponse("too many connections")
 
-    private static func overloadedResponse(_ detail: StaticString) -> Response {
+    static func overloadedResponse(_ detail: StaticString) -> Response {
         let problem = """
             {"type":"/problems/overloaded","code":"overloaded","title":"Overloaded","status":503,\
             "detail":"\(detail)","applied":"no","retry":"safe"}\n

@@ -3,6 +3,7 @@
 
 import HTTP
 public import Primitives
+import Reservations
 
 /// The bytes of one read, and when the last of them arrived in the socket.
 public typealias TunnelInput = (connection: ConnectionID, bytes: [UInt8], arrivedAt: Instant)
@@ -28,6 +29,7 @@ extension HTTPServer {
 
     /// Returns the bytes that open tunnels have received since the last call, in order.
     public mutating func takeTunnelInput() -> [TunnelInput] {
+        if !movedInput.waiting.isEmpty || !movedInput.taken.isEmpty { movedInput = ([], movedInput.waiting) }
         guard !tunnelInput.isEmpty else { return [] }
         var input: [TunnelInput] = exchange(&tunnelInput, with: [])
         input.removeAll { table.index(of: $0.connection) == nil }

@@ -1,6 +1,7 @@
 public import HTTP
 public import Platform
 public import Primitives
+public import Reservations
 public import TLS
 
 /// An HTTP/1.1 server without its own thread. It drives ``HTTP/Connection``s on the ``Platform/Poller`` of
@@ -88,16 +89,18 @@ public struct HTTPServer: ~Copyable {
     var streams = FIFO<UInt32>()
     var batch = FlushBatch()
     var due: [(slot: UInt32, tick: Int64)] = []
-    /// The total size of the request bodies that are still arriving on this thread, and on all threads.
+    /// The total size of the request bodies that are still arriving on this thread.
     var bodyBytes = 0
-    let totalBodyBytes: SharedCounter
     /// The slot numbers of the connections whose partially received request body has grown large since the
     /// last call of ``takeLargeBodies()``.
     var largeBodies: Set<Int> = []
     /// The bytes that tunnels have received since the last call of ``takeTunnelInput()``.
     var tunnelInput: [TunnelInput] = []
-    /// The memory of the output that waits for clients, on all threads. Several servers can share it.
-    public let responseBytes: SharedCounter
+    /// The memory of the input that has come with moved tunnels: in ``tunnelInput``, and in the batch that
+    /// was taken last, which is parsed before the next is taken.
+    var movedInput: (waiting: [Reservation], taken: [Reservation]) = ([], [])
+    /// The memory for input and output, on all threads. Several servers can share it.
+    public let buffers: BufferBudget
     /// The connections on I/O threads; nil without such threads.
     var remote: RemoteConnections?
     var movesTunnels: Bool = false
@@ -119,13 +122,11 @@ public struct HTTPServer: ~Copyable {
     public init(
         listeningOn address: String, limits: Limits = Limits(), maxConnections: Int = 10_000,
         reserve: Reserve = Reserve(), name: String = "parley", tag: UInt8 = 0x48,
-        responseBytes: SharedCounter = SharedCounter(), handshakes: HandshakeWorker? = nil,
+        buffers: BufferBudget = BufferBudget(), handshakes: HandshakeWorker? = nil,
         admission: Admission? = nil
     ) throws(ListenError) {
         precondition(maxConnections > 0 && reserve.slots > 0)
-        self.init(
-            limits: limits, reserve: reserve, name: name, tag: tag, bodyBytes: SharedCounter(),
-            responseBytes: responseBytes)
+        self.init(limits: limits, reserve: reserve, name: name, tag: tag, buffers: buffers)
         acceptor = try Acceptor(listeningOn: address, token: Self.token(tag, .max, 0))
         self.maxConnections = maxConnections
         self.handshakes = handshakes
@@ -133,16 +134,12 @@ public struct HTTPServer: ~Copyable {
     }
 
     /// Creates a server that does not listen.
-    init(
-        limits: Limits, reserve: Reserve, name: String, tag: UInt8, bodyBytes: SharedCounter,
-        responseBytes: SharedCounter
-    ) {
-        self.responseBytes = responseBytes
+    init(limits: Limits, reserve: Reserve, name: String, tag: UInt8, buffers: BufferBudget) {
+        self.buffers = buffers
         self.limits = limits
         self.reserve = reserve
         self.name = name
         self.tag = tag
-        totalBodyBytes = bodyBytes
         let now: Instant = Clock.now()
         wheel = TimerWheel(at: now)
         tickContext = TickContext(now: now, wallTime: Clock.wallTime(), server: name)
@@ -288,6 +285,7 @@ public struct HTTPServer: ~Copyable {
                 continue
             }
             table[index].expire(at: tickContext)
+            if table[index].memory.nextCheck <= now { checkMemory(of: index, into: &inbox) }
             touch(index)
         }
         due.removeAll(keepingCapacity: true)

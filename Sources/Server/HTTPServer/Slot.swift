@@ -1,6 +1,7 @@
 import HTTP
 import Platform
 import Primitives
+import Reservations
 import TLS
 
 /// An open connection: its socket, its HTTP state, and its pending work in this event loop iteration.
@@ -25,8 +26,7 @@ struct Slot: ~Copyable {
     var reportsDrain = false
     /// The connection's share of ``HTTPServer/bodyBytes``.
     var bodyBytes = 0
-    /// The connection's part of ``HTTPServer/responseBytes``.
-    var countedOutput = 0
+    var memory: SlotMemory = SlotMemory()
     let account: ConnectionAccount
     /// Whether the last response was an error.
     var hasFailed: Bool = false
@@ -159,9 +159,15 @@ extension Slot {
 
     /// Returns the connection's next request, or nil if there is none or an earlier one is still in flight.
     /// The application must respond to the returned request.
-    mutating func nextRequest() -> Request? {
+    mutating func nextRequest(at now: Instant) -> Request? {
         guard !awaitsResponse, var request = http.nextRequest() else { return nil }
         request.socketWait = socketWait
+        if request.body.count > BufferPool.smallBytes {
+            request.reservation = memory.request.token
+        } else {
+            memory.request.release()
+        }
+        memory.pace?.renew(at: now)
         awaitsResponse = true
         return request
     }
@@ -169,6 +175,7 @@ extension Slot {
     /// Responds to the request in flight.
     mutating func respond(_ response: Response, at tickContext: TickContext) {
         (awaitsResponse, isLongPoll) = (false, false)
+        memory.request.release()
         hasFailed = response.status >= 400
         http.respond(response, at: tickContext)
     }
@@ -230,7 +237,7 @@ extension Slot {
     }
 
     /// The connection's next timeout.
-    var deadline: Instant { http.deadline }
+    var deadline: Instant { min(http.deadline, memory.nextCheck) }
 
     /// The number of bytes received of an incomplete request body.
     var arrivingBytes: Int { http.partialBodyBytes }
@@ -249,12 +256,6 @@ extension Slot {
 
     /// The number of bytes waiting to be written.
     var outputCount: Int { http.outputCount }
-
-    /// Returns by how much the output buffer has grown since the last call.
-    mutating func takeOutputGrowth() -> Int {
-        defer { countedOutput = http.bufferedOutput }
-        return http.bufferedOutput - countedOutput
-    }
 
     /// Whether the client has closed its side of the connection.
     var peerHasEnded: Bool { http.peerHasEnded }

@@ -223,6 +223,12 @@ extension Descriptor {
         return ioctl(number, UInt(FIONREAD), &count) == 0 ? Int(count) : 0
     }
 
+    /// The written bytes that the kernel holds until the peer acknowledges them; 0 if that is unknown.
+    public var unacknowledgedBytes: Int {
+        var count: Int32 = 0
+        return ioctl(number, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : 0
+    }
+
     fileprivate static func statistics(of number: Int32) -> tcp_info? {
         var info = tcp_info()
         var size = socklen_t(MemoryLayout<tcp_info>.size)

@@ -2,6 +2,7 @@ import HTTP
 import HTTPServer
 import PeerTransport
 import Primitives
+import Reservations
 import Testing
 
 @testable import NodeServices
@@ -17,7 +18,7 @@ import Testing
         try pair.run { calls.allSatisfy { $0.end != nil } }
         #expect(zip(calls, bodies).allSatisfy { $0.failure == nil && $0.body == $1 })
         #expect(pair.http?.counters.accepted == (node == ChannelPair.local ? 0 : 1))
-        #expect(pair.http?.responseBytes.value == 0)
+        #expect(pair.http?.buffers.responses.used == 0)
     }
 
     @Test func `each request has its own target and headers`() throws {
@@ -46,12 +47,12 @@ import Testing
         try pair.roundTrip(to: node)
         http.respond(to: pair.requests[0].handle, Response(status: 200, body: large))
         for _ in 0..<3 { try pair.roundTrip(to: node) }
-        #expect(slow.body.count == 64 << 10 && http.responseBytes.value >= large.count)
+        #expect(slow.body.count == 64 << 10 && http.buffers.responses.used >= large.count)
         pair.client.acknowledge(64 << 10, of: try #require(slow.call))
         try pair.run { slow.body.count == 128 << 10 }
         http.dropReaders(stalledFor: .zero)
         try pair.run { slow.failure != nil }
-        #expect(http.responseBytes.value == 0)
+        #expect(http.buffers.responses.used == 0)
     }
 
     @Test(arguments: [false, true]) func `a cancellation follows its call`(clientClosed: Bool) throws {

@@ -9,6 +9,7 @@ import PeerTransport
 import Platform
 import Primitives
 import Replication
+import Reservations
 import Store
 import Testing
 import WAL
@@ -65,9 +66,10 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
     func isStreaming(_ handle: RequestHandle) -> Bool { isWaiting(handle) && streaming.contains(handle) }
     func connectionInfo(of handle: RequestHandle) -> ConnectionInfo { ConnectionInfo(address: "127.0.0.1") }
 
-    let responseBytes = SharedCounter()
+    let buffers = BufferBudget()
+    private var output = Reservation()
     var bufferedOutput = 0 {
-        didSet { responseBytes.add(bufferedOutput - oldValue) }
+        didSet { output.hold(bufferedOutput, in: buffers.responses) }
     }
     let counters = HTTPServer.Counters()
     let openConnections = 0

@@ -6,6 +6,7 @@ import HTTPServer
 import Platform
 import Primitives
 import ReplicaRuntime
+import Reservations
 import Testing
 
 @testable import NodeServices
@@ -118,11 +119,11 @@ private final class TwoLoops {
         let size = 10_000
         #expect(other.beginStream(handle, Response(status: 200)))
         #expect(other.write(handle, [UInt8](repeating: 0, count: size)))
-        #expect(other.outputCount(of: handle) == size && loops.http.responseBytes.value == size)
+        #expect(other.outputCount(of: handle) == size && loops.http.buffers.responses.used == size)
         loops.endTurns()
         var event = pollfd(fd: loops.wakeup.event.descriptor.number, events: Int16(POLLIN), revents: 0)
         #expect(poll(&event, 1, 60_000) == 1)
-        #expect(loops.reaches { loops.read().isEmpty && loops.http.responseBytes.value == 0 })
+        #expect(loops.reaches { loops.read().isEmpty && loops.http.buffers.responses.used == 0 })
         #expect(other.outputCount(of: handle) == 0)
     }
 
@@ -137,7 +138,7 @@ private final class TwoLoops {
         loops.http.close(handle)
         #expect(!other.isWaiting(handle) && !other.write(handle, chunk))
         loops.endTurns()
-        #expect(loops.reaches { loops.read().isEmpty && loops.http.responseBytes.value == 0 })
+        #expect(loops.reaches { loops.read().isEmpty && loops.http.buffers.responses.used == 0 })
     }
 
     @Test(arguments: [0, 1])

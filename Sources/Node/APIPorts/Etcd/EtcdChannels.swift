@@ -4,6 +4,7 @@ import EtcdAPI
 import GRPC
 import HTTP
 import HTTPServer
+import Reservations
 
 extension EtcdCall {
     var connection: ConnectionID? {
@@ -51,8 +52,9 @@ final class GatewayChannel: CallChannel {
     /// The lines that did not fit in the connection's buffer yet.
     private var backlog: [ArraySlice<UInt8>] = []
     private var backlogBytes: Int = 0 {
-        didSet { exchange.countBacklog(backlogBytes - oldValue) }
+        didSet { if let pool = exchange.backlogPool { backlogMemory.hold(backlogBytes, in: pool) } }
     }
+    private var backlogMemory: Reservation = Reservation()
     /// The stream's last bytes, once the call has finished.
     private var ending: [UInt8]?
 

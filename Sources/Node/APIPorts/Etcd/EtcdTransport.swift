@@ -9,6 +9,7 @@ import NodeSettings
 import Platform
 import Primitives
 import ReplicaRuntime
+import Reservations
 
 /// What an ``EtcdTransport`` passes its calls and other requests to.
 protocol EtcdTransportDelegate: AnyObject {
@@ -43,8 +44,7 @@ final class EtcdTransport {
         options = configuration.etcdOptions
         budget = GRPCBudget(
             maxMessageBytes: options.maxMessageBytes, maxBodyBytes: options.maxBodyBytes,
-            maxPartialBytes: configuration.memory.share(of: 64 << 20)
-        ) { [total = socket.server.responseBytes] in total.add($0) }
+            maxStreams: configuration.memory.maxStreams, buffers: socket.server.buffers)
         sessions = HTTP2Sessions(budget: budget)
     }
 
@@ -54,8 +54,8 @@ final class EtcdTransport {
         let decoder: KVRequestDecoder = KVRequestDecoder(maxOperations: options.maxTransactionOperations)
         try socket.server.distributeConnections(
             over: pool, on: poller, parse: { decoder.decode(gateway: $0) },
-            makeTunnelHandler: { [budget, total = socket.server.responseBytes] in
-                StreamWorker(budget: budget, decoder: decoder, responseBytes: total)
+            makeTunnelHandler: { [budget, total = socket.server.buffers.responses] in
+                StreamWorker(budget: budget, decoder: decoder, responses: total)
             })
         guard let wakeup = socket.server.wakeup else { return }
         remoteStreams = (0..<pool.count).map { _ in RemoteStreams(wakeup: wakeup) }

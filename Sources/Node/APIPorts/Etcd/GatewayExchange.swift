@@ -5,6 +5,7 @@ import HTTP
 import HTTPServer
 import NodeServices
 import ReplicaRuntime
+import Reservations
 
 /// One plain HTTP request to an etcd port, in either version of the protocol.
 protocol GatewayExchange {
@@ -20,8 +21,8 @@ protocol GatewayExchange {
     func write(_ bytes: [UInt8]) -> Bool
     /// Has the connection's thread render a chunk of about `bytes`. Returns false if the caller must.
     func write(bytes: Int, render: @escaping @Sendable () -> [UInt8]) -> Bool
-    /// Adds bytes that did not fit to the node's count of unsent ones, or removes them.
-    func countBacklog(_ bytes: Int)
+    /// The memory for the bytes that did not fit; nil if all do.
+    var backlogPool: BufferPool? { get }
     func endStream(_ last: [UInt8])
 }
 
@@ -49,7 +50,7 @@ struct HTTP1Exchange: GatewayExchange {
     func write(bytes: Int, render: @escaping @Sendable () -> [UInt8]) -> Bool {
         transport?.socket.server.write(connection, bytes: bytes, render: render) == true
     }
-    func countBacklog(_ bytes: Int) { transport?.socket.server.responseBytes.add(bytes) }
+    var backlogPool: BufferPool? { transport?.socket.server.buffers.responses }
     func endStream(_ last: [UInt8]) { transport?.endStream(last, on: connection) }
 }
 
@@ -88,8 +89,7 @@ struct HTTP2Exchange: GatewayExchange {
         return true
     }
 
-    /// Every write fits.
-    func countBacklog(_: Int) {}
+    var backlogPool: BufferPool? { nil }
 
     func endStream(_ last: [UInt8]) {
         stream.send(last)

@@ -4,6 +4,7 @@ import NamespaceRuntime
 import NodeServices
 import Primitives
 import ReplicaRuntime
+import Reservations
 import Store
 import WatchProtocol
 
@@ -25,6 +26,7 @@ final class ForwardedRequest: RelayedWork {
     /// The last two bytes that the client has got of a watch.
     private var tail: [UInt8] = Array("\n\n".utf8)
     private var unacknowledged = 0
+    private var memory: ForwardedMemory = ForwardedMemory()
     private var remainingGrowth: Int = 1 << 20
     private var nextSilenceCheck: Instant
 
@@ -48,6 +50,10 @@ final class ForwardedRequest: RelayedWork {
     }
 
     private func handle(_ event: RelayCall.Event) {
+        guard memory.admits(event, to: request, on: handle, of: call.owner, in: service) else {
+            call.cancel()
+            return handle(.failed(ForwardedMemory.problem(for: request)))
+        }
         guard case .part(let head, let length, let body, let isLast) = event else {
             if case .failed(let problem) = event { fail(problem) }
             return
@@ -113,7 +119,8 @@ final class ForwardedRequest: RelayedWork {
     func resume() {
         guard writer.isReady() else { return }
         // The window grows while the client keeps up, or a distant replica would limit a download's rate.
-        let growth: Int = isEndless ? 0 : min(unacknowledged / Self.growthDivisor, remainingGrowth)
+        let wanted: Int = isEndless ? 0 : min(unacknowledged / Self.growthDivisor, remainingGrowth)
+        let growth: Int = wanted > 0 && memory.mayGrow(by: wanted, in: service) ? wanted : 0
         remainingGrowth -= growth
         call.acknowledge(unacknowledged + growth)
         unacknowledged = 0

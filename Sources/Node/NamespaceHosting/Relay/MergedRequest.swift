@@ -5,6 +5,7 @@ import HTTPServer
 import NodeServices
 import Primitives
 import ReplicaRuntime
+import Reservations
 import Store
 
 /// Performs the steps of a request that spans shards. Local shards are called through a channel in
@@ -25,15 +26,14 @@ final class MergedRequest: RelayedWork {
     private let fanOut: FanOutLimiter<RelayShares.Owner, RequestHandle>
     /// The shards whose calls count against the limit.
     private var counted: Set<Int> = []
-    /// The call that waits for the fan-out limit.
+    /// The call that waits for memory, or for the fan-out limit.
     private var deferred: MergeStep?
     /// Until the first call, the request can be rejected without any effect.
     private var unsent: Request?
     private let deadline: Instant
     private var hasWaited: Bool = false
     private var hasUnavailableShard: Bool = false
-    /// The merger's input, as far as the memory for responses includes it.
-    private var countedBytes: Int = 0
+    private let memory: MergeMemory
     /// The weakest consistency and the greatest lag of the shards' responses.
     private var consistency: String?, lag: Int?
 
@@ -51,19 +51,25 @@ final class MergedRequest: RelayedWork {
         unsent = request
         id = service.client.requestID(for: request, on: handle)
         deadline = service.now + api.timeout(of: request)
+        memory = MergeMemory(
+            for: merger, of: limitedOwner, on: handle, queue: service.merges,
+            responses: service.services.transport.buffers.responses)
     }
 
     func resume() {
         // A deferred call starts even if the client does not read, because other requests wait behind it.
-        while !hasEnded, let step = deferred.take() ?? (writer.isReady() ? merger.next() : nil), perform(step)
-        {}
-        countInput()
+        while !hasEnded, let step = deferred.take() ?? nextStep(), perform(step) {}
+        guard !hasEnded else { return }
+        memory.update()
         resumeNextRequest()
         for shard in shards.indices where unacknowledged[shard] > 0 && merger.wantsMore(from: shard) {
+            guard memory.mayReceive(from: shard) else { continue }
             calls[shard]?.acknowledge(unacknowledged[shard])
             unacknowledged[shard] = 0
         }
     }
+
+    private func nextStep() -> MergeStep? { writer.isReady() && memory.mayProduce ? merger.next() : nil }
 
     /// Returns whether the next step may follow at once.
     private func perform(_ step: MergeStep) -> Bool {
@@ -74,6 +80,9 @@ final class MergedRequest: RelayedWork {
             merger.fail(
                 Problem(.namespaceUnavailable, "unavailable shards have used up the timeout"), from: shard)
             return true
+        case .request(_, let shard) where !memory.reserveCall(to: shard):
+            if let page = merger.endEarly() { return perform(.respond(page)) }
+            deferred = step
         case .request(let request, let shard):
             if let owner = limitedOwner,
                 !fanOut.acquire(for: writer.handle, of: owner, hasBegun: unsent == nil)
@@ -109,7 +118,7 @@ final class MergedRequest: RelayedWork {
 
     private func receive(_ event: RelayCall.Event, from shard: Int) {
         switch event {
-        case .part(let head, _, let body, let isLast):
+        case .part(let head, let length, let body, let isLast):
             if consistency != "stale" { consistency = head?.fieldText("Parley-Consistency") ?? consistency }
             if let reported = head?.fieldText("Parley-Lag-Ms").flatMap({ Int($0) }) {
                 lag = max(lag ?? 0, reported)
@@ -118,29 +127,19 @@ final class MergedRequest: RelayedWork {
             unacknowledged[shard] += body.count
             if head?.status ?? 0 >= 500 { hasUnavailableShard = true }
             if isLast || merger.isEndless, counted.remove(shard) != nil { release(1) }
-            if !body.isEmpty { countInput() }
-            if !isLast, exceedsMemory {
+            if isLast { memory.endCall(to: shard) } else { memory.expect(length, from: shard) }
+            if !body.isEmpty { memory.update() }
+            if !isLast, memory.isExceeded {
                 calls[shard].take()?.cancel()
                 merger.fail(Problem(.slowConsumer), from: shard)
             }
         case .failed(let problem):
             hasUnavailableShard = true
+            memory.endCall(to: shard)
             merger.fail(problem, from: shard)
             if counted.remove(shard) != nil { release(1) }
         }
         service.pause(writer.handle)
-    }
-
-    private func countInput() {
-        let bytes: Int = hasEnded ? 0 : merger.bufferedBytes
-        service.services.shared.ledger.addResponseBytes(bytes - exchange(&countedBytes, with: bytes))
-    }
-
-    /// A watch's own input is left out, so that a line of any size can be delivered.
-    private var exceedsMemory: Bool {
-        guard countedBytes > ResponseMemory.smallBytes else { return false }
-        let memory: ResponseMemory = service.services.shared.scheduler.responses
-        return memory.unsentBytes - countedBytes >= memory.limit
     }
 
     private func release(_ count: Int) {
@@ -162,7 +161,7 @@ final class MergedRequest: RelayedWork {
 
     private func end() {
         hasEnded = true
-        countInput()
+        memory.release()
         for call in calls { call?.cancel() }
         calls = shards.map { _ in nil }
         release(exchange(&counted, with: []).count)
@@ -170,10 +169,21 @@ final class MergedRequest: RelayedWork {
     }
 
     func checkTimeouts() {
+        if memory.isWaiting {
+            // Nothing reports that a limit has risen, or that another thread has freed memory.
+            service.services.shared.scheduler.responses.recordShortage()
+            service.pause(writer.handle)
+        }
+        if memory.hasTimedOut(at: service.now) {
+            deferred = nil
+            merger.fail(Problem(.overloaded, "the list waited too long for memory"), from: 0)
+            if let step = merger.next() { _ = perform(step) }
+            return
+        }
         guard deferred != nil, let unsent, deadline <= service.now else { return }
         end()
         let problem: Problem = Problem(
-            .overloaded, "the request waited too long behind this client's other requests that span shards")
+            .overloaded, "the request waited too long behind other requests that span shards")
         service.reject(
             unsent, problem, on: writer.handle, id: id,
             in: Namespace.split(shards.first?.name ?? "").namespace)

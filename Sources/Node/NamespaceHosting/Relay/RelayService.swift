@@ -4,6 +4,7 @@ import HTTP
 import NodeServices
 import Primitives
 import ReplicaRuntime
+import Reservations
 import Store
 
 /// A client request that this node serves with the help of other replicas.
@@ -26,6 +27,7 @@ final class RelayService: EnvironmentAccess {
     let listCalls: FanOutLimiter<RelayShares.Owner, RequestHandle> = FanOutLimiter(total: 96)
     /// A watch's call counts only until its stream has begun, and needs little memory.
     let startingWatches: FanOutLimiter<RelayShares.Owner, RequestHandle> = FanOutLimiter(total: 512)
+    let merges: MergeMemory.Queue
     private var work: [RequestHandle: any RelayedWork] = [:]
     /// The requests to resume in the next turn.
     private var paused: Set<RequestHandle> = []
@@ -34,6 +36,8 @@ final class RelayService: EnvironmentAccess {
 
     init(root: RootReplica, host: NamespaceHost, health: MemberHealth) {
         (environment, client) = (root.environment, RelayClient(root: root, host: host, health: health))
+        merges = MergeMemory.Queue(pool: root.transport.buffers.merges)
+        merges.wake = { [unowned self] in pause($0) }
     }
 
     var services: RequestServices { client.root.services }

@@ -1,6 +1,7 @@
 import HTTP
 import NodeServices
 import Primitives
+import Reservations
 
 /// Writes a streaming response, and keeps what does not fit while the client reads slowly.
 struct StreamWriter {
@@ -10,6 +11,7 @@ struct StreamWriter {
     let transport: any ClientTransport
     let handle: RequestHandle
     private var pending: [UInt8] = []
+    private var memory: Reservation = Reservation()
     private(set) var hasBegun = false
 
     init(transport: any ClientTransport, handle: RequestHandle, hasBegun: Bool = false) {
@@ -27,6 +29,8 @@ struct StreamWriter {
     mutating func write(_ bytes: [UInt8]) {
         pending += bytes
         if !pending.isEmpty, transport.write(handle, pending) { pending = [] }
+        let transport: any ClientTransport = self.transport
+        memory.hold(pending.count, in: transport.buffers.responses)
     }
 
     /// Returns whether more may be written. If not, the transport reports when the client has caught up.

@@ -22,14 +22,13 @@ final class NamespaceRouter: EnvironmentAccess {
     private let host: NamespaceHost
     private let relay: RelayService
     private let responder: NamespaceResponder
-    private var parked: ParkedRequests
+    private var parked: ParkedRequests = ParkedRequests()
     /// The group that served the last namespace request in each connection slot.
     private var groups: [GroupID?] = []
 
     init(root: RootReplica, rootRouter: RootComponents, host: NamespaceHost, relay: RelayService) {
         (environment, self.root, self.rootRouter, self.host) = (root.environment, root, rootRouter, host)
         (self.relay, responder) = (relay, NamespaceResponder(root: root, relay: relay.client))
-        parked = ParkedRequests(byteLimit: environment.memoryBudget.share(of: 64 << 20))
     }
 
     func route(_ request: Request, on handle: RequestHandle) {
@@ -159,6 +158,7 @@ final class NamespaceRouter: EnvironmentAccess {
         let pending = NamespaceRequest(
             content.request, on: handle, name: replica.name, scope: .namespace)
         (pending.relayedTo, pending.hasShard) = (content.group, true)
+        pending.request.reservation = request.reservation
         pending.accessVersion = max(content.accessVersion, root.accessVersion)
         serveOrPark(pending)
     }
@@ -190,8 +190,7 @@ final class NamespaceRouter: EnvironmentAccess {
     }
 
     private func serveOrPark(_ pending: NamespaceRequest) {
-        guard !serve(pending), !parked.add(pending, at: now) else { return }
-        reject(pending, Problem(.overloaded, "too many requests wait for a namespace"))
+        if !serve(pending) { parked.add(pending, at: now) }
     }
 
     /// Serves, relays or rejects a request. Returns false if it must wait.

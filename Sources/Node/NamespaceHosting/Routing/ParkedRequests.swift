@@ -44,23 +44,14 @@ final class NamespaceRequest {
 struct ParkedRequests {
     static let retryInterval = Instant.TimeAmount.milliseconds(50)
 
-    private let byteLimit: Int
     private var requests: [NamespaceRequest] = []
-    private var bytes = 0
     private var nextRetry = Instant.never
     /// For each local replica that a request waits for, the oldest version of the permissions that is needed.
     private var awaited: [GroupID: UInt64] = [:]
 
-    init(byteLimit: Int) { self.byteLimit = byteLimit }
-
-    /// Returns false if there is no room.
-    mutating func add(_ pending: NamespaceRequest, at now: Instant) -> Bool {
-        invariant(!requests.isEmpty || bytes == 0, "bytes are counted for no request")
-        guard requests.isEmpty || bytes + pending.request.body.count <= byteLimit else { return false }
+    mutating func add(_ pending: NamespaceRequest, at now: Instant) {
         nextRetry = min(nextRetry, now + Self.retryInterval)
         requests.append(pending)
-        bytes += pending.request.body.count
-        return true
     }
 
     mutating func wait(for group: GroupID, accessVersion: UInt64) {
@@ -74,7 +65,7 @@ struct ParkedRequests {
     }
 
     mutating func removeAll() -> [NamespaceRequest] {
-        defer { self = ParkedRequests(byteLimit: byteLimit) }
+        defer { self = ParkedRequests() }
         return requests
     }
 }

@@ -6,6 +6,7 @@ package import NodeSettings
 package import PeerTransport
 package import Platform
 import Primitives
+import Reservations
 import Store
 package import TLS
 
@@ -96,6 +97,8 @@ package func makeServer(
                 "at most \(budget.clientConnections) clients can connect, not \(wanted): the process is "
                     + "limited to \(descriptors) open files (ulimit -Hn)"))
     }
+    let buffers: BufferBudget = BufferBudget()
+    buffers.setLimits(within: configuration.memory, used: Memory.used(), state: 0)
     return try HTTPServer(
         listeningOn: configuration.listen, limits: limits,
         maxConnections: max(1, budget.clientConnections / ports),
@@ -104,7 +107,7 @@ package func makeServer(
             // A relayed request stands for a client.
             return $0.hasPathPrefix("/peer/") && !$0.path.elementsEqual(RelayMessage.path.utf8)
         },
-        name: "parley/\(parleyVersion)", handshakes: handshakes, admission: admission.admit)
+        name: "parley/\(parleyVersion)", buffers: buffers, handshakes: handshakes, admission: admission.admit)
 }
 
 /// Returns the transport's limits, with as many idle connections as the descriptor limit allows.

@@ -1,5 +1,4 @@
 package import Diagnostics
-import HTTPServer
 package import Platform
 package import Primitives
 import Synchronization
@@ -28,10 +27,8 @@ package final class ResourceLedger: Sendable {
     // These are used for each request.
     private let accepted: Atomic<Int> = Atomic(0)
     private let pending: Atomic<Int> = Atomic(0)
-    private let responses: SharedCounter
 
-    init(directory: String, responses: SharedCounter = SharedCounter()) {
-        self.responses = responses
+    init(directory: String) {
         reserve = DiskReserve(in: directory)
         disk = FileSystemSpace(of: directory).map { ($0, .zero) }
     }
@@ -45,11 +42,8 @@ package final class ResourceLedger: Sendable {
     /// The bytes of all writes that the namespaces' replicas have accepted since the start.
     package var acceptedBytes: Int { accepted.load(ordering: .relaxed) }
     package var pendingBytes: Int { pending.load(ordering: .relaxed) }
-    /// The memory of all responses that clients have not read yet, on any port and event loop.
-    package var responseBytes: Int { responses.value }
 
     package func addAcceptedBytes(_ count: Int) { if count != 0 { accepted.add(count, ordering: .relaxed) } }
-    package func addResponseBytes(_ count: Int) { responses.add(count) }
     fileprivate func addPendingBytes(_ count: Int) {
         if count != 0 { pending.add(count, ordering: .relaxed) }
     }
@@ -151,7 +145,6 @@ package final class ResourceAccount {
         didSet { if condition != oldValue { ledger.setCondition(condition, of: ObjectIdentifier(self)) } }
     }
     package var pendingBytes: Int = 0 { didSet { ledger.addPendingBytes(pendingBytes - oldValue) } }
-    package var responseBytes: Int = 0 { didSet { ledger.addResponseBytes(responseBytes - oldValue) } }
 
     /// `namespace` is the name without a shard's number.
     package init(namespace: String, in ledger: ResourceLedger) {
@@ -172,7 +165,6 @@ package final class ResourceAccount {
         usage = ResourceUsage()
         condition = ResourceCondition()
         pendingBytes = 0
-        responseBytes = 0
         ledger.checkpoints.finish(for: self)
         ledger.fetches.finish(for: self)
     }

@@ -4,6 +4,7 @@ package import HTTPServer
 package import NodeSettings
 package import Platform
 package import Primitives
+import Reservations
 import Synchronization
 package import TLS
 
@@ -22,7 +23,7 @@ package final class APISocket: @unchecked Sendable {
     /// The main event loop divides the node's descriptors with these.
     private let connectionLimit: Atomic<Int>
     private let connectionCount: Atomic<Int> = Atomic(0)
-    private var largeBodies: [ConnectionID: (bytes: [UInt8], sent: Int)] = [:]
+    private var largeBodies: [ConnectionID: (bytes: [UInt8], sent: Int, memory: Reservation)] = [:]
 
     /// Opens a node's ports for one API. They accept connections only once the event loop runs.
     package static func open(
@@ -34,10 +35,9 @@ package final class APISocket: @unchecked Sendable {
         // The largest value, in base 64.
         limits.body = kind == .etcd ? configuration.etcdOptions.maxBodyBytes : 2 * SizeLimits.valueBytes
         limits.tunnelsHTTP2 = kind == .etcd
-        limits.partialBodies = configuration.memory.share(of: 64 << 20)
         let ports = kind == .etcd ? configuration.etcdPorts : configuration.consulPorts
         let maxConnections: Int = native.maxConnections
-        let responseBytes: SharedCounter = native.responseBytes
+        let buffers: BufferBudget = native.buffers
         return try ports.enumerated().map { index, port in
             let handshakes = try secrets.map {
                 try HandshakeWorker($0, offersHTTP2: kind == .etcd) { report(.warning($0)) }
@@ -46,8 +46,7 @@ package final class APISocket: @unchecked Sendable {
                 listeningOn: port.listen, limits: limits, maxConnections: maxConnections,
                 reserve: .init(slots: 4),
                 name: "parley/\(parleyVersion)", tag: kind.rawValue + UInt8(index),
-                responseBytes: responseBytes,
-                handshakes: handshakes)
+                buffers: buffers, handshakes: handshakes)
             return APISocket(port, server)
         }
     }
@@ -92,17 +91,17 @@ package final class APISocket: @unchecked Sendable {
         head.body = []
         guard server.beginStream(id, head, length: response.body.count, at: now) else { return }
         server.limitUnsent(id, to: HTTPServer.largeOutputInKernel)
-        largeBodies[id] = (response.body, 0)
-        server.responseBytes.add(response.body.count)
+        var memory: Reservation = Reservation()
+        memory.hold(response.body.count, in: server.buffers.responses)
+        largeBodies[id] = (response.body, 0, memory)
         server.reportDrain(of: id)
     }
 
     /// Sends the next part of a large body, if there is one. Call it when a connection has drained or closed.
     package func continueResponse(on id: ConnectionID, at now: Instant, into inbox: inout [Inbound]) {
-        guard let (bytes, sent) = largeBodies[id] else { return }
+        guard let (bytes, sent, _) = largeBodies[id] else { return }
         guard sent < bytes.count, server.isWaiting(id) else {
             largeBodies[id] = nil
-            server.responseBytes.add(-bytes.count)
             return server.endStream(id, at: now, into: &inbox)
         }
         let end: Int = min(bytes.count, sent + Self.partBytes)

@@ -2,6 +2,7 @@ package import Admission
 package import HTTP
 package import HTTPServer
 package import Primitives
+package import Reservations
 
 /// Sends responses to clients, addressed by request handle. Calls with the handle of a finished request have
 /// no effect.
@@ -28,6 +29,8 @@ package protocol ClientTransport: AnyObject {
     func outputCount(of handle: RequestHandle) -> Int
     func silence(of handle: RequestHandle) -> Instant.TimeAmount
 
+    /// The node's memory for requests and responses.
+    var buffers: BufferBudget { get }
     var counters: HTTPServer.Counters { get }
     var openConnections: Int { get }
     var maxConnections: Int { get }
@@ -118,8 +121,6 @@ extension ConnectionCommand {
 
 /// Counts connections and bytes per account (one client's usage counters), for rate limiting.
 package protocol ConnectionAccounting: AnyObject {
-    /// The memory of all unsent responses of the node.
-    var responseBytes: SharedCounter { get }
     /// Counts a request's connection in an account. Returns whether it was there already.
     @discardableResult func assignConnection(of handle: RequestHandle, to account: Int) -> Bool
     /// Closes the ticket's account when the response is complete, or the client is gone.

@@ -5,6 +5,7 @@ package import HTTPServer
 package import PeerTransport
 package import Platform
 package import Primitives
+package import Reservations
 
 /// Owns the HTTP server, and translates between request handles and its connections or channel streams.
 package final class HTTPTransport {
@@ -37,8 +38,9 @@ package final class HTTPTransport {
     /// `inbound` holds the requests that arrived before the event loop started.
     package init(clock: LoopClock, server: consuming HTTPServer, inbound: [Inbound]) {
         self.clock = clock
-        channels = ChannelServer(limits: server.limits, clock: clock, responseBytes: server.responseBytes)
-        splitRequests = SplitRequests(maxBytes: server.limits.partialBodies)
+        channels = ChannelServer(clock: clock, buffers: server.buffers)
+        splitRequests = SplitRequests(
+            maxBytes: server.buffers.peerRequests.limit / 4, pool: server.buffers.requests)
         self.server = server
         self.inbound = inbound
     }
@@ -262,7 +264,7 @@ package final class HTTPTransport {
 
     package var meter: any ConnectionMeter { PortMeter(accounts: server.accounts, countsBytes: true) }
 
-    package var responseBytes: SharedCounter { server.responseBytes }
+    package var buffers: BufferBudget { server.buffers }
     package var boundAddress: SocketAddress { server.boundAddress }
     package var counters: HTTPServer.Counters { server.counters }
     package var openConnections: Int { server.openConnections }

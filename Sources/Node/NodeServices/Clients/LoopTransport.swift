@@ -4,6 +4,7 @@ import HTTP
 package import HTTPServer
 package import Platform
 package import Primitives
+package import Reservations
 
 /// A request that the main event loop passes to another one.
 package struct SharedRequest: Sendable {
@@ -27,7 +28,7 @@ package enum MainLoopCall: Sendable {
 /// thread that owns the connection.
 package final class LoopTransport {
     package let clock: LoopClock = LoopClock()
-    package let responseBytes: SharedCounter
+    package let buffers: BufferBudget
     let node: PublishedProcessView
     private let limits: Limits
     private let heartbeats: RelayHeartbeats
@@ -44,7 +45,7 @@ package final class LoopTransport {
     package init(for http: HTTPTransport, node: PublishedProcessView, wakeup: Wakeup) {
         self.node = node
         self.wakeup = wakeup
-        responseBytes = http.responseBytes
+        buffers = http.buffers
         limits = http.limits
         heartbeats = http.heartbeats
         writer = http.makeWriter(waking: wakeup)

@@ -1,6 +1,7 @@
 package import HTTP
 import PeerTransport
 package import Primitives
+import Reservations
 
 /// Joins the parts of the large requests that peers send without a channel.
 package final class SplitRequests {
@@ -10,9 +11,17 @@ package final class SplitRequests {
 
     /// The limit on all unfinished bodies. A single one may exceed it.
     private let maxBytes: Int
-    private var uploads: [UInt64: (body: [UInt8], usedAt: Instant)] = [:]
+    private var uploads: [UInt64: (body: [UInt8], usedAt: Instant)] = [:] {
+        didSet { memory.hold(uploads.values.reduce(0) { $0 + $1.body.count }, in: pool) }
+    }
+    /// The parts may be Raft's, so they displace the requests of clients instead of being refused for them.
+    private let pool: BufferPool
+    private var memory: Reservation = Reservation()
 
-    init(maxBytes: Int) { self.maxBytes = maxBytes }
+    init(maxBytes: Int, pool: BufferPool = BufferPool()) {
+        self.maxBytes = maxBytes
+        self.pool = pool
+    }
 
     /// Stores a part other than the last. Returns false if it is out of order, or does not fit.
     package func append(_ request: Request, at now: Instant) -> Bool {

@@ -337,12 +337,14 @@ final class ReadHandler: LoopComponent {
                 plan: $0, principal: ticket.caller?.principal, accessVersion: core.keyspace.access.version,
                 isStale: context.consistency == .stale)
         }
-        let work: Work = Work(key: key, responseBytes: Work.unknownResponseBytes) {
-            [self, level = context.consistency, explanation = context.explanation] in
+        let pageBytes: Int = responder.api.settings.limits.pageBytes
+        let work: Work = Work(key: key, responseBytes: Work.unknownResponseBytes, upTo: pageBytes) {
+            [self, level = context.consistency, explanation = context.explanation] reserved in
             let keyspace: Keyspace = permissions.visibleKeyspace(on: handle)
             var context: ResponseContext = readContext(level ?? .stale)
             context.explanation = explanation
             context.isOffloaded = true
+            context.reservedBytes = reserved
             if plan.target.showsTimers { context.timeLeft = core.timeLeft() }
             return { [api = responder.api, context] in
                 (api.render(read: plan, keyspace: keyspace, context: context), keyspace.revision)

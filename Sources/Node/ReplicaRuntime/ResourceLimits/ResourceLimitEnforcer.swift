@@ -8,6 +8,7 @@ package import NodeSettings
 import Platform
 import Primitives
 import Replication
+import Reservations
 import Store
 import WAL
 import Workers
@@ -56,7 +57,10 @@ package final class ResourceLimitEnforcer: LoopComponent {
         submitter = services.submitter
         self.diskSpace = diskSpace
         self.publish = publish
-        self.measureMemory = measureMemory
+        // A container's limit includes the sockets' buffers.
+        self.measureMemory = { [sockets = services.transport.buffers.sockets] in
+            measureMemory() + sockets.used
+        }
         self.trimMemory = trimMemory
         usage = ResourceMonitor(budget: environment.memoryBudget)
     }
@@ -164,7 +168,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
         checkMemory()
         // Disconnect clients that have stopped reading. Until the write timeout they would block all large
         // responses, and an unread export would keep overwritten values in memory.
-        if buffers.memory.takeShortage() || !buffers.hasSpareMemory || usage.memoryPressure != nil {
+        if buffers.memory.takeShortage() || usage.memoryPressure != nil {
             transport.dropReaders(stalledFor: .seconds(2))
         }
         diskSpace.check()
@@ -274,9 +278,7 @@ package final class ResourceLimitEnforcer: LoopComponent {
         if isUrgent || now >= usage.nextTrim && (isFreed || isMemoryFull) { trim(state: state) }
         usage.memoryPressure = isMemoryFull ? memoryShortage : nil
         account.condition.isMemoryFull = usage.memoryPressure != nil
-        // Output is counted before an I/O thread has allocated it, which must not raise its own limit.
-        let others: Int = max(usage.used - buffers.memory.unsentBytes, min(usage.used, ledger.total.memory))
-        buffers.limit = usage.budget.responseLimit(using: others)
+        transport.buffers.setLimits(within: usage.budget, used: usage.used, state: ledger.total.memory)
     }
 
     private var isMemoryFull: Bool { usage.isFull(state: ledger.total.state) }

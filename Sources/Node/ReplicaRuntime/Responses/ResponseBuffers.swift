@@ -1,6 +1,7 @@
 import Admission
 import NodeServices
 import Primitives
+import Reservations
 
 /// Sends large response bodies in chunks, and limits the memory that unsent responses use.
 package final class ResponseBuffers: LoopComponent {
@@ -14,10 +15,8 @@ package final class ResponseBuffers: LoopComponent {
     /// Large response bodies that are being sent.
     private var bodies: [RequestHandle: ChunkedBody] = [:]
     /// The maximum bytes that unsent responses may use. It is adjusted as the free memory changes.
-    package var limit: Int {
-        get { memory.limit }
-        set { memory.limit = newValue }
-    }
+    package var limit: Int { memory.limit }
+    private var reservation: Reservation = Reservation()
 
     init(environment: NodeEnvironment, transport: any ClientTransport, scheduler: CallScheduler) {
         self.scheduler = scheduler
@@ -55,20 +54,20 @@ package final class ResponseBuffers: LoopComponent {
         transport.outputCount(of: handle) + (bodies[handle]?.byteCount ?? 0)
     }
 
-    private func updateAccount() { account.responseBytes = bodies.values.reduce(0) { $0 + $1.byteCount } }
+    private var bodyBytes: Int = 0 { didSet { reservation.hold(bodyBytes, in: memory.buffers.responses) } }
+
+    private func updateAccount() { bodyBytes = bodies.values.reduce(0) { $0 + $1.byteCount } }
 
     /// Whether there is memory for output that could be postponed. The last quarter of the limit is reserved
     /// for responses that cannot be postponed and would otherwise be rejected.
-    var hasSpareMemory: Bool { fits(limit / 4 * 3) }
-
-    private func fits(_ limit: Int) -> Bool { memory.unsentBytes < limit }
+    var hasSpareMemory: Bool { memory.buffers.responses.hasSpare }
 
     static var smallOutput: Int { ResponseMemory.smallBytes }
 
     /// Whether more output may be buffered for a connection. A small amount is always allowed, so that small
     /// reads keep working.
     func mayBuffer(_ count: Int, on handle: RequestHandle) -> Bool {
-        transport.outputCount(of: handle) + count <= Self.smallOutput || fits(limit)
+        transport.outputCount(of: handle) + count <= Self.smallOutput || !memory.buffers.responses.isFull
     }
 
     /// Sends the next chunk of each large body whose client has read most of the previous one.
@@ -99,7 +98,7 @@ package final class ResponseBuffers: LoopComponent {
 
     private func sendNextPart(of handle: RequestHandle) {
         let before: Int = bodies[handle]?.byteCount ?? 0
-        defer { account.responseBytes += (bodies[handle]?.byteCount ?? 0) - before }
+        defer { bodyBytes += (bodies[handle]?.byteCount ?? 0) - before }
         guard let part = bodies[handle]?.next() else {
             remove(handle)
             return transport.endStream(handle)

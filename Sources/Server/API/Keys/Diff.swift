@@ -95,8 +95,11 @@ extension HTTPAPI {
         _ page: DifferencePage, _ query: DiffQuery, _ from: (revision: Revision, time: WallTime?),
         _ to: (revision: Revision, time: WallTime?), traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
-        let items = page.items.prefix(bytes: settings.limits.pageBytes) { item in
-            [item.old, item.new].reduce(0) { $0 + ($1?.responseBytes(withValue: query.withValues) ?? 0) }
+        let items = page.items.page(bytes: min(settings.limits.pageBytes, context.reservedBytes)) {
+            item, escapes in
+            [item.old, item.new].reduce(0) {
+                $0 + ($1?.responseBytes(withValue: query.withValues, countsEscapes: escapes) ?? 0)
+            }
         }
         var next: String?
         if page.more || items.count < page.items.count, let last = items.last {

@@ -35,6 +35,8 @@ public struct ImportPlan: Sendable {
     /// The request's idempotency key. Each of the import's commands gets its own key derived from this one.
     let idempotencyKey: IdempotencyKey?
     var reader: ImportReader
+    /// Keeps the body's memory reserved, because an import goes on after its client has left.
+    var reservation: (any AnyObject & Sendable)?
     var report = ImportReport()
     /// The number of the import's commands that have completed so far.
     var committed = 0

@@ -19,7 +19,8 @@ extension HTTPAPI {
             ImportPlan(
                 timeout: try timeout(request.parameters), routing: try routing(request.parameters),
                 traits: request.traits, target: request.target,
-                idempotencyKey: try fingerprintedIdempotencyKey(request), reader: reader))
+                idempotencyKey: try fingerprintedIdempotencyKey(request), reader: reader,
+                reservation: request.http.reservation))
     }
 }
 

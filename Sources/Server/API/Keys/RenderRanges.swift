@@ -38,7 +38,8 @@ extension HTTPAPI {
             return stream(query, revision: revision, keyspace: keyspace, traits: traits, context: context)
         }
         do throws(Problem) {
-            let listing = try Listing(query, keyspace: keyspace, limits: settings.limits)
+            let listing = try Listing(
+                query, keyspace: keyspace, limits: settings.limits, maxBytes: context.reservedBytes)
             if shouldOffload(listing.rows, withValues: query.content == .items, context) { return .offload }
             let times = LeaseTimes(keyspace, context)
             if context.defersRendering {

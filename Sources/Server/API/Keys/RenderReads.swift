@@ -214,7 +214,9 @@ extension HTTPAPI {
         }
         let page = keyspace.history(
             of: query.key, after: query.after ?? .zero, upTo: end, limit: query.limit)
-        let changes = page.changes.prefix(bytes: settings.limits.pageBytes) { $0.row.responseBytes() }
+        let changes = page.changes.page(bytes: min(settings.limits.pageBytes, context.reservedBytes)) {
+            $0.row.responseBytes(countsEscapes: $1)
+        }
         if shouldOffload(changes.lazy.map(\.row), context) { return .offload }
         var next: String?
         if page.more || changes.count < page.changes.count, let last = changes.last {

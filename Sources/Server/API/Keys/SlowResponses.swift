@@ -17,7 +17,29 @@ extension Array {
     }
 }
 
+extension Array {
+    /// Returns the prefix that fits in a page of `bytes`. `size` is told whether to count escapes, which is
+    /// needed only if they could make a difference.
+    func page(bytes: Int, size: (Element, _ countsEscapes: Bool) -> Int) -> [Element] {
+        reduce(0) { $0 + size($1, false) } <= bytes / Row.escapedBytes
+            ? self : prefix(bytes: bytes) { size($0, true) }
+    }
+}
+
 extension Row {
+    /// JSON takes this many bytes for a control character.
+    fileprivate static let escapedBytes: Int = 6
+    private static let maxUnscannedBytes: Int = 256
+
+    func responseBytes(withValue hasValue: Bool = true, countsEscapes: Bool) -> Int {
+        let bytes: Int = responseBytes(withValue: hasValue)
+        guard hasValue, countsEscapes, valueCount > Self.maxUnscannedBytes else { return bytes }
+        let controls: Int = unsafe withValue { value in
+            unsafe value.reduce(0) { $0 &+ ($1 < 0x20 && $1 != 0x0A && $1 != 0x09 ? 1 : 0) }
+        }
+        return bytes + controls * (Self.escapedBytes - 1)
+    }
+
     /// The row's approximate size in a response, in bytes.
     func responseBytes(withValue: Bool = true) -> Int { 100 + keyCount + (withValue ? valueCount : 0) }
 }

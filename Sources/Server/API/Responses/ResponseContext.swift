@@ -67,6 +67,8 @@ public struct ResponseContext: Sendable {
 
     /// Whether the response is being rendered off the event loop, where slow work is allowed.
     public var isOffloaded = false
+    /// The memory that is reserved for the response. A page ends early to stay within it.
+    public var reservedBytes: Int = .max
     /// Whether the caller accepts ``ReadResult/pending(bytes:render:)``.
     public var defersRendering: Bool = false
 

@@ -10,7 +10,9 @@ struct Listing {
     /// Where the next page begins; nil if this is the last.
     private(set) var next: CursorPosition.Anchor?
 
-    init(_ query: RangeQuery, keyspace: Keyspace, limits: HTTPAPI.Limits) throws(Problem) {
+    init(_ query: RangeQuery, keyspace: Keyspace, limits: HTTPAPI.Limits, maxBytes: Int = .max)
+        throws(Problem)
+    {
         let limit = query.limit ?? limits.maximumPageCount
         if let delimiter = query.delimiter {
             try fold(query, by: delimiter, limit: limit, keyspace: keyspace)
@@ -19,12 +21,14 @@ struct Listing {
         } else {
             try sort(query, limit: limit, maximum: limits.sortedCount, keyspace: keyspace)
         }
-        truncate(to: min(limits.pageBytes, max(1, query.maxBytes)), query)
+        truncate(to: min(limits.pageBytes, maxBytes, max(1, query.maxBytes)), query)
     }
 
     /// Cuts the page down to `bytes` bytes. The remaining rows go on the next page.
     private mutating func truncate(to bytes: Int, _ query: RangeQuery) {
-        let fitting = rows.prefix(bytes: bytes) { $0.responseBytes(withValue: query.content == .items) }
+        let fitting = rows.page(bytes: bytes) {
+            $0.responseBytes(withValue: query.content == .items, countsEscapes: $1)
+        }
         guard fitting.count < rows.count, let last = fitting.last?.key else { return }
         rows = fitting
         if query.delimiter != nil || query.sort == .key {

@@ -1,4 +1,5 @@
 package import Primitives
+import Reservations
 
 /// The threads of a ``JobPool``.
 package protocol JobExecutor: AnyObject {
@@ -18,15 +19,26 @@ package struct PoolWork<Value: Sendable> {
     package var retainedBytes: Int?
     let key: AnyHashable?
     let responseBytes: Int
-    let prepare: () -> (@Sendable () -> Value)?
+    let maxResponseBytes: Int
+    let prepare: (Int) -> (@Sendable () -> Value)?
 
     /// `prepare` runs when a thread is free, so that a waiting read retains no old state. It returns nil if
     /// it has ended the call. The calls that wait with equal keys at that moment share the result.
     package init(
         key: AnyHashable? = nil, responseBytes: Int = 0, prepare: @escaping () -> (@Sendable () -> Value)?
     ) {
+        self.init(key: key, responseBytes: responseBytes, upTo: responseBytes) { _ in prepare() }
+    }
+
+    /// Creates work that keeps its response within the bytes that `prepare` is given: at least
+    /// `responseBytes`, and up to `maxResponseBytes` if that much is free.
+    package init(
+        key: AnyHashable?, responseBytes: Int, upTo maxResponseBytes: Int,
+        prepare: @escaping (Int) -> (@Sendable () -> Value)?
+    ) {
         self.key = key
         self.responseBytes = responseBytes
+        self.maxResponseBytes = maxResponseBytes
         self.prepare = prepare
     }
 }
@@ -78,10 +90,12 @@ package final class JobPool {
                 sharedCount += 1
                 return completion(value)
             }
-            guard let body = work.prepare() else { return }
+            let memory: Reservation = owner.node.responses.reserveForRendering(
+                work.responseBytes, upTo: work.maxResponseBytes)
+            guard let body = work.prepare(memory.bytes) else { return }
             if let key, joinable[key]?.group === group { joinable[key] = nil }
             group.isRunning = true
-            execute(body, reserving: work.responseBytes, for: call.ticket, priority, owner) { [self] value in
+            execute(body, holding: memory, for: call.ticket, priority, owner) { [self] value in
                 group.isRunning = false
                 if key != nil { retain(value, in: group) }
                 guard call.isOpen else { return }
@@ -110,18 +124,19 @@ package final class JobPool {
     }
 
     private func execute<Value: Sendable>(
-        _ body: @escaping @Sendable () -> Value, reserving bytes: Int, for ticket: Ticket,
+        _ body: @escaping @Sendable () -> Value, holding memory: Reservation, for ticket: Ticket,
         _ priority: Priority, _ owner: CallScheduler, then completion: @escaping (Value) -> Void
     ) {
         let node: NodeScheduler = owner.node
         let flow: Flow = owner.flow(of: ticket)
         runningCount += 1
         owner.pendingCount += 1
-        node.responses.addReservedBytes(bytes)
+        var held: Reservation = memory
         executor.execute(body) { [self] result, cost in
             runningCount -= 1
             owner.pendingCount -= 1
-            node.responses.addReservedBytes(-bytes)
+            // The completion counts the response as output.
+            held.hold(0, in: node.responses.buffers.rendering)
             flow.charge(cost, for: ticket, priority, at: node.now)
             queue.leaf(of: flow, priority, resource: ObjectIdentifier(self))
                 .charge(cost, factor: priority.costFactor)

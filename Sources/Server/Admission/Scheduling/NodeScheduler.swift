@@ -1,4 +1,5 @@
 package import Primitives
+package import Reservations
 
 /// Limits the clients' work in each turn of the event loop, and queues the rest. Each loop has one.
 package final class NodeScheduler {
@@ -37,7 +38,7 @@ package final class NodeScheduler {
     /// `first` is the scheduler of the node's first event loop, unless this is that one.
     package init(
         meter: CostMeter, memoryLimit: Int, reads: any JobExecutor, passwords: any JobExecutor,
-        first: NodeScheduler? = nil
+        buffers: BufferBudget = BufferBudget(), first: NodeScheduler? = nil
     ) {
         let maxBytes: Int = min(Self.maxQueueBytes, memoryLimit / Self.queueMemoryDivisor)
         self.meter = meter
@@ -45,7 +46,8 @@ package final class NodeScheduler {
         now = meter.now()
         startedAt = first?.startedAt ?? now
         monitor = LoadMonitor(at: startedAt)
-        responses = ResponseMemory(sharingLimitWith: first?.responses)
+        responses = ResponseMemory(
+            buffers: first?.responses.buffers ?? buffers, sharingWith: first?.responses)
         queue = FairQueue(memory: first?.queue.memory ?? QueueMemory(maxBytes: maxBytes))
         self.reads = JobPool(
             reads, queue: FairQueue(memory: first?.reads.queue.memory ?? QueueMemory(maxBytes: maxBytes)))

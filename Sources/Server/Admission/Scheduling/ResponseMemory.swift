@@ -1,11 +1,12 @@
 package import Primitives
+package import Reservations
 import Synchronization
 
 /// Shares the memory for unsent responses between all ports and flows. A flow may use as much as it leaves
 /// free (Choudhury and Hahne, "Dynamic Queue Length Thresholds", 1998).
 package final class ResponseMemory {
     /// A response up to this size never waits.
-    package static let smallBytes: Int = 4 << 10
+    package static let smallBytes: Int = BufferPool.smallBytes
     /// Below this part of the limit, responses of any size are accepted, and none is tracked.
     private static let plentyDivisor: Int = 8
     /// JSON takes this many bytes for a control character.
@@ -16,9 +17,6 @@ package final class ResponseMemory {
 
     /// What the instances of all event loops share.
     private final class Totals: Sendable {
-        let limit: Atomic<Int> = Atomic(.max)
-        /// The responses that other threads are rendering.
-        let reserved: Atomic<Int> = Atomic(0)
         /// The large responses that each flow has not read. They are counted while memory is scarce.
         let unread: Mutex<[FlowTable.Key: Int]> = Mutex([:])
     }
@@ -30,24 +28,26 @@ package final class ResponseMemory {
         var bytes: Int = 0
     }
 
-    /// Returns the bytes of all unsent responses of the node.
-    package var measure: () -> Int = { 0 }
+    package let buffers: BufferBudget
     private let totals: Totals
     private var hasDenied: Bool = false
     private var shortageHandlers: [() -> Void] = []
     private var tracked: [TrackedResponse] = []
 
     /// Each event loop has an instance.
-    init(sharingLimitWith other: ResponseMemory?) { totals = other?.totals ?? Totals() }
+    init(buffers: BufferBudget, sharingWith other: ResponseMemory?) {
+        self.buffers = buffers
+        totals = other?.totals ?? Totals()
+    }
 
     package var limit: Int {
-        get { totals.limit.load(ordering: .relaxed) }
-        set { totals.limit.store(newValue, ordering: .relaxed) }
+        get { buffers.responses.limit }
+        set { buffers.responses.limit = newValue }
     }
 
     package func onShortage(_ handler: @escaping () -> Void) { shortageHandlers.append(handler) }
 
-    package var unsentBytes: Int { measure() }
+    package var unsentBytes: Int { buffers.responses.used }
 
     /// Whether a response may have to wait.
     package var isScarce: Bool { unsentBytes > limit / Self.plentyDivisor }
@@ -61,17 +61,25 @@ package final class ResponseMemory {
     /// Records that a response has had to wait on another event loop.
     package func recordShortage() { hasDenied = true }
 
-    /// Returns whether a response has had to wait since the last call, and if so, notifies the ports.
+    /// Returns whether memory is short, or has been since the last call, and if so, notifies the ports.
     package func takeShortage() -> Bool {
         defer { hasDenied = false }
-        if hasDenied { for handler in shortageHandlers { handler() } }
-        return hasDenied
+        guard hasDenied || !buffers.responses.hasSpare else { return false }
+        for handler in shortageHandlers { handler() }
+        return true
     }
 
-    func addReservedBytes(_ count: Int) { totals.reserved.add(count, ordering: .relaxed) }
+    /// Reserves the memory of a response that is about to be rendered. One that can be cut short gets up to
+    /// `maxBytes`, as far as that is a quarter of the free memory.
+    func reserveForRendering(_ bytes: Int, upTo maxBytes: Int) -> Reservation {
+        var reservation: Reservation = Reservation()
+        let free: Int = limit - unsentBytes - buffers.rendering.used
+        reservation.hold(max(bytes, min(maxBytes, free / 4)), in: buffers.rendering)
+        return reservation
+    }
 
     func hasRoom(for flow: Flow, bytes: Int) -> Bool {
-        let used: Int = unsentBytes + totals.reserved.load(ordering: .relaxed)
+        let used: Int = unsentBytes + buffers.rendering.used
         if used <= limit / Self.plentyDivisor { return true }
         let unread: Int = totals.unread.withLock { $0[flow.key] ?? 0 }
         if unread + bytes <= limit - used { return true }

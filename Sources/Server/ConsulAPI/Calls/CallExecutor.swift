@@ -75,23 +75,29 @@ final class CallExecutor {
     /// The size of the largest response that fits in memory, where it exists twice while it is queued.
     var maxResponseBytes: Int { max(Self.smallResponseBytes, scheduler.node.responses.limit / 2) }
 
-    /// Runs `work` on another thread, with the caller's view of the state and ``maxResponseBytes``.
+    /// Runs `work` on another thread, with the caller's view of the state and the bytes that are reserved for
+    /// its response. If the result `needsMore`, it is run again once there are ``maxResponseBytes``.
     /// `isNeeded` is asked when the job's turn has come. Jobs with an equal `key` share their result. A call
     /// that is shed fails with `refusal`, if there is one.
     func offload<Value: Sendable>(
         _ call: ConsulCall, _ work: @escaping @Sendable (Keyspace, Int) -> Value, key: AnyHashable? = nil,
         refusal: ConsulError? = nil, isNeeded: @escaping () -> Bool = { true },
-        then body: @escaping (Value) -> Void
+        needsMore: @escaping (Value) -> Bool, then body: @escaping (Value) -> Void
     ) {
         let waiting: AnyQueueableCall = AnyQueueableCall(
             call, isOpen: { call.isOpen }, refuse: { refusal.map(call.fail) ?? call.refuse($0) })
-        let job: PoolWork<Value> = PoolWork(key: key, responseBytes: PoolWork<Value>.unknownResponseBytes) {
-            [self] in
-            guard isNeeded() else { return nil }
-            let keyspace: Keyspace = keyspace(for: call)
-            let maxBytes: Int = maxResponseBytes
-            return { work(keyspace, maxBytes) }
+        func job(_ key: AnyHashable?, bytes: Int) -> PoolWork<Value> {
+            PoolWork<Value>(key: key, responseBytes: bytes, upTo: maxResponseBytes) { [self] reserved in
+                guard isNeeded() else { return nil }
+                let keyspace: Keyspace = keyspace(for: call)
+                let maxBytes: Int = max(Self.smallResponseBytes, min(reserved, maxResponseBytes))
+                return { work(keyspace, maxBytes) }
+            }
         }
-        scheduler.offload(waiting, job, then: body)
+        scheduler.offload(waiting, job(key, bytes: PoolWork<Value>.unknownResponseBytes)) { [self] value in
+            guard needsMore(value) else { return body(value) }
+            scheduler.offload(
+                waiting, job(key.map { AnyHashable([$0]) }, bytes: maxResponseBytes), then: body)
+        }
     }
 }

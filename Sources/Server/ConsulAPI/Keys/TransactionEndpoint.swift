@@ -45,7 +45,7 @@ struct TransactionEndpoint {
             }
             executor.offload(
                 call, { bytes > $1 ? lost.response : Self.response(results, operations) },
-                refusal: lost, then: call.finish)
+                refusal: lost, needsMore: { $0.status >= 500 }, then: call.finish)
         }
     }
 
@@ -68,7 +68,8 @@ struct TransactionEndpoint {
         }
         executor.catchUp(call) {
             executor.authorize(call, required) {
-                executor.offload(call, work, isNeeded: isStillAllowed, then: call.finish)
+                executor.offload(
+                    call, work, isNeeded: isStillAllowed, needsMore: { $0.status >= 500 }, then: call.finish)
             }
         }
     }

@@ -125,6 +125,7 @@ final class QueryRunner {
             isNeeded: { [self] in
                 isAllowed(pending) && !respondFromCache(pending, executor.backend.keyspace)
             },
+            needsMore: { $0 != nil && $0?.response == nil },
             then: { [self] in if isAllowed(pending) { complete(pending, $0, hasMemory: true) } })
     }
 

@@ -1,4 +1,5 @@
 public import Platform
+public import Reservations
 import Synchronization
 
 /// Lets any event loop respond on a connection or stream that another thread owns.
@@ -57,7 +58,7 @@ public final class ConnectionHandle: Sendable {
     private let current: Mutex<State>
 
     /// Creates the handle of a stream of the accepting server's thread, whose request has just arrived.
-    public init(stream id: ConnectionID, info: ConnectionInfo, total: SharedCounter) {
+    public init(stream id: ConnectionID, info: ConnectionInfo, total: BufferPool) {
         self.id = id
         self.info = info
         output = UnsentBytes(total: total)
@@ -67,7 +68,7 @@ public final class ConnectionHandle: Sendable {
         current = Mutex(State())
     }
 
-    init(_ slot: borrowing Slot, id: ConnectionID, thread: Int?, total: SharedCounter) {
+    init(_ slot: borrowing Slot, id: ConnectionID, thread: Int?, total: BufferPool) {
         self.id = id
         self.thread = thread
         info = slot.connectionInfo

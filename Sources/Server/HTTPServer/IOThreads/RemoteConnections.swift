@@ -1,5 +1,6 @@
 import HTTP
 import Platform
+import Reservations
 
 /// The connections that a server has moved to I/O threads.
 final class RemoteConnections {
@@ -33,7 +34,7 @@ final class RemoteConnections {
 
     /// Passes a connection to the worker that has the fewest. `isShared` sends it ahead of this turn's
     /// commands, because another loop is about to respond on it.
-    func add(_ slot: consuming Slot, as id: ConnectionID, isShared: Bool, total: SharedCounter) {
+    func add(_ slot: consuming Slot, as id: ConnectionID, isShared: Bool, total: BufferPool) {
         let thread: Int = connectionCounts.indices.min { connectionCounts[$0] < connectionCounts[$1] } ?? 0
         connectionCounts[thread] += 1
         while handles.count <= id.slot {

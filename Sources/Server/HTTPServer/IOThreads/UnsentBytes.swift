@@ -1,5 +1,6 @@
 public import Platform
 import Primitives
+public import Reservations
 import Synchronization
 
 /// Counts the output of a connection or stream, from the event loop that writes it until its socket takes it.
@@ -11,6 +12,7 @@ public final class UnsentBytes: Sendable {
         /// In commands that the owner has yet to perform, and in the owner's buffer.
         var queued: Int = 0
         var buffered: Int = 0
+        var reservation: Reservation = Reservation()
         var writer: Wakeup?
         var isAwaited: Bool = false
         var isClosed: Bool = false
@@ -19,10 +21,10 @@ public final class UnsentBytes: Sendable {
     }
 
     private let state: Mutex<State> = Mutex(State())
-    private let total: SharedCounter
+    private let total: BufferPool
 
     /// The queued bytes also count in `total`. The owner adds the memory of its buffer there itself.
-    public init(total: SharedCounter) { self.total = total }
+    public init(total: BufferPool) { self.total = total }
 
     /// The unsent bytes; 0 after ``close()``.
     public var count: Int { state.withLock { $0.count } }
@@ -32,7 +34,8 @@ public final class UnsentBytes: Sendable {
         state.withLock { state in
             guard !state.isClosed else { return }
             state.queued += bytes
-            total.add(bytes)
+            let queued: Int = state.queued
+            state.reservation.hold(queued, in: total)
             if state.writer !== writer { state.writer = writer }
             if state.count > Self.smallCount { state.isAwaited = true }
         }
@@ -45,7 +48,8 @@ public final class UnsentBytes: Sendable {
             let before: Int = state.count
             state.queued -= dequeued
             state.buffered = buffered
-            total.add(-dequeued)
+            let queued: Int = state.queued
+            state.reservation.hold(queued, in: total)
             defer { state.isAwaited = state.count > (state.isAwaited ? 0 : Self.smallCount) }
             return state.isAwaited && state.count < before ? state.writer : nil
         }
@@ -53,5 +57,5 @@ public final class UnsentBytes: Sendable {
     }
 
     /// Stops counting, also the commands that are still on their way.
-    public func close() { state.withLock { total.add(-exchange(&$0, with: State(isClosed: true)).queued) } }
+    public func close() { state.withLock { $0 = State(isClosed: true) } }
 }

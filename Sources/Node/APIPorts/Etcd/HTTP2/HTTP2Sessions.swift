@@ -170,7 +170,8 @@ final class HTTP2Sessions {
 
     private func openSession(_ id: ConnectionID, on server: inout HTTPServer, at now: Instant) -> Session {
         let grpc: GRPCConnection = GRPCConnection(
-            budget: budget, keptHeaders: Self.keptHeaders, callerHeaders: Self.callerHeaders)
+            budget: budget, keptHeaders: Self.keptHeaders, callerHeaders: Self.callerHeaders,
+            owner: server.connectionInfo(of: id).address.hashValue)
         let origin: StreamOrigin = StreamOrigin(
             connection: server.originalID(of: id) ?? id, client: ClientInfo(server.connectionInfo(of: id)))
         let session: Session = Session(id, origin, grpc)

@@ -4,6 +4,7 @@ import HTTP
 import HTTPServer
 import Platform
 import Primitives
+import Reservations
 
 /// Runs an etcd port's HTTP/2 sessions on an I/O thread, and connects their streams to ``RemoteStreams``.
 final class StreamWorker {
@@ -29,7 +30,7 @@ final class StreamWorker {
 
     private let sessions: HTTP2Sessions
     private let decoder: KVRequestDecoder
-    private let responseBytes: SharedCounter
+    private let responses: BufferPool
     private var entries: [Entry?] = []
     private var freeSlots: [UInt32] = []
     /// The streams whose output may differ from their count.
@@ -44,8 +45,8 @@ final class StreamWorker {
     private var requestCount: Int = 0
     private var requestBytes: Int = 0
 
-    init(budget: GRPCBudget, decoder: KVRequestDecoder, responseBytes: SharedCounter) {
-        self.responseBytes = responseBytes
+    init(budget: GRPCBudget, decoder: KVRequestDecoder, responses: BufferPool) {
+        self.responses = responses
         self.decoder = decoder
         sessions = HTTP2Sessions(budget: budget)
         sessions.onProgress = { [unowned self] id in
@@ -66,7 +67,7 @@ final class StreamWorker {
         }
         generation += 1
         let id: StreamID = StreamID(slot: freeSlots.removeLast(), generation: generation)
-        let entry: Entry = Entry(id, stream, session.id, UnsentBytes(total: responseBytes))
+        let entry: Entry = Entry(id, stream, session.id, UnsentBytes(total: responses))
         entries[Int(id.slot)] = entry
         entry.method = method
         stream.context = entry

@@ -2,6 +2,7 @@ import HTTP
 import HTTPServer
 import PeerTransport
 import Primitives
+import Reservations
 
 /// Turns the frames of the peers' channels into requests, and responses into frames.
 final class ChannelServer {
@@ -21,19 +22,16 @@ final class ChannelServer {
     private(set) var byConnection: [ConnectionID: ServerChannel] = [:]
     let local: ServerChannel = ServerChannel(
         connection: nil, peer: ConnectionID(slot: .max, generation: 0), info: ConnectionInfo())
-    private let limits: Limits
     private let clock: LoopClock
-    private let responseBytes: SharedCounter
+    private let buffers: BufferBudget
     private var peers: [UInt64: ConnectionID] = [:]
     private var lastPeer: UInt32 = 0
     private var unflushed: [ServerChannel] = []
     private var responseHead: ByteWriter = ByteWriter()
-    private var partialBytes: Int = 0
     private(set) var isGoingAway: Bool = false
 
-    init(limits: Limits, clock: LoopClock, responseBytes: SharedCounter) {
-        self.responseBytes = responseBytes
-        self.limits = limits
+    init(clock: LoopClock, buffers: BufferBudget) {
+        self.buffers = buffers
         self.clock = clock
     }
 
@@ -104,9 +102,8 @@ final class ChannelServer {
 
     private func count(_ channel: ServerChannel) {
         let bytes: Int = channel.frames.bufferedBytes
-        let growth: Int = bytes - exchange(&channel.countedBytes, with: bytes)
-        bufferedOutput += growth
-        responseBytes.add(growth)
+        bufferedOutput += bytes - exchange(&channel.countedBytes, with: bytes)
+        channel.outputMemory.hold(bytes, in: buffers.responses)
     }
 
     // MARK: Requests
@@ -179,20 +176,25 @@ final class ChannelServer {
         throws(ByteReaderError)
     {
         guard var request = stream.partialRequest.take() else { throw .malformed }
-        partialBytes -= request.body.count
-        request.body += bytes
-        guard request.body.count <= Self.maxBodyBytes else { throw .malformed }
-        if isLast {
-            stream.state = .waiting
-            events.append(.request(streams.insert(stream, newSlot: newSlot), request))
-        } else if partialBytes > 0,
-            partialBytes + request.body.count > limits.partialBodies * allowance(of: stream)
-        {
-            reject(stream, "it receives too many large requests at a time")
-        } else {
-            partialBytes += request.body.count
-            stream.partialRequest = request
+        let count: Int = request.body.count + bytes.count
+        guard count <= Self.maxBodyBytes else { throw .malformed }
+        guard reserve(count, isComplete: isLast, for: stream) else {
+            return reject(stream, "it receives too many large requests at a time")
         }
+        request.body += bytes
+        guard isLast else { return stream.partialRequest = request }
+        request.reservation = stream.memory.token
+        stream.state = .waiting
+        events.append(.request(streams.insert(stream, newSlot: newSlot), request))
+    }
+
+    /// A complete Raft message is never refused. The node's own calls have the reservation of their client.
+    private func reserve(_ bytes: Int, isComplete: Bool, for stream: ChannelStream) -> Bool {
+        guard stream.channel !== local, stream.isRelayed || !isComplete else {
+            stream.memory.release()
+            return true
+        }
+        return stream.memory.resize(to: bytes, in: stream.isRelayed ? buffers.requests : buffers.peerRequests)
     }
 
     private func allowance(of stream: ChannelStream) -> Int { stream.isRelayed ? 1 : Self.raftAllowance }
@@ -206,7 +208,7 @@ final class ChannelServer {
 
     func share(_ stream: ChannelStream, as id: ConnectionID) -> ConnectionHandle {
         let handle: ConnectionHandle =
-            stream.handle ?? ConnectionHandle(stream: id, info: stream.channel.info, total: responseBytes)
+            stream.handle ?? ConnectionHandle(stream: id, info: stream.channel.info, total: buffers.responses)
         stream.handle = handle
         return handle
     }
@@ -239,6 +241,7 @@ final class ChannelServer {
             responseHead.raw("Content-Length: \(length)\r\n".utf8)
         }
         stream.hasResponseBegun = true
+        stream.memory.release()
         write(head: responseHead.bytes, response.body, isLast: isLast, on: stream)
     }
 
@@ -280,7 +283,8 @@ final class ChannelServer {
         stream.state = .closed
         stream.channel.streams[stream.response.number] = nil
         stream.channel.frames.discard(stream.response)
-        partialBytes -= stream.partialRequest.take()?.body.count ?? 0
+        stream.partialRequest = nil
+        stream.memory.release()
         count(stream.channel)
     }
 }

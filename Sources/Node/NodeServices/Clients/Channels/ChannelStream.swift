@@ -2,6 +2,7 @@ import HTTP
 import HTTPServer
 import PeerTransport
 import Primitives
+import Reservations
 
 /// The end of a channel that receives requests.
 final class ServerChannel {
@@ -20,6 +21,7 @@ final class ServerChannel {
     var nextReceipt: Instant = .zero
     /// Its part of ``ChannelServer/bufferedOutput``.
     var countedBytes: Int = 0
+    var outputMemory: Reservation = Reservation()
 
     init(connection: ConnectionID?, peer: ConnectionID, info: ConnectionInfo) {
         self.connection = connection
@@ -43,6 +45,8 @@ final class ChannelStream {
     /// Nil until the request is complete.
     var id: ConnectionID?
     var partialRequest: Request?
+    /// The request's body, from its first frame until the response begins.
+    var memory: Reservation = Reservation()
     /// Set if another event loop serves the request.
     var handle: ConnectionHandle?
     var state: State = .receiving

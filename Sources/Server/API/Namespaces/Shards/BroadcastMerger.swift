@@ -27,6 +27,8 @@ final class BroadcastMerger: ShardMerger {
         responses = context.shards.map { _ in ShardResponse() }
     }
 
+    var bufferedBytes: Int { responses.reduce(0) { $0 + $1.body.count } }
+
     func receive(head: HTTP.Response?, body: [UInt8], isLast: Bool, from shard: Int) {
         responses[shard].append(head: head, body: body, isLast: isLast)
     }

@@ -37,6 +37,11 @@ final class ImportMerger: ShardMerger {
         shards = context.shards.map { _ in Shard() }
     }
 
+    /// The reservation of the request covers the shards' parts of its body.
+    var bufferedBytes: Int {
+        shards.reduce(destinations.count * MemoryLayout<Int16>.size) { $0 + $1.response.body.count }
+    }
+
     func receive(head: HTTP.Response?, body: [UInt8], isLast: Bool, from shard: Int) {
         shards[shard].response.append(head: head, body: body, isLast: isLast)
     }

@@ -34,12 +34,21 @@ final class ListMerger: ShardMerger {
         /// The token and size of the shard's next page.
         var token: String?, pageSize: Int
         var isExhausted = false
+        /// The memory of the page that the entries are from.
+        var pageBytes: Int = 0
         var response = ShardResponse()
     }
 
     /// Limits a shard's page, so that the pages of all shards fit in memory together.
     static let pageBytesHeader = "parley-page-bytes"
     private static let entriesPerStep = 1_000
+    private static let maxShardPageBytes: Int = 256 << 10
+    /// A page has at least one value, which may be this large.
+    private static let shardResponseBytes: Int = 3 << 19
+    /// The memory of a parsed entry besides its text.
+    private static let entryBytes: Int = 512
+    /// An item exists this many times while its page is rendered and queued.
+    private static let itemCopies: Int = 3
 
     private let context: MergeContext
     private let query: Query
@@ -52,6 +61,7 @@ final class ListMerger: ShardMerger {
     private var (items, prefixes): ([[UInt8]], [JSONValue]) = ([], [])
     private var lastKey: [UInt8]?
     private var byteCount = 0
+    private var pageBytes: Int = 0
     private var hasBegun = false
 
     init(_ query: Query, after cursor: Cursor?, _ context: MergeContext) {
@@ -62,6 +72,15 @@ final class ListMerger: ShardMerger {
             let position = cursor.map { CursorPosition(revision: $0.revisions[index], anchor: .key($0.key)) }
             return Shard(token: position?.token(for: query.fingerprint), pageSize: size)
         }
+    }
+
+    var bufferedBytes: Int { pageBytes + byteCount * Self.itemCopies }
+    var paging: MergePaging? {
+        MergePaging(responseBytes: Self.shardResponseBytes, isExport: query.limit == nil)
+    }
+
+    func endEarly() -> HTTP.Response? {
+        query.limit != nil && byteCount >= Self.maxShardPageBytes ? page(hasMore: true) : nil
     }
 
     func fail(_ problem: Problem, from shard: Int) {
@@ -88,6 +107,11 @@ final class ListMerger: ShardMerger {
         }
         shards[index].entries =
             prefixes.isEmpty ? items.reversed() : (items + prefixes).sorted { precedes($1.key, $0.key) }
+        // Parsing has undone the escapes, which can be most of a large value's text.
+        let value: String? = items.count == 1 ? items[0].json["value"]?.string : nil
+        let text: Int = value.map { $0.utf8.count + 2 * items[0].key.count } ?? response.body.count
+        shards[index].pageBytes = text + shards[index].entries.count * Self.entryBytes
+        pageBytes += shards[index].pageBytes
         shards[index].token = page["next"]?.string
         shards[index].isExhausted = shards[index].token == nil
         shards[index].pageSize = min(shards[index].pageSize * 2, query.limit ?? 1_000, 1_000)
@@ -129,7 +153,7 @@ final class ListMerger: ShardMerger {
 
     private func request(_ index: Int) -> MergeStep {
         awaited += 1
-        let bytes = min(256 << 10, context.api.settings.limits.pageBytes / 4 / shards.count)
+        let bytes = min(Self.maxShardPageBytes, context.api.settings.limits.pageBytes / 4 / shards.count)
         var parameters: [(name: String, value: String?)] = [
             ("limit", "\(shards[index].pageSize)"), ("cursor", shards[index].token),
         ]
@@ -154,6 +178,7 @@ final class ListMerger: ShardMerger {
     /// Sorts a shard into the merge order by its next entry, or schedules its next page.
     private func enqueue(_ index: Int) {
         guard let key = shards[index].entries.last?.key else {
+            pageBytes -= exchange(&shards[index].pageBytes, with: 0)
             if !shards[index].isExhausted { starved.append(index) }
             return
         }

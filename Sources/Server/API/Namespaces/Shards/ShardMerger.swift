@@ -18,12 +18,24 @@ package enum MergeStep {
     case pause
 }
 
+/// How a merger reads its shards.
+package struct MergePaging {
+    /// The memory to reserve for a shard's response, until its length is known.
+    package let responseBytes: Int
+    /// Whether the response is a stream of all keys.
+    package let isExport: Bool
+}
+
 /// Turns a request into one for each shard, and their responses into one. It does no I/O.
 package protocol ShardMerger: AnyObject {
     /// Whether the response continues for as long as the client stays connected.
     var isEndless: Bool { get }
-    /// The memory of the input that an endless response has not passed on yet.
+    /// The memory of the shards' responses that has not been passed on yet, without a page that is arriving.
     var bufferedBytes: Int { get }
+    /// Nil unless the merger reads pages, whose memory must be reserved before it asks for them.
+    var paging: MergePaging? { get }
+    /// Returns the response so far, if it is worth sending instead of waiting for memory.
+    func endEarly() -> HTTP.Response?
     /// Returns nil while the merger waits for a shard.
     func next() -> MergeStep?
     /// Adds the next part of a shard's response. Only the first part has a head.
@@ -36,7 +48,8 @@ package protocol ShardMerger: AnyObject {
 
 extension ShardMerger {
     package var isEndless: Bool { false }
-    package var bufferedBytes: Int { 0 }
+    package var paging: MergePaging? { nil }
+    package func endEarly() -> HTTP.Response? { nil }
     package func wantsMore(from _: Int) -> Bool { true }
 }
 
