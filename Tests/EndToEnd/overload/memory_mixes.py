@@ -199,7 +199,7 @@ def run(name: str, threads: int, has_tls: bool) -> dict[str, object]:
         cluster.populate()
         # Small requests are served even from the crowd's address, unless the crowd floods the node with small ones.
         source: str = "127.0.0.2" if name.endswith(("/streams", "/pipelines")) else "127.0.0.1"
-        quiet: threading.Thread = threading.Thread(target=send_small_requests, args=(cluster, source, stop, small))
+        quiet: threading.Thread = threading.Thread(target=send_small_requests, args=(cluster, source, stop, small), daemon=True)
         with Crowd(cluster.tls) as crowd, contextlib.suppress(ConnectionError):
             MIXES[name](cluster, crowd)
             quiet.start()
