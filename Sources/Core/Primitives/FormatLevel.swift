@@ -109,9 +109,6 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     /// Adds the signs of life on channels and relayed streams, and followers' reports on their leader.
     public static let liveChannels: FormatLevel = FormatLevel(6)
 
-    /// Adds the records that show how much of a log was durable.
-    public static let durableExtent: FormatLevel = FormatLevel(6)
-
     /// The highest level that this build reads.
     public static let newest: FormatLevel = FormatLevel(6)
 
