@@ -17,6 +17,8 @@ final class Cluster {
     private static let schedulingPeriods: [Int] = [0, 5, 10, 15, 20, 20, 25, 25]
     private static let threadCounts: [Int] = [1, 2, 4]
     private static let voterCount: Int = 3
+    /// The wait status of a node that does not start on its data directory.
+    private static let refusalStatus: Int32 = 1 << 8
     private static let workstationNumber: Int = 200
     static let recoveryTimeout: Instant.TimeAmount = .seconds(90)
     private static let commandRetryDelay: Instant.TimeAmount = .seconds(5)
@@ -111,7 +113,7 @@ final class Cluster {
         ]
     }
 
-    func start(_ machine: Machine) throws {
+    func start(_ machine: Machine, mayRefuse: Bool = false) throws {
         var options: [String] = [
             "--listen-etcd", "\(machine.host):\(API.etcd.rawValue)",
             "--listen-consul", "\(machine.host):\(API.consul.rawValue)",
@@ -128,6 +130,9 @@ final class Cluster {
         machine.server = server
         server.onExit = { [scheduler] process in
             guard process.machine.server === process else { return }
+            guard !mayRefuse || process.status != Self.refusalStatus else {
+                return process.machine.server = nil
+            }
             scheduler.fail(Invariant.noCrash.violation("\(process.machine.name) ended: \(process.lastLines)"))
         }
         if server.status != nil { server.onExit(server) }

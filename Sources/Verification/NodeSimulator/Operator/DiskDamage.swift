@@ -44,10 +44,12 @@ final class DiskDamage {
         } else {
             for machine in witness + [victim] { cluster.kill(machine) }
         }
-        for directory in try logDirectories(of: victim) { try damage(directory, kind, copies, on: victim) }
-        for machine in [victim, laggard] { try cluster.start(machine) }
-        // The node may refuse to start.
-        victim.server?.onExit = { $0.machine.server = nil }
+        // Damage to the first log may keep the whole node from starting.
+        for directory in try logDirectories(of: victim).dropFirst(scheduler.plan.below(2)) {
+            try damage(directory, kind, copies, on: victim)
+        }
+        try cluster.start(victim, mayRefuse: true)
+        try cluster.start(laggard)
         try await scheduler.sleep(for: .seconds(5))
         for namespace in Self.namespaces {
             // If the two had elected a leader, this write would overwrite the intact log.
