@@ -94,6 +94,7 @@ class Recorder(BaseHTTPRequestHandler):
         _, number, target = self.path.split("/", 2)
         self.server.requests.setdefault(int(number), (f"/{target}", self.headers.get("Authorization")))
         self.send_response_only(400)
+        self.send_header("Parley-Node", "n1")
         self.send_header("Content-Length", "0")
         self.end_headers()
 
