@@ -7,7 +7,7 @@ import WAL
 /// Whatever happens to one file, recovery must not take an acknowledged write for an unwritten one.
 @Suite struct LossTests {
     static let last = LogPosition(index: index(8), term: Term(2))
-    static let extent = directory + "/extent"
+    static let extent = directory + ".extent"
 
     /// Two segments. The last batch has entries 7 and 8, and a vote.
     static func makeLog(losesPower: Bool) throws -> SimulatedDisk {

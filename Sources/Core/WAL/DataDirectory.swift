@@ -42,7 +42,8 @@ extension DataDirectoryError: CustomStringConvertible {
     }
 }
 
-/// A node's data directory: the files `identity` and `lock`, and the directories `log` and `checkpoints`.
+/// A node's data directory: the files `identity`, `lock` and `log.extent`, and the directories `log` and
+/// `checkpoints`.
 ///
 /// The directory stays locked for as long as this value exists.
 public struct DataDirectory<D: Disk>: ~Copyable {

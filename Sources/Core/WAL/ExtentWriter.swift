@@ -1,11 +1,11 @@
 import Primitives
 
-/// Records each batch in its segment's trailer, and in the extent file, which outlives a lost segment.
+/// Records each batch in its segment's trailer, and in the extent file, which outlives a lost segment. The
+/// file stands beside the log directory, so that it also outlives an older copy of that directory.
 ///
 /// The file's first two sectors take turns in naming the newest segment, and are synced. The third follows
 /// every batch without a sync, so it may lag after a power failure.
 struct ExtentWriter {
-    static let fileName: String = "extent"
     private static let sectors: Int = 3
 
     private let path: String
@@ -20,16 +20,18 @@ struct ExtentWriter {
     private var sector: [UInt8] = [UInt8](repeating: 0, count: LogExtent.byteCount)
 
     init(directory: String, salt: UInt32, recorded: LogExtent?, trailer: LogExtent?) {
-        path = directory + "/" + Self.fileName
+        path = Self.path(beside: directory)
         self.salt = salt
         self.recorded = recorded
         self.trailer = trailer
     }
 
+    static func path(beside directory: String) -> String { directory + ".extent" }
+
     /// Returns the newest extent in a log directory's file, or nil if the file is missing or unreadable.
     static func read(in directory: String, salt: UInt32, on disk: some Disk) throws(DiskError) -> LogExtent? {
         do throws(DiskError) {
-            let file: DiskFile = try disk.open(directory + "/" + fileName)
+            let file: DiskFile = try disk.open(path(beside: directory))
             defer { disk.close(file) }
             try disk.syncAndDropCache(file)
             return try LogExtent.read(sectors, from: file, at: 0, seed: salt, on: disk)
@@ -42,7 +44,7 @@ struct ExtentWriter {
     }
 
     /// Creates the file if needed. That must precede the first trailer, which shows that the file existed.
-    mutating func open(in directory: String, on disk: some Disk) throws(DiskError) {
+    mutating func open(on disk: some Disk) throws(DiskError) {
         guard file == nil else { return }
         guard recorded == nil else { return file = try disk.open(path) }
         let created: DiskFile = try disk.create(path)
@@ -50,7 +52,7 @@ struct ExtentWriter {
             LogExtent().encode(into: &sector, seed: salt)
             try disk.write(Array(repeatElement(sector, count: Self.sectors).joined()), to: created, at: 0)
             try disk.sync(created)
-            try disk.syncDirectory(directory)
+            try disk.syncDirectory(String(path[..<(path.lastIndex(of: "/") ?? path.startIndex)]))
         } catch {
             disk.close(created)
             throw error

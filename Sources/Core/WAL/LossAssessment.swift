@@ -47,7 +47,7 @@ struct LossAssessment {
         }
         if trailer != nil, recorded == nil {
             return LogLoss(
-                reason: "\(directory)/\(ExtentWriter.fileName) is missing or damaged", isCertain: false)
+                reason: "\(ExtentWriter.path(beside: directory)) is missing or damaged", isCertain: false)
         }
         return nil
     }

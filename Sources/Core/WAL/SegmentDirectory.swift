@@ -94,7 +94,7 @@ struct SegmentDirectory<D: Disk> {
     /// Writes a batch and its trailer, without a sync. In this order, a killed process leaves no trailer
     /// without its batch.
     mutating func write(_ batch: Batch, to file: DiskFile) throws(DiskError) {
-        try extents.open(in: directory, on: disk)
+        try extents.open(on: disk)
         try disk.write(batch.bytes, to: file, at: batch.offset)
         try extents.writeTrailer(for: batch, to: file, on: disk)
     }
@@ -109,7 +109,7 @@ struct SegmentDirectory<D: Disk> {
     ///
     /// If it throws because the disk is full, nothing has changed and it may be retried.
     mutating func createSegment(_ batch: Batch) throws(DiskError) -> Segment {
-        try extents.open(in: directory, on: disk)
+        try extents.open(on: disk)
         let target = path(Self.segmentName(batch.sequence))
         let usual = batch.capacity == limits.segmentBytes
         let spare = usual ? spares.last : nil

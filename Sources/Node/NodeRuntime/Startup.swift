@@ -67,6 +67,10 @@ func openDataDirectory<D: Disk>(
                 of: owner, restored.replica.members, startedAs: listed, guessesURL: configuration.guessesURL))
     } catch let error as StartError {
         throw error
+    } catch let error as RestoreError where error.isDamage && !configuration.bootstrapsAlone {
+        throw .failure(
+            "\(error); if the other voters are intact, move \(configuration.dataDirectory) aside and start "
+                + "the node again")
     } catch DataDirectoryError.foreign(let path, let reason) {
         throw .failure(
             "the data directory \(path) does not match the flags (\(reason)): --cluster-name and the names "

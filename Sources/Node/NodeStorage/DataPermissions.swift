@@ -2,7 +2,8 @@ import Platform
 
 /// The node's entries in a data directory. An earlier release or a copy may have left them world-readable.
 private let nodeFileNames: Set = [
-    "identity", "identity.new", "identity.tmp", "standing", "lock", "reserve", "joining", "joining.parley",
+    "identity", "identity.new", "identity.tmp", "standing", "log.extent", "lock", "reserve", "joining",
+    "joining.parley",
     "joining.parley.part", "recovery-token", "backup-id", "peer-secret", "log", "checkpoints",
     "backup-recipients", "backup-watermark", "rejoining", "member-key",
 ]

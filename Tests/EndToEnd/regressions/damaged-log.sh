@@ -12,14 +12,16 @@ erase() { head -c 4096 /dev/zero | overwrite "$1" $(($(last_write "$1" "$2") / 5
 # As after a power failure, the extent file lacks the last write.
 tear() {
     erase "$@"
-    head -c 512 /dev/zero | dd of="$WORK/n$1/log/extent" bs=512 seek=2 conv=notrunc status=none
+    head -c 512 /dev/zero | dd of="$WORK/n$1/log.extent" bs=512 seek=2 conv=notrunc status=none
 }
+roll_back() { rm -r "$WORK/n$1/log" && mv "$WORK/older-log" "$WORK/n$1/log"; }
 is_live() { [ "$(status "$(url "$1")/livez")" = 200 ]; }
 
 start_all
 wait_ready
-for damage in flip erase tear; do
+for damage in flip erase roll_back tear; do
     end KILL 3
+    [ "$damage" != roll_back ] || cp -a "$WORK/n2/log" "$WORK/older-log"
     check "$damage: a write is acknowledged while n3 is down" \
         within 10 get -o /dev/null -X PUT "$(url 1)/kv/$damage" -d "value-of-$damage"
     for i in 1 2; do signal STOP "$i"; done

@@ -120,7 +120,7 @@ final class DiskDamage {
         case .cutSegment: try systemCall("truncate") { truncate(newest, tail) }
         case .staleSegment: if let copy = copies[newest] { try overwrite(newest, at: 0, with: copy) }
         case .lostSegment: try machine.disk.remove(newest)
-        case .lostFile: try machine.disk.remove(scheduler.pickForPlan(all))
+        case .lostFile: try machine.disk.remove(scheduler.pickForPlan(all + [directory + ".extent"]))
         }
     }
 

@@ -21,7 +21,7 @@ extension Simulation {
         node.isDiskReplaced = false
         if damage.isSilent { node.hasUndetectableDamage = true }
         let segments: [String] = node.disk.paths(ending: ".log")
-        let logFiles: [String] = segments + node.disk.paths(ending: "/extent")
+        let logFiles: [String] = segments + node.disk.paths(ending: ".extent")
         switch damage {
         case .rotLog: if !logFiles.isEmpty { flipBit(in: node.random.pick(logFiles), of: node) }
         case .rotLogTail, .eraseLogTail, .cutLog:
