@@ -147,6 +147,8 @@ public func restore<D: Disk>(
         let differs =
             position.index >= log.terms.base.index && log.terms.term(at: position.index) != position.term
         if isPast || differs {
+            // A reset erases the evidence of a loss.
+            try requirePeers(toRepair: log.recovered.loss, settings, base.keyspace)
             // The node crashed after a leader's snapshot became durable, but before the log was reset.
             try log.reset(to: base.reference.position, hardState: log.hardState)
         }
@@ -163,11 +165,7 @@ public func restore<D: Disk>(
         if isPlanted(.emptyDiskVotes), voterState?.hasVote == false { abstains = false }
         let replica = try replay(settings, &log, &base, abstains: abstains, seed: seed, now: now)
         let isAlone = abstains && !replica.raft.abstains
-        if isAlone, let loss = log.recovered.loss, loss.isCertain {
-            throw RestoreError(
-                "\(loss.reason), and there is no other replica to repair it from: restore a backup, or save "
-                    + "the remaining data with parley recover", isDamage: true)
-        }
+        try requirePeers(toRepair: log.recovered.loss, settings, replica.keyspace)
         if isAlone, voterState?.hasVote == false {
             voterState?.hasVote = true
             try voterState?.write(to: directory.path, on: disk)
@@ -181,6 +179,21 @@ public func restore<D: Disk>(
     } catch {
         throw RestoreError(cause: error)
     }
+}
+
+private func hasPeers(_ settings: RestoreSettings, _ keyspace: Keyspace) -> Bool {
+    let list: ClusterMembers = keyspace.memberList
+    return settings.hasPeers || (list.version > 0 ? list.active.count : settings.voters.count) > 1
+}
+
+/// Keeps a replica from serving without acknowledged writes. Offline tools may still read it.
+private func requirePeers(toRepair loss: LogLoss?, _ settings: RestoreSettings, _ keyspace: Keyspace)
+    throws(RestoreError)
+{
+    guard let loss, loss.isCertain, settings.newDisk != nil, !hasPeers(settings, keyspace) else { return }
+    throw RestoreError(
+        "\(loss.reason), and there is no other replica to repair it from: restore a backup, or save the "
+            + "remaining data with parley recover", isDamage: true)
 }
 
 /// Whether a data directory that lacks its identity file nevertheless holds a node's log. If so, nothing in
@@ -325,9 +338,7 @@ private func replay<D: Disk>(
     if isPlanted(.forgetsLoggedMembers) { restored.configurations = [] }
     // A single-node cluster has no peers that could confirm its state, so its node never abstains from
     // voting.
-    let list = base.keyspace.memberList
-    let memberCount = list.version > 0 ? list.active.count : settings.voters.count
-    restored.abstains = abstains && (memberCount > 1 || settings.hasPeers)
+    restored.abstains = abstains && hasPeers(settings, base.keyspace)
     if restored.abstains { restored.lostTail = log.recovered.lostTail }
     let raft = Raft(options: settings.options, restored: restored, seed: seed, now: now)
     return Replica(

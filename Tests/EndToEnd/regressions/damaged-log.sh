@@ -66,8 +66,12 @@ rm -r "$WORK"/n[123]
 NODES=1
 start 1
 wait_ready
+get -o /dev/null -X POST "$(url 1)/snapshots"
 get -o /dev/null -X PUT "$(url 1)/kv/alone" -d value-of-alone
 end KILL 1
-erase 1 value-of-alone
-check "a single node does not start without a write that it acknowledged" fails_with "no other replica to repair it from" \
-    timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1"
+truncate -s 1024 "$(newest_segment 1)"
+for attempt in first second; do
+    check "a single node without a write that it acknowledged refuses its $attempt start" \
+        fails_with "no other replica to repair it from" \
+        timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1"
+done
