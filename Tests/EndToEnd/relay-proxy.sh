@@ -40,6 +40,19 @@ same "a lock whose grant was lost has an unknown outcome" 504 "$(status -X POST 
 same "so has an import" 504 "$(status -H 'Content-Type: application/x-ndjson' "$A/kv" -d '{"key":"fault-502-import","value":"v"}')"
 same "which is applied once" 1 "$(call "$A/kv/fault-502-import?meta" | jq .version)"
 
+get -o /dev/null -X PUT "$A/queues/q"
+get -o /dev/null -X PUT "$A/services/web/w" --json '{"address":"127.0.0.1","port":80,"check":{"ttl_ms":60000}}'
+get -o /dev/null -X POST "$A/services/web/w/pass"
+same "a poll with an idempotency key survives the loss of its response" 204 \
+    "$(status -X POST -H 'Idempotency-Key: fault-502-poll' "$A/queues/q/receive")"
+same "and a delay" 204 "$(status -X POST -H 'Idempotency-Key: fault-late-poll' "$A/queues/q/receive")"
+get -o /dev/null "$A/queues/q" -d message
+get -o /dev/null -X POST -H 'Prefer: fault-late-pass' "$A/services/web/w/pass"
+get -o /dev/null -X POST "$A/services/web/w/fail"
+sleep 2 # for the late copies
+same "the poll's late copy takes no later message" 0 "$(call "$A/queues/q" | jq .in_flight)"
+same "a heartbeat's late copy undoes no later failure" critical "$(call "$A/services/web/w" | jq -r .status)"
+
 for name in a s; do
     base=$(url 4)/ns/$name
     id=$(call -X POST -o "$WORK/error" -w '%header{parley-request-id}' "$base/kv/fault-always-n?op=incr")

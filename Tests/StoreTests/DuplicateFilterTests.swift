@@ -42,6 +42,13 @@ import Testing
         #expect(increment(0, in: &keyspace, key: "k") == .replayed(first, original: id(1)))
     }
 
+    @Test func `a copy whose idempotency key has no record is not applied`() {
+        var keyspace = Keyspace()
+        _ = increment(0, in: &keyspace)
+        #expect(increment(0, in: &keyspace, key: "k") == .replayed(.duplicate, original: id(1)))
+        #expect(keyspace.text() == "n=1")
+    }
+
     @Test func `a write that has left its window is rejected`() {
         var filter = DuplicateFilter()
         let window = UInt64(DuplicateFilter.maxSessionWords * 64)

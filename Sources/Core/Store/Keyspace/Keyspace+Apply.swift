@@ -44,10 +44,10 @@ extension Keyspace {
         let before = changeCount
         let id = unsafe command.requestID
         let idempotencyKey = unsafe command.idempotencyKey
+        var isCopy: Bool = false
+        if let stamp = unsafe command.stamp { isCopy = !relayedWrites.admit(stamp, of: id) }
         // An idempotency key has its own record, which also lets a waiting request resume.
-        if let stamp = unsafe command.stamp, !relayedWrites.admit(stamp, of: id), idempotencyKey == nil {
-            return .duplicate
-        }
+        if isCopy, idempotencyKey == nil { return .duplicate }
         let fences = unsafe command.fences
         let outcome: Outcome
         let sender =
@@ -64,6 +64,9 @@ extension Keyspace {
                 outcome = .rejected(rejection)
             } else if let known = knownOutcome(of: id, idempotencyKey, principal: principal) {
                 outcome = known
+            } else if isCopy {
+                // The first copy's outcome was provisional, and its client may have been told so.
+                return .replayed(.duplicate, original: id)
             } else {
                 outcome = unsafe apply(command.operation, behind: fences, id: id, by: sender)
                 if let idempotencyKey, !outcome.isProvisional {

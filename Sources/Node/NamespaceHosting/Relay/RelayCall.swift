@@ -198,12 +198,25 @@ final class RelayCall {
             || content.request.field("idempotency-key") != nil
         if !hasHead, mayRepeat, client.now < deadline {
             failures.append(cause)
-            if mayHaveExecuted, !isSafe { isUncertain = true }
+            if mayHaveExecuted, !isSafe {
+                isUncertain = true
+                content.write?.stamp.copy = 1
+            }
             return tryNext()
         }
         let detail = "the replica of '\(name)' did not finish its response (\(cause))"
         finish(
             .failed(Problem(isSafe ? .namespaceUnavailable : .outcomeUnknown, detail)))
+    }
+
+    /// A replica rejects the retry of a poll that found nothing. With an idempotency key, it can safely poll
+    /// again under a new stamp. Returns whether to do so.
+    private func restamp() -> Bool {
+        guard let write = content.write, write.stamp.copy > 0, client.now - sentAt < Self.quickRejection,
+            content.request.field("idempotency-key") != nil
+        else { return false }
+        content.write?.stamp = client.stamp(for: content.group)
+        return true
     }
 
     /// Handles a response that no replica has served. A proxy may send any status after passing a request on.
@@ -258,6 +271,10 @@ final class RelayCall {
         }
         let isLast = if case .success? = report.end { true } else { false }
         let length = isLast || monitor.isTerminated ? nil : report.field("content-length").flatMap { Int($0) }
+        if head?.status == 504, let node, restamp() {
+            untried.append(node)
+            return tryNext()
+        }
         if isUncertain, let head, head.status != 503, !head.accountsForEarlierAttempts {
             let detail =
                 "one replica of '\(name)' did not respond, and the next rejected it with \(head.status)"

@@ -28,10 +28,11 @@ package struct RelayMessage {
         }
     }
 
-    /// The identity of a write, which is the same in all attempts.
+    /// The identity of a write in all its attempts.
     package struct Write: Sendable, Equatable {
         package let id: RequestID
-        package let stamp: WriteStamp
+        /// Its `copy` is zero unless an earlier attempt may still arrive.
+        package var stamp: WriteStamp
 
         package init(id: RequestID, stamp: WriteStamp) {
             self.id = id

@@ -128,6 +128,9 @@ package final class InFlightRequests {
         return (id, stamp)
     }
 
+    /// Whether the relaying node has sent this write before.
+    func isRetry(on handle: RequestHandle) -> Bool { (last(on: handle)?.relayedWrite?.stamp.copy ?? 0) > 0 }
+
     /// Records a write's request ID.
     func record(_ id: RequestID, on handle: RequestHandle) { last(on: handle)?.id = id }
 }

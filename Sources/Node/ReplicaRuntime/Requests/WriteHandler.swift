@@ -62,6 +62,9 @@ package final class WriteHandler: LoopComponent {
 
     func finish(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle) {
         if outcome.isDuplicate, plan.idempotencyKey == nil { return finishDuplicate(plan, id, on: handle) }
+        if case .replayed(let first, _) = outcome, first.isDuplicate {
+            return fail(plan, id, .outcomeUnknown, detail: Self.duplicateDetail, on: handle)
+        }
         audit(outcome, of: plan, on: handle)
         if plan.setting != nil, core.keyspace.leftSettingUnchanged(id) {
             inFlight[handle]?.audited.details.isUnchanged = true
@@ -162,7 +165,9 @@ package final class WriteHandler: LoopComponent {
             responder.reject(handle, .featureDisabled, plan.traits, detail: refusal)
             return true
         }
-        guard let update = action as? UpdateCheck, plan.idempotencyKey == nil else { return false }
+        // Only a log entry keeps an earlier attempt from being applied later.
+        guard let update = action as? UpdateCheck, plan.idempotencyKey == nil, !inFlight.isRetry(on: handle)
+        else { return false }
         heartbeats.confirm(update, by: inFlight.caller(on: handle), deadline: now + plan.timeout) {
             [weak self] result in
             guard let self, transport.isWaiting(handle) else { return }
