@@ -80,7 +80,7 @@ mv "$WORK/n1" "$WORK/aside"
 up 2 --join "$(url 1)"
 up 3 --join "$(url 1)"
 wait_ready
-up 1
+up 1 --join "$(url 2)"
 check "with its directory moved aside it rejoins" within 30 reads 1 old
 
 # Numbers. Prints a revision, a fencing token, a task id, a lease id, a message id and a receipt.

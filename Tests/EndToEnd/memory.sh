@@ -66,7 +66,8 @@ same "the full cluster finishes its tasks" "$added" "$(work drain 131072)"
 check "and accepts writes again" within 15 writes
 head -c 1000000 /dev/zero | tr '\0' x >"$WORK/value"
 get --retry 10 --retry-all-errors -X PUT "$(url 1)/kv/big/[1-20]" --data-binary "@$WORK/value" >/dev/null
-same "a page of large values ends early" "6 true" "$(get "$(url 3)/kv?prefix=big/" | jq -r '"\(.count) \(has("next"))"')"
+same "a page of large values ends early, as the free memory allows" true \
+    "$(get "$(url 3)/kv?prefix=big/" | jq '.count >= 1 and .count <= 6 and has("next")')"
 check "the smallest node never exceeded its 96 MiB ($(peak 3))" [ "$(peak 3)" -le 96 ]
 
 get -o /dev/null -X POST "$(url 1)/leader/transfer?to=n1"

@@ -55,7 +55,8 @@ url() { echo "http://127.0.0.1:$((PORT + $1 - 1))"; }
 start 3
 wait_ready
 signal STOP 3
-"$PARLEY_BIN" serve --name n4 --listen "127.0.0.1:$((PORT + 3))" --data-dir "$WORK/n4" --join "$(url 3)" </dev/null >"$WORK/n4.log" 2>&1 &
+"$PARLEY_BIN" serve --name n4 --listen "127.0.0.1:$((PORT + 3))" --data-dir "$WORK/n4" --join "$(url 3)" --as host \
+    </dev/null >"$WORK/n4.log" 2>&1 &
 PID[4]=$!
 within 10 get -o /dev/null "$(url 4)/livez" 2>/dev/null
 signal HUP 4

@@ -81,9 +81,9 @@ check "a node that would bootstrap again accepts no second voter" \
     within 20 grep -q "would bootstrap a second cluster .* --join $(url 2)" "$WORK/n2.log"
 same "not by hand either" unsafe_membership \
     "$(curl -s "$(url 1)/members" --json "{\"name\":\"n4\",\"peer_url\":\"$(url 4)\"}" | jq -r .code)"
-end TERM 1
+end_all
 FLAGS[1]="--join $(url 2),$(url 3)"
-up 1
+for i in 1 2 3; do up "$i"; done
 check "it accepts them once its options name a peer" within 40 has_voters 1 "n1 n2 n3"
 wait_ready
 get -o /dev/null -X PUT "$(url 1)/kv/order" -d paid
