@@ -168,13 +168,16 @@ import WAL
         var wal = try openLog(disk)
         try wal.append(entries: entries(1...3, bytes: 464))
         let before = disk.contents(Self.path) ?? []
+        // The extent file follows only a completed sync.
+        let extent = disk.contents(LossTests.extent) ?? []
         try wal.sync()
         var torn = disk.contents(Self.path) ?? []
         torn.replaceSubrange(1024 + 48..<1536, with: before[1024 + 48..<1536])
         for again in [entries(1...1, bytes: 464), entries(1...2, bytes: 464)] {
             disk.put(Self.path, torn)
+            disk.put(LossTests.extent, extent)
             var wal = try openLog(disk)
-            #expect(wal.recovered.notes.contains { $0.contains("truncated after 0@0") })
+            #expect(wal.recovered.notes.contains { $0.contains("the log ends at 0@0") })
             #expect(wal.terms.lastIndex == .zero)
             let started = disk.contents(Self.path) ?? []
             try wal.append(entries: again)
@@ -185,6 +188,7 @@ import WAL
                 var image = written
                 image.replaceSubrange(bytes, with: started[bytes])
                 disk.put(Self.path, image)
+                disk.put(LossTests.extent, extent)
                 let reopened = try openLog(disk)
                 let found = try contents(reopened)
                 #expect(found == Array(again.prefix(found.count)))

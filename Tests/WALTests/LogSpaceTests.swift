@@ -6,17 +6,20 @@ import WAL
 
 @Suite struct LogSpaceTests {
     private let large: Limits = Limits(segmentBytes: 1 << 16)
+    /// One block of the disk.
+    private let extentFile = 4096
 
-    @Test func `a long log keeps one file open, also after reads and recovery`() throws {
+    @Test func `a long log keeps one segment and the extent file open, also after reads and recovery`() throws
+    {
         let disk: SimulatedDisk = try makeDisk()
         var wal = try openLog(disk)
         try wal.append(entries: entries(1...40, bytes: 1_000))
         try wal.sync()
         #expect(try contents(wal) == entries(1...40, bytes: 1_000))
-        #expect(disk.paths(ending: ".log").count > 10 && disk.openFiles == 1)
+        #expect(disk.paths(ending: ".log").count > 10 && disk.openFiles == 2)
         wal.close()
         let again = try openLog(disk)
-        #expect(try contents(again).count == 40 && disk.openFiles == 1)
+        #expect(try contents(again).count == 40 && disk.openFiles == 2)
         again.close()
         #expect(disk.openFiles == 0)
     }
@@ -29,11 +32,11 @@ import WAL
         while try wal.prepareSpare() {}
         disk.capacity = disk.usedBytes
         try wal.resizeSegments(to: small.segmentBytes)
-        #expect(disk.usedBytes <= 2 * small.segmentBytes)
+        #expect(disk.usedBytes <= 2 * small.segmentBytes + extentFile)
         #expect(try contents(wal) == entries(1...5))
         try wal.append(entries: entries(6...7))
         try wal.compact(below: index(6))
-        #expect(disk.usedBytes == small.segmentBytes)
+        #expect(disk.usedBytes == small.segmentBytes + extentFile)
         #expect(try contents(openLog(disk.afterCrash(seed: 1), limits: large)) == entries(6...7))
     }
 

@@ -17,7 +17,7 @@ import WAL
         #expect(try contents(again) == entries(1...2) + [entry(3, term: 2, bytes: 0)])
     }
 
-    @Test func `a batch takes one write and one sync`() throws {
+    @Test func `a batch takes one sync, and one write besides its two extents`() throws {
         let disk = try makeDisk(limits: Limits(segmentBytes: 1 << 16))
         var wal = try openLog(disk, limits: Limits(segmentBytes: 1 << 16))
         let before = disk.counters
@@ -26,7 +26,7 @@ import WAL
         #expect(disk.counters.writes == before.writes)
         try wal.sync()
         try wal.sync()
-        #expect(disk.counters.syncs == before.syncs + 1 && disk.counters.writes == before.writes + 1)
+        #expect(disk.counters.syncs == before.syncs + 1 && disk.counters.writes == before.writes + 3)
     }
 
     @Test func `an appended entry replaces the existing entries at and above its index`() throws {
@@ -71,7 +71,7 @@ import WAL
     @Test func `an entry that does not fit starts a new segment, and a huge one gets its own`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
-        let wanted = [entry(1, bytes: 3000), entry(2, bytes: 1000), entry(3, bytes: 20_000), entry(4)]
+        let wanted = [entry(1, bytes: 1976), entry(2, bytes: 1000), entry(3, bytes: 20_000), entry(4)]
         for entry in wanted {
             try wal.append(hardState: HardState(term: Term(1), vote: NodeID(2)), entries: [entry])
         }

@@ -21,6 +21,12 @@ final class ChannelPair {
     static let local = NodeID(1)
     static let remote = NodeID(2)
     static let whole = PeerCall.Delivery.whole(maxBytes: .max, timeout: .seconds(30))
+    /// A pause of the test's thread must not make the client open a spare channel.
+    static var patient: PeerLimits {
+        var limits = PeerLimits()
+        limits.pingDelay = .seconds(60)
+        return limits
+    }
 
     let client: PeerClient
     /// Nil once the server's process is gone.
@@ -33,7 +39,7 @@ final class ChannelPair {
     private let url: String
     private var poller: Poller
 
-    init(_ limits: PeerLimits = PeerLimits()) throws {
+    init(_ limits: PeerLimits = patient) throws {
         var server = try HTTPServer(listeningOn: "127.0.0.1:0")
         let poller = try Poller()
         try server.register(with: poller)
