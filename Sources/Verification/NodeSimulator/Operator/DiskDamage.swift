@@ -39,7 +39,8 @@ final class DiskDamage {
         for _ in 0..<scheduler.plan.number(in: 1...20) { try await write(size: size, through: victim) }
 
         cluster.healedAt = .never
-        if scheduler.plan.coinFlip() {
+        // Only the extent file's unsynced sector reveals an older copy, and a power failure may lose it.
+        if scheduler.plan.coinFlip(), kind != .staleSegment {
             try PowerFailure(cluster).cutPower(of: witness + [victim])
         } else {
             for machine in witness + [victim] { cluster.kill(machine) }
