@@ -88,8 +88,11 @@ check "it accepts them once its options name a peer" within 40 has_voters 1 "n1 
 wait_ready
 get -o /dev/null -X PUT "$(url 1)/kv/order" -d paid
 end TERM 1
-check "and no longer starts without" fails_with "would bootstrap a second cluster" \
-    timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1"
+serve_alone() {
+    timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1" </dev/null >"$WORK/refusal" 2>&1
+}
+check "and no longer starts without" exits_with 2 serve_alone
+check "which it explains" grep -q "would bootstrap a second cluster" "$WORK/refusal"
 end_all
 rm -r "$WORK/n1"
 up 1

@@ -15,13 +15,19 @@ tear() {
     head -c 512 /dev/zero | dd of="$WORK/n$1/log.extent" bs=512 seek=2 conv=notrunc status=none
 }
 roll_back() { rm -r "$WORK/n$1/log" && mv "$WORK/older-log" "$WORK/n$1/log"; }
+serve_alone() {
+    timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1" </dev/null >"$WORK/refusal" 2>&1
+}
+# The node is down meanwhile, because it renames files while it runs.
+copy_from_n2() { end KILL 2; cp -a "$WORK/n2/$1" "$WORK/$2"; start 2; within 20 is_live 2; wait_ready; }
+leads_n1() { status -X POST "$(url 1)/leader/transfer?to=n1" >/dev/null && [ "$(leader)" = 1 ]; }
 is_live() { [ "$(status "$(url "$1")/livez")" = 200 ]; }
 
 start_all
 wait_ready
 for damage in flip erase roll_back tear; do
+    [ "$damage" != roll_back ] || copy_from_n2 log older-log
     end KILL 3
-    [ "$damage" != roll_back ] || cp -a "$WORK/n2/log" "$WORK/older-log"
     check "$damage: a write is acknowledged while n3 is down" \
         within 10 get -o /dev/null -X PUT "$(url 1)/kv/$damage" -d "value-of-$damage"
     for i in 1 2; do signal STOP "$i"; done
@@ -31,11 +37,12 @@ for damage in flip erase roll_back tear; do
     start 3
     within 20 is_live 2
     same "$damage: n2 and n3 elect no leader" 503 "$(status -X PUT "$(url 3)/kv/other?timeout=4s" -d 1)"
+    [ "$damage" != tear ] || check "n2 names the voter that it waits for" \
+        within 20 grep -q "last write to its log is incomplete.*waiting for: n1" "$WORK/n2.log"
     start 1
     wait_ready
     for i in $NODES; do same "$damage: n$i has the write" "value-of-$damage" "$(get "$(url "$i")/kv/$damage")"; done
 done
-check "n2 names the voter that it waited for" grep -q "last write to its log is incomplete.*waiting for: n1" "$WORK/n2.log"
 
 get -o /dev/null -X PUT "$(url 1)/kv/torn" -d value-of-torn
 for i in $NODES; do within 10 grep -qa value-of-torn "$(newest_segment "$i")"; done
@@ -46,10 +53,10 @@ wait_ready
 same "a write that is torn on all nodes needs no operator" value-of-tear "$(get "$(url 2)/kv/tear")"
 
 # Two damaged disks of three are too many. The intact node must not mix its data with the new leader's.
+# n1 leads throughout, because the older copy could reuse the term of a later election.
+within 20 leads_n1
+copy_from_n2 . copy-of-n2
 end KILL 3
-signal STOP 2
-cp -a "$WORK/n2" "$WORK/copy-of-n2"
-signal CONT 2
 for key in lost-1 lost-2; do within 10 get -o /dev/null -X PUT "$(url 1)/kv/$key" -d v; done
 end_all
 rm -r "$WORK/n2"
@@ -71,7 +78,6 @@ get -o /dev/null -X PUT "$(url 1)/kv/alone" -d value-of-alone
 end KILL 1
 truncate -s 1024 "$(newest_segment 1)"
 for attempt in first second; do
-    check "a single node without a write that it acknowledged refuses its $attempt start" \
-        fails_with "no other replica to repair it from" \
-        timeout 20 "$PARLEY_BIN" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/n1"
+    check "a single node without a write that it acknowledged refuses its $attempt start" exits_with 1 serve_alone
+    check "and says why" grep -q "no other replica to repair it from" "$WORK/refusal"
 done
