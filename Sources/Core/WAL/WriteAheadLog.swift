@@ -172,7 +172,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         metadata.hardState = state
     }
 
-    /// Makes all appended data durable, with one write and one sync, or two at a segment boundary.
+    /// Makes all appended data durable, with one sync, or more at a segment boundary.
     ///
     /// Throws ``WALError/noSpace(_:)`` if there is no space for a needed segment. The pending data must then
     /// not be acknowledged, and the call may be retried. After any other error the log is unusable.

@@ -41,7 +41,7 @@ final class RelayClient: EnvironmentAccess {
     private var waiting: [UInt64: RelayCall] = [:]
     /// Without a channel, a cancellation can overtake its call. So it is repeated until the call has ended.
     private var cancellations: [(number: UInt64, attempt: RelayCall.Attempt, deadline: Instant)] = []
-    /// A proxy that has frozen a connection does not pass on its end, so the node is told separately.
+    /// A proxy does not forward the close of a frozen connection, so the node is notified separately.
     private var abandoned: [(number: UInt64, node: NodeID, deadline: Instant)] = []
     private var callsByNode: [NodeID: Int] = [:]
     private var nodeStates: [NodeID: MemberState] = [:]

@@ -18,8 +18,8 @@ extension Array {
 }
 
 extension Array {
-    /// Returns the prefix that fits in a page of `bytes`. `size` is told whether to count escapes, which is
-    /// needed only if they could make a difference.
+    /// Returns the prefix that fits in a page of `bytes`. `size` must count escapes only if its second
+    /// argument is true, which is when they could change the result.
     func page(bytes: Int, size: (Element, _ countsEscapes: Bool) -> Int) -> [Element] {
         reduce(0) { $0 + size($1, false) } <= bytes / Row.escapedBytes
             ? self : prefix(bytes: bytes) { size($0, true) }
