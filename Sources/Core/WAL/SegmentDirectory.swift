@@ -44,6 +44,9 @@ struct SegmentDirectory<D: Disk> {
         var written = 0
     }
 
+    /// Linux caches a write as one folio, and every later write and sync within it walks all its blocks.
+    private static var zeroFillBytes: Int { 16 << 10 }
+
     let disk: D
     let directory: String
     private(set) var limits: Limits
@@ -175,7 +178,10 @@ struct SegmentDirectory<D: Disk> {
         guard var work = preparing else { return false }
         if work.written < limits.segmentBytes {
             let count = min(limits.spareSliceBytes, limits.segmentBytes - work.written)
-            try disk.write([UInt8](repeating: 0, count: count), to: work.file, at: work.written)
+            for start in stride(from: 0, to: count, by: Self.zeroFillBytes) {
+                let zeros: [UInt8] = [UInt8](repeating: 0, count: min(Self.zeroFillBytes, count - start))
+                try disk.write(zeros, to: work.file, at: work.written + start)
+            }
             try disk.sync(work.file)
             work.written += count
             preparing = work

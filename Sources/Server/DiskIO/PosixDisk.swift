@@ -101,6 +101,8 @@ public struct PosixDisk: Disk, Sendable {
     public func syncAndDropCache(_ file: DiskFile) throws(DiskError) {
         try sync(file)
         _ = posix_fadvise(file.number, 0, 0, POSIX_FADV_DONTNEED)
+        // Readahead would cache the file in large folios, which slow down every small write.
+        _ = posix_fadvise(file.number, 0, 0, POSIX_FADV_RANDOM)
     }
 
     /// Makes a directory's entries durable (`fsync`).
