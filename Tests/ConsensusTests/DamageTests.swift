@@ -65,6 +65,21 @@ import Testing
         }
     }
 
+    @Test func `a second leader of a term is a contradiction`() {
+        func term(with payload: [UInt8]) -> Message.Body {
+            let entries = [
+                Entry(index: LogIndex(2), term: Term(2), kind: .noop, payload: []),
+                Entry(index: LogIndex(3), term: Term(2), kind: .command, payload: payload),
+            ]
+            return .append(Append(previous: position(1, 1), entries: entries, commit: LogIndex(3)))
+        }
+        var solo = Solo(2, term: 2, log: [1], commit: 1)
+        for _ in 1...2 { _ = solo.receive(1, 2, term(with: [1])) }
+        #expect(solo.raft.contradictedAt == nil)
+        _ = solo.receive(3, 2, term(with: [2]))
+        #expect(solo.raft.contradictedAt == LogIndex(3))
+    }
+
     @Test func `a late append of committed entries is no contradiction`() {
         var solo = Solo(2, term: 2, log: [1, 2], commit: 5, base: position(3, 1))
         for message in [append(after: position(1, 1), [1]), append(after: position(3, 1), [1, 2, 2])] {

@@ -67,6 +67,8 @@ extension Raft {
         public var abstains = false
         /// The last position of an incomplete final write; see ``Raft/lostTail``.
         public var lostTail: LogPosition?
+        /// The fingerprint of the log's last term, if the log still has that entry.
+        public var fingerprint: TermFingerprint?
 
         /// Creates the restored state.
         public init(

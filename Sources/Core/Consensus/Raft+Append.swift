@@ -17,6 +17,9 @@ extension Raft {
     /// Adds an entry at the end of the log.
     private mutating func append(_ entry: Entry) {
         log.append(term: entry.term)
+        if fingerprint?.position.term != entry.term, entry.index == TermFingerprint.index(in: log) {
+            fingerprint = TermFingerprint(entry)
+        }
         sizes.append(entry.payload.count)
         // Thesis 4.1: "the cluster configuration […] takes effect on each server as soon as it is added to
         // that server's log".

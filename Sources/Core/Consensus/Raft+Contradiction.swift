@@ -17,7 +17,8 @@ extension Raft {
                 let entry: Entry = append.entries[count - 1]
                 position = LogPosition(index: entry.index, term: entry.term)
             }
-            conflict = self.conflict(with: position)
+            let isOtherLeader: Bool = fingerprint?.differs(from: append) == true
+            conflict = isOtherLeader ? fingerprint?.position.index : self.conflict(with: position)
         case .installSnapshot(let reference): conflict = self.conflict(with: reference.position)
         // A leader serves reads only once its commit index is in its own term.
         case .readIndexResponse(_, let index?) where index > .zero:

@@ -74,7 +74,11 @@ extension Raft {
         leadership?.peers[peerIndex].recordContact(at: now)
         switch response.outcome {
         case .matched(let index):
-            guard index <= log.lastIndex else { return }
+            guard index <= log.lastIndex else {
+                // The peer has entries from another leader of this term, and needs a fingerprint to see that.
+                if log.lastIndex == leadership?.termStart { append(.noop, payload: []) }
+                return
+            }
             // Thesis, figure 3.1: "If successful: update nextIndex and matchIndex for follower".
             let isInLog = log.term(at: index) != nil
             let advanced = leadership?.peers[peerIndex].matched(index, isInLog: isInLog, at: now) ?? false

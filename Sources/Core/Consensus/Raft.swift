@@ -49,6 +49,7 @@ public struct Raft: Sendable {
     public internal(set) var lostTail: LogPosition?
     /// A committed index at which a leader's log differs from this one. The caller must stop serving.
     public internal(set) var contradictedAt: LogIndex?
+    var fingerprint: TermFingerprint?
     /// Whether the disk is full or unresponsive; see ``Event/storageDegraded(_:)``.
     public internal(set) var isStorageDegraded = false
     /// Whether the node avoids leading because its state machine can't be trusted; see
@@ -114,6 +115,7 @@ public struct Raft: Sendable {
         snapshot = restored.snapshot
         abstains = restored.abstains
         lostTail = restored.lostTail
+        fingerprint = restored.fingerprint
         durability = Durability(hardState: restored.hardState, lastIndex: log.lastIndex)
         // The log can have a later term than the hard state, if a snapshot became durable before its term was
         // written. The node can't have voted in that later term, because a vote is sent only after its term

@@ -340,6 +340,11 @@ private func replay<D: Disk>(
     // voting.
     restored.abstains = abstains && hasPeers(settings, base.keyspace)
     if restored.abstains { restored.lostTail = log.recovered.lostTail }
+    if let index = TermFingerprint.index(in: log.terms) {
+        // An unreadable entry that a checkpoint covers must not prevent the start.
+        restored.fingerprint = (try? log.entries(from: index, to: index.next))?.first.map(
+            TermFingerprint.init)
+    }
     let raft = Raft(options: settings.options, restored: restored, seed: seed, now: now)
     return Replica(
         raft: raft, keyspace: base.keyspace, configuration: members, tail: tail, checkpoint: base.reference,

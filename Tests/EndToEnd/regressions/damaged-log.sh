@@ -21,6 +21,12 @@ serve_alone() {
 # The node is down meanwhile, because it renames files while it runs.
 copy_from_n2() { end KILL 2; cp -a "$WORK/n2/$1" "$WORK/$2"; start 2; within 20 is_live 2; wait_ready; }
 leads_n1() { status -X POST "$(url 1)/leader/transfer?to=n1" >/dev/null && [ "$(leader)" = 1 ]; }
+# If the forgotten election took several terms, n1 may win the next one.
+agree_or_stop() {
+    local results
+    results=$(for i in 1 2 3; do curl -s "$(url "$i")/kv/lost-1?consistency=stale"; done)
+    [[ $results = vvv || $results = *out_of_service* ]]
+}
 is_live() { [ "$(status "$(url "$1")/livez")" = 200 ]; }
 
 start_all
@@ -53,7 +59,6 @@ wait_ready
 same "a write that is torn on all nodes needs no operator" value-of-tear "$(get "$(url 2)/kv/tear")"
 
 # Two damaged disks of three are too many. The intact node must not mix its data with the new leader's.
-# n1 leads throughout, because the older copy could reuse the term of a later election.
 within 20 leads_n1
 copy_from_n2 . copy-of-n2
 end KILL 3
@@ -67,6 +72,26 @@ wait_ready
 start 1
 check "a node whose committed entries the leader lacks stops serving" within 10 grep -q "n1 is out of service" "$WORK/n1.log"
 same "even stale reads" out_of_service "$(curl -s "$(url 1)/kv/lost-1?consistency=stale" | jq -r .code)"
+
+# Two older copies elect a leader in a term that they have forgotten, whose entries take the same positions.
+for writes in 0 5; do
+    end_all
+    rm -r "$WORK"/n[123]
+    start_all
+    wait_ready
+    end_all
+    for i in 2 3; do cp -a "$WORK/n$i" "$WORK/older-n$i"; start "$i"; done
+    for key in lost-1 lost-2; do within 10 get -o /dev/null -X PUT "$(url 2)/kv/$key" -d v; done
+    start 1
+    wait_ready
+    within 10 get -o /dev/null "$(url 1)/kv/lost-2"
+    end_all
+    for i in 2 3; do rm -r "$WORK/n$i"; mv "$WORK/older-n$i" "$WORK/n$i"; start "$i"; done
+    wait_ready
+    for key in $(seq "$writes"); do within 10 get -o /dev/null -X PUT "$(url 2)/kv/new-$key" -d v; done
+    start 1
+    check "after $writes writes in a reused term, the nodes do not serve different data" within 5 agree_or_stop
+done
 
 end_all
 rm -r "$WORK"/n[123]
