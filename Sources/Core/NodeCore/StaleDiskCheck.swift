@@ -21,12 +21,14 @@ struct StaleDiskCheck: Sendable {
     private var poll: PeerPoll
     private var peers: [(id: NodeID, state: Peer)]
     private let startedAt: Instant
+    private var end: Instant
     private var firstReply = Instant.never
 
     init(peers: [NodeID], at now: Instant) {
         poll = PeerPoll(of: peers)
         self.peers = peers.map { ($0, .queried) }
         startedAt = now
+        end = now + Self.pollDuration
     }
 
     /// Adds a peer to query that the data directory did not list as a member.
@@ -41,7 +43,9 @@ struct StaleDiskCheck: Sendable {
 
     /// When the node stops waiting for replies.
     private var waitDeadline: Instant { min(startedAt + Self.replyTimeout, firstReply + Self.gracePeriod) }
-    private var end: Instant { startedAt + Self.pollDuration }
+
+    /// Keeps querying silent peers for another `pollDuration`.
+    mutating func prolong(at now: Instant) { end = now + Self.pollDuration }
 
     mutating func dueQueries(at now: Instant) -> [(node: NodeID, number: UInt64)] {
         poll.dueQueries(at: now)

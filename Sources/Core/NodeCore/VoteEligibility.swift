@@ -170,6 +170,8 @@ public struct VoteEligibility: Sendable {
             }
         }
         checkLostTail(&node, at: now, wall: wall)
+        // A node with an empty log votes only for peers that have replied.
+        if node.replica.raft.lastIndex == .zero { staleDiskCheck?.prolong(at: now) }
         if let staleDiskCheck {
             if node.replica.raft.abstains, staleDiskCheck.isSatisfied(at: now) {
                 node.becomeEligible(at: now, wall: wall)
