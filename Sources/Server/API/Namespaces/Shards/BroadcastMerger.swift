@@ -13,6 +13,8 @@ final class BroadcastMerger: ShardMerger {
         case setting
         /// The first shard's quota, with the usage of the fullest shard.
         case quota
+        /// The outcome of a request, whose ID does not tell which shard it concerned.
+        case request
     }
 
     private static let conditions: [StaticString] = ["if-match", "if-none-match"]
@@ -53,6 +55,7 @@ final class BroadcastMerger: ShardMerger {
             return .request(request, shard: sent - 1)
         }
         guard responses.allSatisfy(\.isComplete) else { return nil }
+        if kind == .request { return context.requestOutcome(from: responses) }
         if let problem { return context.respond(problem) }
         let results = responses.map { $0.json ?? .null }
         func sum(_ name: String) -> UInt64 { results.reduce(0) { $0 + ($1[name]?.unsigned ?? 0) } }

@@ -78,7 +78,7 @@ package struct ShardRouter {
                 return route(request, to: shards(of: transaction))
             }
             if addressed == nil, case .request(.id, _) = read.target {
-                return .merged(RequestMerger(context(request, read.traits)))
+                return .merged(BroadcastMerger(.request, context(request, read.traits)))
             }
             if case .watch(let watch) = read.target {
                 return routeWatch(
@@ -115,7 +115,7 @@ package struct ShardRouter {
             return .merged(BroadcastMerger(.delete, context(request, write.traits)))
         }
         if addressed == nil, case .coordinate(.cancel(.id)) = operation {
-            return .merged(RequestMerger(context(request, write.traits)))
+            return .merged(BroadcastMerger(.request, context(request, write.traits)))
         }
         // Each shard has its own delay.
         if (operation.action as? BreakLock)?.lock == LockDelay.longLocks {
