@@ -110,8 +110,8 @@ package final class VoteEligibilityCheck: LoopComponent {
         case .rejoins(isOldCopy: false):
             report(
                 .warning(
-                    "the data directory is new, but the cluster is not: this node has no vote until it "
-                        + "has caught up"))
+                    "the data directory lacks the cluster's data: this node has no vote until it has "
+                        + "caught up"))
         case .rejoined: report(policy.rejoinEvent)
         case .failed(let error): report(.warning("can't persist whether the node may vote: \(error)"))
         case nil: break

@@ -71,10 +71,11 @@ extension ProblemCode {
             cause:
                 """
                 After this membership change, too few voters would be reachable to form a quorum, so writes \
-                would stop, in the cluster or in one of its namespaces.
+                would stop, in the cluster or in one of its namespaces. Or the first voter's options name no \
+                other node, so that it could bootstrap a second cluster.
                 """,
             remedy: "Start the unreachable members, or add new ones first. If a majority is permanently "
-                + "lost, see parley recover.",
+                + "lost, see parley recover. Restart a first voter with --join.",
             example: "curl -X DELETE $P/members/n2"),
         entry(
             .unsafeStop, "unsafe_stop", 409, "Unsafe to stop",
