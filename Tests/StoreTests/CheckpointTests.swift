@@ -46,9 +46,11 @@ import Testing
     }
 
     @Test func `beginning a new history keeps current values and discards past revisions`() throws {
-        var keyspace = Self.sample(level: .members)
+        var keyspace = Self.sample(level: FormatLevel(2))
         let (old, values) = (keyspace.revision, keyspace.text())
-        keyspace.beginNewHistory(maxLevel: .members)
+        keyspace.beginNewHistory()
+        #expect(keyspace.agreedLevel == .oldestServed)
+        keyspace.advanceCounters { $0 + Keyspace.countersBetweenHistories }
         #expect(keyspace.revision.rawValue == old.rawValue + Keyspace.countersBetweenHistories)
         #expect(keyspace.compactRevision == keyspace.revision && keyspace.events.count == 0)
         #expect(keyspace.historyCount == 0 && keyspace.historyBytes == 0 && keyspace.text() == values)

@@ -35,7 +35,6 @@ struct ForgedCheckpoint {
     var history = [Entry(key: "a", revision: 2), Entry(key: "c", revision: 3), .tombstone("c", 7)]
     /// Delta-encoded revisions and times, with each revision's number of changes.
     var times: [(revision: UInt64, time: UInt64, count: UInt64)] = [(4, 70, 1), (2, 10, 1), (1, 20, 1)]
-    /// The format version. Version 1 had no leases and no rows.
     var version = CheckpointFormat.version
     var lastNumber: UInt64 = 7
     /// Coordination rows, as raw keys and values.
@@ -61,7 +60,7 @@ struct ForgedCheckpoint {
         }
         func write(_ entry: Entry, _ writer: inout ByteWriter) {
             let count = UInt64(entry.key.utf8.count)
-            writer.varint(version == 1 ? count : count << 1 | (entry.lease == nil ? 0 : 1))
+            writer.varint(count << 1 | (entry.lease == nil ? 0 : 1))
             writer.varint(UInt64(entry.value.utf8.count))
             for number in [entry.version, entry.revision, entry.age] { writer.varint(number) }
             writer.raw(entry.key.utf8)
@@ -78,10 +77,8 @@ struct ForgedCheckpoint {
             writer.fixed(lastTime)
             writer.varint(oldest.revision)
             writer.string(oldest.key)
-            if version > 1 {
-                writer.varint(lastNumber)
-                RequestLog().encodeHead(into: &writer)
-            }
+            writer.varint(lastNumber)
+            RequestLog().encodeHead(into: &writer)
             writer.raw(headerTail)
         }
         block(.items) { writer in for entry in items { write(entry, &writer) } }
@@ -106,7 +103,7 @@ struct ForgedCheckpoint {
             writer.varint(UInt64(items.count) + excess.items)
             writer.varint(UInt64(history.count) + excess.history)
             writer.varint(UInt64(changes.count) + excess.changes)
-            if version > 1 { writer.varint(UInt64(rows.count) + excess.rows) }
+            writer.varint(UInt64(rows.count) + excess.rows)
             writer.fixed(checksum + fileChecksumError)
         }
         return file
@@ -135,22 +132,8 @@ struct Corruption: Sendable, CustomTestStringConvertible {
         #expect(keyspace.coordination.byteCount == 5)
     }
 
-    @Test func `a checkpoint of version 1, without leases and rows, is still read`() throws {
-        var old = ForgedCheckpoint()
-        (old.version, old.rows) = (1, [])
-        let keyspace = try Keyspace.restored(old.bytes())
-        #expect(keyspace.text() == "a=v b=v")
-        #expect(keyspace.text(at: 3) == "a=v c=v")
-        #expect(keyspace.coordination.lastNumber == 0 && keyspace.coordination.count == 0)
-        // Rewriting the state uses the current version and preserves the contents.
-        #expect(try keyspace.restored().digest == keyspace.digest)
-        var new = ForgedCheckpoint()
-        (new.lastNumber, new.rows) = (0, [])
-        #expect(try Keyspace.restored(new.bytes()).digest == keyspace.digest)
-    }
-
     @Test func `a checkpoint with an unknown version is rejected with that version`() {
-        for version: UInt32 in [0, 3, .max] {
+        for version: UInt32 in [0, 1, 3, .max] {
             var forged = ForgedCheckpoint()
             forged.version = version
             #expect(throws: CheckpointError.unknownVersion(version)) { try Keyspace.restored(forged.bytes()) }
@@ -232,7 +215,6 @@ struct Corruption: Sendable, CustomTestStringConvertible {
     ]
 
     static let wrongRows = [
-        Corruption("rows in a file of version 1") { $0.version = 1 },
         Corruption("a row without a key") { $0.rows[0].key = [] },
         Corruption("a row of an unknown kind") { $0.rows[0].key = [0, 1] },
         Corruption("rows that are not in order") { $0.rows.swapAt(0, 1) },

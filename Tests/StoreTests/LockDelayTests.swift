@@ -72,7 +72,7 @@ extension LockFixture {
         #expect(scene.lock("a") == "has it")
     }
 
-    @Test(arguments: [FormatLevel.onlineRestore, .newest])
+    @Test(arguments: [FormatLevel(4), .newest])
     func `earlier leases and locks stay, but can only expire`(level: FormatLevel) {
         var scene = LockFixture(level: level)
         scene.grantLease("old")

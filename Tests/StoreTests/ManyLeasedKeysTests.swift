@@ -29,7 +29,7 @@ import Testing
         return 1 + sweep(&keyspace)
     }
 
-    @Test(arguments: [(FormatLevel.first, 0), (.sweptLeases, 3)])
+    @Test(arguments: [(FormatLevel.first, 0), (FormatLevel(2), 3)])
     func `a range delete sweeps leases incrementally if the format level supports it`(
         level: FormatLevel, steps: Int
     ) {
@@ -45,7 +45,7 @@ import Testing
     func `a key rewritten before the sweep belongs only to its new lease`(sweepsFirst: Bool)
         throws
     {
-        var keyspace = filled(at: .sweptLeases)
+        var keyspace = filled(at: FormatLevel(2))
         let own = try #require(keyspace.lease(ofKey: "t/1").flatMap { keyspace.lease($0) })
         _ = keyspace.apply(.deleteRange(.prefix(Array("t/".utf8))))
         keyspace.grant("b")

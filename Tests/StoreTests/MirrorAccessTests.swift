@@ -57,12 +57,6 @@ import Testing
     @Test(arguments: ["Shop/kv", "/kv", "shop/", "a/b/kv", "shop/nothing"])
     func `an invalid pattern is rejected`(resource: String) { #expect(Grant([.read], to: resource) == nil) }
 
-    @Test func `a grant that names a namespace needs the newest format`() throws {
-        let grants = [try #require(Grant([.read], to: "shop/kv"))]
-        #expect(Operation.act(PutRole { $0.grants = grants }).minLevel == .namespaces)
-        #expect(Operation.act(PutRole()).minLevel == .users)
-    }
-
     @Test mutating func `the copy has no password hashes, and survives a checkpoint`() throws {
         root.add("ann", [try #require(Grant([.read], to: "shop/kv"))])
         _ = root.apply(.act(PutUser { ($0.user, $0.password) = ("ann", Redacted([1, 2])) }), by: "root")
@@ -128,7 +122,9 @@ import Testing
         root.add("ann", [Grant([.read], to: "shop/kv")!])
         root.add("mallory", [])
         root.logIn("ann", as: "a")
-        apply(MirrorAccess(from: root.keyspace.access, to: copy.access, in: "shop", level: FormatLevel(4)))
+        // At level 4, a namespace copied all users and their logins.
+        for user in root.keyspace.access.users.values { copy.set(user) }
+        for token in root.keyspace.access.tokens.values { copy.set(token) }
         #expect(copy.access.users.count == 3)
         _ = root.apply(.coordinate(.agree(.newest)))
         apply(update())

@@ -88,7 +88,7 @@ import Testing
     }
 
     @Test func `below level 4 a removal places replicas as the earlier release does`() {
-        var old = Catalogue(nodes: 4, level: .namespaces)
+        var old = Catalogue(nodes: 4, level: FormatLevel(3))
         old.create("orders")
         _ = old.run(
             ReportNode {

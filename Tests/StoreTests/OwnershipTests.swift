@@ -125,7 +125,7 @@ extension GuardedStore {
     }
 
     @Test func `a lease granted below the owners format level has no owner and is authorized by id`() throws {
-        var store = GuardedStore(level: .users)
+        var store = GuardedStore(level: FormatLevel(2))
         store.add("ann", [grant(.acquire, to: "leases:l-*"), grant(.acquire, to: "locks")])
         store.add("bob", [grant(.acquire, to: "leases:l-*")])
         let (first, second) = (try store.grantLease(by: "ann"), try store.grantLease(by: "ann"))
@@ -133,7 +133,7 @@ extension GuardedStore {
         _ = store.apply(acquire(LockRequest(deploy, lease: first)), by: "ann")
         #expect(store.apply(revoke(first), by: "bob").denial == nil)
         _ = store.apply(acquire(LockRequest(deploy, lease: second)), by: "ann")
-        store.agree(on: .owners)
+        store.agree(on: FormatLevel(3))
         #expect(store.apply(renew(second), by: "bob").denial == nil)
         #expect(store.apply(revoke(second), by: "bob").isDenied)
         #expect(store.apply(revoke(second), by: "ann").denial == nil)
@@ -142,7 +142,7 @@ extension GuardedStore {
 
 @Suite struct `Derived tokens` {
     @Test func `a token keeps its user's deny grants, for writes from the owners format level on`() {
-        var store = GuardedStore(level: .users)
+        var store = GuardedStore(level: FormatLevel(2))
         store.add("limits", [grant(.read, .write, to: "kv:secret", deny: true)])
         store.add("ann", [grant(.read, .write, to: "kv")])
         _ = store.apply(.act(PutUser { ($0.user, $0.roles) = ("ann", ["ann", "limits"]) }), by: "root")
@@ -150,7 +150,7 @@ extension GuardedStore {
         let write = Store.Operation.increment(key: Array("secret".utf8), by: 1)
         #expect(!store.seen(by: "ann:t1").isReadable("secret".utf8))
         #expect(store.apply(write, by: "ann:t1").denial == nil)
-        store.agree(on: .owners)
+        store.agree(on: FormatLevel(3))
         #expect(store.apply(write, by: "ann:t1").isDenied)
     }
 
@@ -205,7 +205,7 @@ extension GuardedStore {
         return .act(AddTask(task))
     }
 
-    @Test(arguments: [(FormatLevel.users, 1), (.owners, 2)])
+    @Test(arguments: [(FormatLevel(2), 1), (FormatLevel(3), 2)])
     func `from the owners format level on, a dedupe id does not match a task of another kind`(
         _ level: FormatLevel, _ count: Int
     ) {
@@ -262,7 +262,7 @@ extension GuardedStore {
         return store.keyspace.schedule("s")?.last != last
     }
 
-    @Test(arguments: [FormatLevel.taskControl, .staleGrants])
+    @Test(arguments: [FormatLevel(4), FormatLevel(5)])
     func `each run needs the permissions of the last user to define it`(level: FormatLevel) throws {
         var store: GuardedStore = GuardedStore(level: level)
         store.add("ann", grants)
@@ -279,7 +279,7 @@ extension GuardedStore {
         runs.append(addsTask(&store))
         _ = store.apply(try define(), by: "root")
         runs.append(addsTask(&store))
-        let isUnchecked: Bool = level < .staleGrants
+        let isUnchecked: Bool = level < FormatLevel(5)
         #expect(runs == [true, isUnchecked, isUnchecked, true, isUnchecked, true])
     }
 }

@@ -132,7 +132,7 @@ import Testing
 
     @Test mutating func `with the same layout, a shard inherits only its own locks`() throws {
         // Below level 5, the first restore leaves no locks to inherit.
-        catalogue = Catalogue(nodes: 5, level: .onlineRestore)
+        catalogue = Catalogue(nodes: 5, level: FormatLevel(4))
         catalogue.create("orders", on: ["n3", "n4", "n5"])
         #expect(catalogue.run(action("orders", shards: 2)) == nil)
         try load()

@@ -173,8 +173,8 @@ private func registration(
         }
     }
 
-    @Test func `grants on services ignore case and need the registry's level`() {
+    @Test func `grants on services ignore case`() {
         let grant = Grant(.read, to: "services:Web*")
-        #expect(grant?.resource == "services:web*" && grant?.requiredLevel == .services)
+        #expect(grant?.resource == "services:web*")
     }
 }

@@ -27,7 +27,6 @@ import Testing
     @Test mutating func `only one of two changes with the same tag is applied`() throws {
         let tag: UInt64 = try #require(store.keyspace.tag(of: Setting(.user, "ann")))
         let change: Store.Operation = put { $0.roles = [] }.requiring(condition([1, tag]))
-        #expect(change.minLevel == .conditionalSettings)
         #expect(store.apply(change, by: "root").isCoordination)
         #expect(store.apply(change, by: "root") == .rejected(.preconditionFailed(current: nil)))
         let creation: Store.Operation = put { _ in }.requiring(condition(nil, mustMatch: false))

@@ -93,7 +93,7 @@ import Testing
     }
 
     @Test mutating func `completed tasks do not evict a failure, even one from before the upgrade`() throws {
-        store = TimedStore(level: .taskRetry)
+        store = TimedStore(level: FormatLevel(3))
         let id = store.add()
         try fail()
         _ = store.keyspace.agree(on: .newest)

@@ -23,13 +23,13 @@ struct TaskFailureTests {
         }
     }
 
-    @Test(arguments: [FormatLevel.taskControl, .taskFailures])
+    @Test(arguments: [FormatLevel(4), FormatLevel(5)])
     func `the third attempt after a lost worker is isolated`(level: FormatLevel) throws {
         var store = TimedStore(level: level)
         _ = store.add { $0.maximumAttempts = 5 }
         for attempt in 1...4 {
             let claim = try #require(store.claim().first)
-            #expect(claim.needsIsolation == (attempt >= 3 && level == .taskFailures))
+            #expect(claim.needsIsolation == (attempt >= 3 && level == FormatLevel(5)))
             var writer = ByteWriter()
             TaskOutcome.claimed([claim]).encode(into: &writer)
             #expect(Coordination.decode(writer.take()) == TaskOutcome.claimed([claim]))

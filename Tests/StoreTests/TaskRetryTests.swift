@@ -32,12 +32,6 @@ import Testing
         #expect(store.state(dependents[0]) == .ready && store.state(dependents[1]) == .failed)
     }
 
-    @Test func `a retry needs format level 3, also behind a fence`() {
-        let retry = Store.Operation.act(RetryTask(TaskID(1)))
-        #expect(retry.minLevel == FormatLevel(3))
-        #expect(Store.Operation.fenced([], retry).minLevel == FormatLevel(3))
-    }
-
     @Test func `the outcomes of a retry survive encoding`() {
         func copy<Value: BinaryCodable>(of value: Value) -> Value {
             var writer = ByteWriter()

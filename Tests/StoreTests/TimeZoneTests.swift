@@ -56,10 +56,8 @@ import Testing
         var store = TimedStore()
         store.clockOffset = wallTime("2027-10-31 00:00").milliseconds - store.now
         var plan = SchedulePlan(try Cron("30 2 * * *"), NewTask(kind: "k"))
-        #expect(PutSchedule("s", plan).requiredLevel == .first)
         store.task(PutSchedule("s", plan))
         plan.zone = TZif.rules(named: "Europe/Berlin", from: file(Self.berlin))
-        #expect(PutSchedule("s", plan).requiredLevel == FormatLevel(3))
         store.task(PutSchedule("s", plan))
         let isSame = try store.restore()
         #expect(isSame && store.keyspace.schedule("s")?.plan == plan)

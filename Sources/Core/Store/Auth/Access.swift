@@ -105,10 +105,9 @@ public struct Access: Sendable {
     }
 
     /// Returns a principal's permissions, or nil if the principal is unknown or its token has expired.
-    /// `level` selects the version of the permission rules: when applying a command, pass the cluster's
-    /// agreed format level, so that all replicas decide alike.
-    public func permissions(
-        of principal: Principal, at time: WallTime, level: FormatLevel = .newest
+    /// When applying a command, pass the keyspace's `rules`, so that all replicas decide alike.
+    package func permissions(
+        of principal: Principal, at time: WallTime, rules: ReplayRules = .current
     ) -> Permissions? {
         if principal.attestation == .foreignUser { return Permissions([], nil) }
         guard let user = users[principal.user] else { return nil }
@@ -122,7 +121,7 @@ public struct Access: Sendable {
         }
         guard let roles = token.roles else { return Permissions(grants(of: user.roles), token.scope) }
         let valid = user.isAdministrator ? roles : roles.filter(user.roles.contains)
-        let denials = level >= .owners ? grants(of: user.roles).filter(\.isDenial) : []
+        let denials = rules.tokensInheritDenials ? grants(of: user.roles).filter(\.isDenial) : []
         return Permissions(grants(of: valid) + denials, token.scope)
     }
 

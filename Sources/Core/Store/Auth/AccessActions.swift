@@ -23,13 +23,8 @@ extension Limits {
     package static let tokensPerUser = 1_000
 }
 
-/// An action that changes access control. Releases older than ``FormatLevel/users`` cannot decode these
-/// actions or the rows that they write.
+/// An action that changes access control.
 package protocol AccessAction: Action where Output == AccessChange {}
-
-extension AccessAction {
-    package static var minLevel: FormatLevel { .users }
-}
 
 /// The result of an access action: the name of the created, updated or removed resource.
 package struct AccessChange: ActionResult, FieldCodable {
@@ -103,8 +98,6 @@ package struct PutUser: AccessAction {
         try f.hidden(&removesPassword, extendedBy: &maxTokenLifetime, unless: nil)
     }
 
-    package var requiredLevel: FormatLevel { maxTokenLifetime == nil ? .users : .tokenLifetimes }
-
     /// A user that authenticated without a token may change its own password.
     package func requiredPermissions(in _: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         let principal = authorizer.principal
@@ -171,8 +164,6 @@ package struct PutRole: AccessAction, AuthorizedAction {
         try f.hidden(&grants)
     }
 
-    package var requiredLevel: FormatLevel { grants.map(\.requiredLevel).max() ?? .users }
-
     package var permission: RequiredPermission { RequiredPermission(.admin, .auth) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
@@ -224,7 +215,7 @@ extension Rejection {
 extension Keyspace {
     /// Returns the result of a write that repeats the stored settings, and so need not reach the namespaces.
     func unchanged(_ name: String, if isSame: Bool) -> AccessChange? {
-        guard isSame, agreedLevel >= .conditionalSettings else { return nil }
+        guard isSame, rules.ignoresRepeatedSettings else { return nil }
         return AccessChange { $0.name = name }
     }
 

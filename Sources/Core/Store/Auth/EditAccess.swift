@@ -19,7 +19,7 @@ package struct EditAccess: Action {
         case userExists, roleExists, roleNotGranted, permissionNotGranted
     }
 
-    package static let code = ActionCode(140, 4), minLevel = FormatLevel.etcdAPI
+    package static let code = ActionCode(140, 4)
     /// etcd's name for the built-in administrator role. A stored role of this name only marks that it was
     /// added.
     package static let rootRole = "root"

@@ -1,5 +1,5 @@
 // Users, roles, tokens and rate limits are managed in the root group. Each namespace holds a copy, so that it
-// authorizes requests like any store, also while the root group is unavailable. From level 5, the copy has
+// authorizes requests like any store, also while the root group is unavailable. The copy has
 // only the namespace's own users, and no logins.
 
 package import Primitives
@@ -53,13 +53,6 @@ private struct Projection {
     var limits: [String: RateLimits] = [:]
     var revokedLogins: [String: RevokedLogins] = [:]
 
-    init(ofAll root: Access, to namespace: String) {
-        roles = root.roles.mapValues { $0.projected(to: namespace) }
-        users = root.users.mapValues(\.withoutPassword)
-        tokens = root.tokens.byID.mapValues { $0.projected(to: namespace) }
-        limits = root.limits
-    }
-
     init(ofUsersIn namespace: String, _ root: Access, only names: Set<String>?, copied: [String: AccessToken])
     {
         let own: [String: AccessRole] = root.roles.mapValues { $0.projected(to: namespace) }
@@ -67,7 +60,7 @@ private struct Projection {
         let applies: (String) -> Bool = { $0 == AccessRole.administrator || own[$0] != nil }
         roles = own
         limits[RateLimits.defaultUser] = root.limits[RateLimits.defaultUser]
-        // Logins that were copied at level 4 stay, because commands in flight name them.
+        // Logins that an earlier release copied stay, because commands in flight name them.
         var ids: [String] = copied.values.filter(\.isPlainLogin).map(\.id)
         for (name, user) in root.users.only(names) where user.roles.contains(where: applies) {
             users[name] = user.withoutPassword
@@ -109,7 +102,7 @@ extension TokenTable {
 
 /// Brings a namespace's copy of the access control state closer to the root group's.
 package struct MirrorAccess: AccessAction {
-    package static let code = ActionCode(121, 5), minLevel = FormatLevel.namespaces
+    package static let code = ActionCode(121, 5)
     /// Larger differences take several actions.
     private static let maxBytes = 512 << 10
 
@@ -122,7 +115,7 @@ package struct MirrorAccess: AccessAction {
     package init() {}
 
     /// Computes the updates that turn `copy` into the part of `root` that applies to `namespace`.
-    package init(from root: Access, to copy: Access, in namespace: String, level: FormatLevel = .newest) {
+    package init(from root: Access, to copy: Access, in namespace: String) {
         (baseVersion, rootVersion, isEnabled) = (copy.version, root.version, root.isEnabled)
         var (removals, changes): ([AccessUpdate], [AccessUpdate]) = ([], [])
         func compare<Value: Equatable>(
@@ -132,14 +125,10 @@ package struct MirrorAccess: AccessAction {
             removals += current.keys.filter { wanted[$0] == nil }.map { .removal(kind, $0) }
             changes += wanted.filter { current[$0.key] != $0.value }.map { update($0.key, $0.value) }
         }
-        let changed: Set<String>? =
-            level >= .rootLogins ? root.usersChanged(since: copy.mirroredVersion) : nil
+        let changed: Set<String>? = root.usersChanged(since: copy.mirroredVersion)
         let owned: [AccessToken]? = changed?.flatMap { copy.tokens.owned(by: $0) }
         let copied: [String: AccessToken] = owned.map(tokensByID) ?? copy.tokens.byID
-        let wanted: Projection =
-            level >= .rootLogins
-            ? Projection(ofUsersIn: namespace, root, only: changed, copied: copied)
-            : Projection(ofAll: root, to: namespace)
+        let wanted: Projection = Projection(ofUsersIn: namespace, root, only: changed, copied: copied)
         compare(.role, wanted.roles, copy.roles) { .role($1) }
         compare(.user, wanted.users, copy.users.only(changed)) { .user($1) }
         compare(.revokedLogins, wanted.revokedLogins, copy.revokedLogins.only(changed)) {

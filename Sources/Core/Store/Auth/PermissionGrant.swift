@@ -194,11 +194,6 @@ public struct Grant: Sendable, Hashable {
         return Grant(permissions, toKeys: range).moved(to: namespace)
     }
 
-    /// The format level that can store the grant.
-    var requiredLevel: FormatLevel {
-        isRange ? .etcdAPI : kind == .services ? .services : namespace == nil ? .users : .namespaces
-    }
-
     func moved(to namespace: String?) -> Grant {
         var grant = self
         grant.namespace = namespace

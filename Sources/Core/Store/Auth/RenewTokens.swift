@@ -3,7 +3,6 @@ package import Primitives
 /// Postpones the expiry of login tokens. A token that has expired or was revoked stays invalid.
 package struct RenewTokens: AccessAction {
     package static let code: ActionCode = ActionCode(53, 13)
-    package static let minLevel: FormatLevel = .tokenRenewal
 
     package var ids: [String] = []
     /// In milliseconds.

@@ -21,11 +21,8 @@ extension RequestID {
 
 extension Keyspace {
     /// Returns the reason that the calling user may not see a request's outcome, or nil if that is allowed.
-    /// Below the format level ``FormatLevel/owners``, request ids may lack the user's hash, so all outcomes
-    /// are visible.
     package func readerDenial(ofRequest request: RequestReference) -> AccessRejection? {
         guard case .id(let id) = request, let authorizer = authorizedReader?.authorizer,
-            agreedLevel >= .owners,
             !id.wasSent(by: authorizer.principal.user)
         else { return nil }
         return authorizer.rejection(of: [RequiredPermission(.read, .requests)])

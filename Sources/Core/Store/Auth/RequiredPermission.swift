@@ -53,7 +53,7 @@ package struct Authorizer: Sendable {
     /// The principal's permissions, or nil if the principal is unknown.
     let permissions: Permissions?
     /// Whether authorization considers which user owns a resource, such as a lease. False while commands are
-    /// applied at a format level below ``FormatLevel/owners``.
+    /// applied without ``ReplayRules/checksOwners``.
     let checksOwners: Bool
 
     var isKnown: Bool { if case .some = permissions { true } else { false } }
@@ -144,12 +144,12 @@ extension LockKind {
 
 extension Access {
     /// Returns an authorizer with the principal's permissions at the given time.
-    package func authorizer(_ principal: Principal, at time: WallTime, level: FormatLevel = .newest)
+    package func authorizer(_ principal: Principal, at time: WallTime, rules: ReplayRules = .current)
         -> Authorizer
     {
         Authorizer(
-            principal: principal, permissions: permissions(of: principal, at: time, level: level),
-            checksOwners: level >= .owners
+            principal: principal, permissions: permissions(of: principal, at: time, rules: rules),
+            checksOwners: rules.checksOwners
         )
     }
 }
@@ -294,19 +294,6 @@ extension OperationView {
 }
 
 extension Operation {
-    /// The format level that the cluster must have agreed on before this operation is proposed.
-    public var minLevel: FormatLevel {
-        if case .fenced(_, let operation) = self { return operation.minLevel }
-        if case .coordinate(.conditional(_, let command)) = self {
-            return max(.conditionalSettings, Operation.coordinate(command).minLevel)
-        }
-        if case .coordinate(.announce(let announcement)) = self, !announcement.context.isEmpty {
-            return .stampedAnnouncements
-        }
-        guard case .coordinate(.act(let action)) = self else { return .first }
-        return action.value.requiredLevel
-    }
-
     /// If the operation cancels a request by idempotency key, returns a copy that looks up the key among the
     /// requests of the principal's user. Other operations are returned unchanged.
     public func scoped(by principal: Principal) -> Operation {

@@ -29,14 +29,14 @@ package final class ResolvedPrincipal: Sendable {
     /// Resolves a principal's permissions. In a namespace, `root` has the credentials that `access` omits.
     package init(
         _ claimed: Principal, in access: Access, root: Access? = nil, at time: WallTime,
-        level: FormatLevel = .newest
+        rules: ReplayRules = .current
     ) {
         let principal: Principal = root?.attest(claimed, for: access, at: time) ?? claimed
         let token: AccessToken? = principal.token.flatMap { root?.tokens[$0] ?? access.tokens[$0] }
         let user: AccessUser? = root?.users[principal.user] ?? access.users[principal.user]
         self.token = token
         self.user = user
-        authorizer = access.authorizer(principal, at: time, level: level)
+        authorizer = access.authorizer(principal, at: time, rules: rules)
         text = principal.text
         version = access.version
         requestTag = RequestID.tag(of: principal.user)
@@ -73,7 +73,7 @@ extension Keyspace {
             }
         }
         let principal = unsafe Principal(String(decoding: text, as: UTF8.self))
-        let resolved = ResolvedPrincipal(principal, in: access, at: lastTime, level: agreedLevel)
+        let resolved = ResolvedPrincipal(principal, in: access, at: lastTime, rules: rules)
         recentPrincipals[slot] = resolved
         return resolved
     }

@@ -29,8 +29,6 @@ package struct CreateToken: AccessAction {
         try f.hidden(&token)
     }
 
-    package var requiredLevel: FormatLevel { token.scope?.requiredLevel ?? .users }
-
     /// Users may create their own tokens, but a token must not create one with more permissions or a longer
     /// lifetime.
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
@@ -113,7 +111,6 @@ package struct RevokeToken: AccessAction {
 /// Sets the time of the tokens' last use.
 package struct RecordTokenUse: AccessAction {
     package static let code: ActionCode = ActionCode(53, 30)
-    package static let minLevel: FormatLevel = .rootLogins
 
     package var ids: [String] = []
 

@@ -29,7 +29,7 @@ extension Keyspace {
     }
 
     /// Whether namespaces copy the token, so that creating or renewing it counts as a change of access.
-    func isMirrored(_ token: AccessToken) -> Bool { !token.isPlainLogin || agreedLevel < .rootLogins }
+    func isMirrored(_ token: AccessToken) -> Bool { !token.isPlainLogin || !rules.keepsLoginsInRoot }
 
     mutating func createToken(_ new: NewToken, for user: String, identity: TokenIdentity? = nil)
         throws(Rejection) -> AccessChange
@@ -47,8 +47,8 @@ extension Keyspace {
         token.identity = identity
         token.expiresAt = limits.compactMap(\.self).min().map { tokenExpiry(after: $0) }
         token.createdAt = lastTime
-        if agreedLevel < .rootLogins {
-            try requireRoomBelowLevel5(for: user)
+        if !rules.keepsLoginsInRoot {
+            try requireRoomAmongAllTokens(for: user)
         } else {
             purgeExpiredTokens(limit: Limits.purgesPerToken)
             if token.isPlainLogin { evictLogins(for: user) } else { try requireRoom(for: user) }
@@ -73,7 +73,7 @@ extension Keyspace {
         guard count < Limits.tokensPerUser else { throw .access(.tooMany(Limits.tokensPerUser)) }
     }
 
-    private mutating func requireRoomBelowLevel5(for user: String) throws(Rejection) {
+    private mutating func requireRoomAmongAllTokens(for user: String) throws(Rejection) {
         let count: Int = access.tokens.count
         if count >= 64, count.nonzeroBitCount == 1 || count >= Limits.tokens {
             purgeExpiredTokens(limit: .max)

@@ -5,8 +5,6 @@ import Primitives
 
 /// The records and revision times read from a checkpoint so far.
 struct CheckpointContents: Sendable {
-    /// The format version.
-    var version = CheckpointFormat.version
     /// The last value of the shared counter from which fencing tokens, ids and queue receipts are allocated.
     var lastNumber: UInt64 = 0
     /// The store revision in the checkpoint's header. No record may have a higher revision.
@@ -61,12 +59,10 @@ struct CheckpointContents: Sendable {
     }
 
     mutating func readRequests(_ reader: inout RawReader) throws(ByteReaderError) {
-        guard version > 1 else { throw .malformed }
         try unsafe requests.read(&reader)
     }
 
     mutating func readRows(_ reader: inout RawReader) throws(ByteReaderError) {
-        guard version > 1 else { throw .malformed }
         while unsafe !reader.isAtEnd {
             let key = try unsafe reader.sized(upTo: Limits.keyBytes)
             let value = try unsafe reader.sized(upTo: Limits.valueBytes)
@@ -82,8 +78,8 @@ struct CheckpointContents: Sendable {
 
     private func readRecord(_ reader: inout RawReader) throws(ByteReaderError) -> Record {
         var keyCount = try unsafe reader.count(upTo: 2 * Limits.keyBytes + 1)
-        let hasMetadata = version > 1 && keyCount & 1 == 1
-        if version > 1 { keyCount >>= 1 }
+        let hasMetadata = keyCount & 1 == 1
+        keyCount >>= 1
         guard keyCount <= Limits.keyBytes else { throw .malformed }
         let valueCount = try unsafe reader.count(upTo: Limits.valueBytes)
         let version = try unsafe reader.varint()
@@ -138,11 +134,9 @@ struct CheckpointContents: Sendable {
     func checkFooter(_ reader: inout RawReader, file: UInt64) throws(ByteReaderError) {
         guard try unsafe reader.varint() == UInt64(itemCount),
             unsafe try reader.varint() == UInt64(history.count),
-            try unsafe reader.varint() == UInt64(changeCount)
+            try unsafe reader.varint() == UInt64(changeCount),
+            try unsafe reader.varint() == UInt64(rowCount)
         else { throw .malformed }
-        if version > 1 {
-            guard try unsafe reader.varint() == UInt64(rowCount) else { throw .malformed }
-        }
         let storedHash = try unsafe reader.fixed(UInt64.self)
         if isPlanted(.checkpointUnchecked) { return }
         guard storedHash == file else { throw .malformed }

@@ -37,8 +37,6 @@ public enum CheckpointError: Error, Equatable, Sendable {
 enum CheckpointFormat {
     static let magic = Array("PARLEYCK".utf8)
     static let version: UInt32 = 2
-    /// The oldest version that can still be read. It had no leases and no coordination rows.
-    static let oldestVersion: UInt32 = 1
     static let frameSize = 12
     /// The target block size in bytes. A block ends after the first record that brings it to this size.
     static let blockSize = 256 << 10

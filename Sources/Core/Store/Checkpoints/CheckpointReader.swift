@@ -136,10 +136,7 @@ public struct CheckpointReader: Sendable {
 
     private mutating func readHeader(_ reader: inout RawReader) throws {
         let version: UInt32 = try unsafe reader.fixed()
-        guard version >= CheckpointFormat.oldestVersion, version <= CheckpointFormat.version else {
-            throw CheckpointError.unknownVersion(version)
-        }
-        contents.version = version
+        guard version == CheckpointFormat.version else { throw CheckpointError.unknownVersion(version) }
         let header = unsafe CheckpointHeader(
             cluster: ClusterID(try reader.fixed()), group: GroupID(try reader.varint()),
             index: LogIndex(try reader.varint()), term: Term(try reader.varint()),
@@ -154,11 +151,9 @@ public struct CheckpointReader: Sendable {
         contents.revision = header.revision.rawValue
         contents.oldestRevision = try unsafe reader.varint()
         contents.oldestKey = unsafe [UInt8](try reader.sized(upTo: Limits.keyBytes))
-        if version > 1 {
-            contents.lastNumber = try unsafe reader.varint()
-            try unsafe contents.requests.readHead(&reader)
-            try unsafe contents.relayedWrites.read(&reader)
-        }
+        contents.lastNumber = try unsafe reader.varint()
+        try unsafe contents.requests.readHead(&reader)
+        try unsafe contents.relayedWrites.read(&reader)
         self.header = header
     }
 }

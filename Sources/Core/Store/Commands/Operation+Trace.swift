@@ -1,6 +1,5 @@
 extension Operation {
-    /// Returns the operation with a `traceparent` on each task and queue message that it adds. The cluster
-    /// must have agreed on `FormatLevel.storedTraces`.
+    /// Returns the operation with a `traceparent` on each task and queue message that it adds.
     package func storing(traceparent: String) -> Operation {
         if case .transaction(let transaction) = self { return .transaction(transaction.storing(traceparent)) }
         switch action {

@@ -18,16 +18,9 @@ extension Keyspace {
     mutating func agree(on level: FormatLevel) -> Outcome {
         if level > agreedLevel {
             coordination.set(RowKey(.agreedLevel), level)
-            if agreedLevel < .taskControl, level >= .taskControl { coordination.indexRetryableTasks() }
-            let previous: FormatLevel = agreedLevel
+            let old: ReplayRules = rules
             agreedLevel = level
-            if previous < .compactedDeletions { resetCompactedDeletions() }
-            if previous < .serviceHosts { propagateHealthOfAllHosts() }
-            if previous < .safeRestore, level >= .safeRestore { recordLongestLease() }
-            // Namespaces then update their copies, and drop the users of others.
-            if previous < .rootLogins, level >= .rootLogins, access.isBootstrapped { recordAccessChange() }
-            // The cached permissions were resolved by the rules of the old level.
-            recentPrincipals = []
+            backfill(since: old)
         }
         return .coordinated(.agreedLevel(agreedLevel))
     }

@@ -35,7 +35,6 @@ package struct ClockStep: FieldCodable, Hashable {
 /// Records a step that the leader has seen. The log alone can't tell a step from an idle period.
 package struct RecordClockStep: Action {
     package static let code: ActionCode = ActionCode(59, 2)
-    package static let minLevel: FormatLevel = .clockSteps
     package var from: WallTime = WallTime(milliseconds: 0)
     package var to: WallTime = WallTime(milliseconds: 0)
     /// The step that this one undoes, if the leader seems to have started with a fast clock.
@@ -63,7 +62,7 @@ extension Keyspace {
     package var clockSteps: [ClockStep] { coordination.value(RowKey(.clockSteps)) ?? [] }
 
     mutating func recordClockStep(from: WallTime, to: WallTime, undoing inferred: ClockStep? = nil) {
-        guard agreedLevel >= .clockSteps else { return }
+        guard rules.recordsClockSteps else { return }
         var steps: [ClockStep] = clockSteps
         // The leader's observation and the correction of the state's time report the same backward step.
         if let last = steps.last, last.to < last.from, to < from,

@@ -15,7 +15,6 @@ extension HistoryStamp: ActionResult {
 /// equal states.
 package struct IdentifyHistory: Action {
     package static let code = ActionCode(59, 1)
-    package static var minLevel: FormatLevel { .historyIdentity }
     package var id = HistoryID.zero
     /// The leader's wall clock, in milliseconds since 1970.
     package var clock: Int64 = 0
@@ -64,6 +63,6 @@ extension Keyspace {
             // numbers.
             return last + Self.countersBetweenHistories + entropy % (1 << 40)
         }
-        if agreedLevel >= .onlineRestore { setCompactTime(lastTime) }
+        if rules.recordsTimeOfCounterJump { setCompactTime(lastTime) }
     }
 }

@@ -29,7 +29,6 @@ private enum DeletionRows {
 extension Keyspace {
     /// Returns an upper bound for the revisions of the compacted deletions of a key, or below a prefix.
     package func lastCompactedDeletion(of key: [UInt8], isPrefix: Bool) -> Revision {
-        guard agreedLevel >= .compactedDeletions else { return compactRevision }
         let path: [UInt8] = DeletionRows.path(of: key, isPrefix: isPrefix)
         let floor: Revision = coordination.value(RowKey(.deletionFloor)) ?? .zero
         return max(floor, deletionRow(covering: path)?.revision ?? lastDeletion(below: path))
@@ -47,7 +46,7 @@ extension Keyspace {
 
     /// Records that any key may have been deleted up to the compact revision.
     mutating func resetCompactedDeletions() {
-        guard agreedLevel >= .compactedDeletions, compactRevision > .zero else { return }
+        guard rules.recordsCompactedDeletions, compactRevision > .zero else { return }
         for row in coordination.keys(RowKey(.compactedDeletion)) { coordination.remove(row) }
         coordination.set(RowKey(.deletionFloor), compactRevision)
     }

@@ -2,7 +2,7 @@ package import Primitives
 
 /// Frees expired key versions. The leader proposes it when client writes leave them behind.
 package struct FreeHistory: Action {
-    package static let code = ActionCode(115, 2), minLevel = FormatLevel.freeHistory
+    package static let code = ActionCode(115, 2)
     /// The most changes to remove from the revision history.
     package var count: UInt64 = 0
     package init() {}

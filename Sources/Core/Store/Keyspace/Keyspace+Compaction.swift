@@ -18,17 +18,17 @@ extension Keyspace {
                 guard isDue(oldest.revision, oldest.time, at: lastTime) else { return }
                 setCompactRevision(oldest.revision)
             }
-            if oldest.isDelete, agreedLevel >= .compactedDeletions {
+            if oldest.isDelete, rules.recordsCompactedDeletions {
                 recordCompactedDeletion(of: unsafe Row(oldest.record).key, at: oldest.revision)
             }
             free(oldest)
             events.removeFirst()
             steps -= 1
             next = oldestEvent()
-            if next?.time != oldest.time, oldest.revision == compactRevision, agreedLevel >= .clockSteps {
+            if next?.time != oldest.time, oldest.revision == compactRevision, rules.recordsTimeOfCompaction {
                 setCompactTime(oldest.time)
             }
-            if next?.revision == oldest.revision, agreedLevel >= .etcdAPI {
+            if next?.revision == oldest.revision, rules.compactsWriteOrder {
                 coordination.remove(RowKey(.writeOrder, oldest.revision.rawValue))
             }
         }

@@ -43,19 +43,12 @@ extension Keyspace {
     /// Turns this state into the initial state of a cluster restored from a backup. Old key versions are
     /// dropped, so a client that resumes from an old revision gets the error `compacted`.
     ///
-    /// - Parameter maxLevel: the highest format level that the new cluster may use. If that level does not
-    ///   support history IDs (the cluster's random identity), the revision and token counters advance by a
-    ///   fixed gap.
-    public mutating func beginNewHistory(maxLevel: FormatLevel = .newest) {
+    /// An older backup rises to ``FormatLevel/oldestServed``, which every member can read.
+    public mutating func beginNewHistory() {
         dropOldClusterState()
-        guard max(maxLevel, agreedLevel) >= .historyIdentity else {
-            return advanceCounters { $0 + Self.countersBetweenHistories }
-        }
-        _ = agree(on: maxLevel >= .safeRestore ? .safeRestore : .historyIdentity)
-        if agreedLevel >= .safeRestore {
-            recordRestoreOrigin()
-            delayLocksAfterRestore()
-        }
+        _ = agree(on: .oldestServed)
+        recordRestoreOrigin()
+        delayLocksAfterRestore()
         setHistory(HistoryStamp(origin: max(1, digest)))
     }
 

@@ -43,8 +43,8 @@ public struct Keyspace: Sendable {
     public internal(set) var access = Access()
     /// A cache of the principals of recent commands. It is not part of the replicated state.
     var recentPrincipals: [ResolvedPrincipal?] = []
-    /// The user whose coordination command is being applied, or nil between commands. It is set only from
-    /// format level ``FormatLevel/owners`` on, and is not part of the replicated state.
+    /// The user whose coordination command is being applied, or nil between commands. It is set only under
+    /// ``ReplayRules/checksOwners``, and is not part of the replicated state.
     var sender: ResolvedPrincipal?
     /// The storage quotas by key prefix.
     var quotas: [Quota] = []

@@ -14,10 +14,6 @@ package protocol Action: FieldCodable {
     var consumesSpace: Bool { get }
     /// Whether the action can end leases, and therefore delete many keys.
     static var endsLeases: Bool { get }
-    /// The format level that the cluster must have agreed on before the action is proposed.
-    static var minLevel: FormatLevel { get }
-    /// The format level that this action needs. Some values of its fields may raise it above ``minLevel``.
-    var requiredLevel: FormatLevel { get }
     /// Returns the permissions that the caller needs, or nil if no authentication is needed.
     func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]?
     /// The namespaces in which the caller also needs `admin` on `cluster`.
@@ -46,8 +42,6 @@ extension Action {
     package static var consumesSpace: Bool { false }
     package var consumesSpace: Bool { Self.consumesSpace }
     package static var endsLeases: Bool { false }
-    package static var minLevel: FormatLevel { .first }
-    package var requiredLevel: FormatLevel { Self.minLevel }
     package func usesReserve(in _: Keyspace) -> Bool { false }
     package var storedBytes: Int { CoordinationCommand.act(AnyAction(self)).estimatedRowBytes }
     package var payloadSize: Int { 64 }

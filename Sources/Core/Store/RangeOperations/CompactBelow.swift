@@ -9,7 +9,7 @@ package struct Acknowledgement: ActionResult, FieldCodable {
 
 /// Compacts like ``Operation/compact(_:)``, but a watch can still start at the revision itself, as in etcd.
 package struct CompactBelow: AuthorizedAction {
-    package static let code = ActionCode(140, 2), minLevel = FormatLevel.etcdAPI
+    package static let code = ActionCode(140, 2)
     package var revision = Revision.zero
     package init() {}
 

@@ -14,7 +14,7 @@ package struct ImportKeys: AuthorizedAction {
         }
     }
 
-    package static let code = ActionCode(140, 6), minLevel = FormatLevel.etcdAPI
+    package static let code = ActionCode(140, 6)
     /// Revisions must stay exact in JSON numbers.
     private static let maxRevision = Revision(1 << 52)
 

@@ -96,8 +96,6 @@ package struct RangeTransaction: Sendable, Equatable {
 
     /// The maximum number of steps, and of comparisons, over all branches. Fixed by the binary format.
     package static let maxSteps: Int = 20_000
-    /// The same below ``FormatLevel/largeTransactions``.
-    package static let legacyMaxSteps: Int = 1_024
     /// The maximum nesting depth, including the outermost transaction. Fixed by the binary format.
     package static let maxDepth = 16
     /// A transaction that writes runs on every replica's event loop, so it is rejected if it visits more
@@ -142,10 +140,6 @@ package struct RangeTransaction: Sendable, Equatable {
 
     package var isReadOnly: Bool { summary.isReadOnly }
 
-    package var requiredLevel: FormatLevel {
-        max(summary.steps, summary.comparisons) > Self.legacyMaxSteps ? .largeTransactions : .etcdAPI
-    }
-
     /// The size of the keys and values of all puts.
     package var putBytes: Int { summary.putBytes }
 }
@@ -170,7 +164,7 @@ package struct RangeTransactionResult: Sendable, Equatable {
 
 /// Applies a ``RangeTransaction``.
 package struct ApplyRangeTransaction: Action {
-    package static let code = ActionCode(140, 1), minLevel = FormatLevel.etcdAPI
+    package static let code = ActionCode(140, 1)
     package var transaction = RangeTransaction(then: [])
     package init() {}
     package init(_ transaction: RangeTransaction) { self.transaction = transaction }
@@ -179,7 +173,6 @@ package struct ApplyRangeTransaction: Action {
         try f.hidden(&transaction)
     }
 
-    package var requiredLevel: FormatLevel { transaction.requiredLevel }
     package var consumesSpace: Bool { transaction.putBytes > 0 }
     package var storedBytes: Int { transaction.putBytes }
     package var payloadSize: Int { transaction.putBytes + transaction.summary.rangeBytes }

@@ -63,7 +63,7 @@ extension CacheBudget: ActionResult {
 /// One command evicts only a bounded number. Timers evict the remaining finished tasks and jobs. For
 /// idempotency records, the leader repeats this action while ``Coordination/hasExcessOutcomes`` is true.
 package struct SetCacheBudget: Action {
-    package static let code = ActionCode(115, 1), minLevel = FormatLevel.cacheBudget
+    package static let code = ActionCode(115, 1)
     package var budget = CacheBudget()
     package init() {}
 

@@ -3,7 +3,6 @@ package import Primitives
 /// Removes the oldest request outcomes. A leader proposes it when they exceed the group's share of memory.
 package struct TrimRequestOutcomes: Action {
     package static let code: ActionCode = ActionCode(151, 1)
-    package static let minLevel: FormatLevel = .namespaceLimits
     /// The number of outcomes to keep.
     package var count: UInt64 = 0
     package init() {}

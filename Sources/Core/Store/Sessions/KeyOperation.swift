@@ -109,7 +109,7 @@ package struct KeyOperationResults: ActionResult, FieldCodable {
 
 /// Runs operations in order, and writes their net effect at one revision unless one fails.
 package struct ApplyKeyOperations: Action {
-    package static let code = ActionCode(142, 1), minLevel = FormatLevel.consulAPI
+    package static let code = ActionCode(142, 1)
     package var operations: [KeyOperation] = []
     package init() {}
     package init(_ operations: [KeyOperation]) { self.operations = operations }

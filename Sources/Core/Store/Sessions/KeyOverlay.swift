@@ -76,7 +76,7 @@ struct KeyOverlay {
             return old
         }
         // Consul's clients know no other leases, and would not expect the key to expire.
-        if state.agreedLevel >= .hostLiveness, let lease = session, !state.hasSession(lease) { session = nil }
+        if state.rules.keepsSessionsOnPut, let lease = session, !state.hasSession(lease) { session = nil }
         if let old, old.valueCount == step.value.count, old.attributes == attributes, old.lease == session,
             old.value == step.value
         {

@@ -41,7 +41,7 @@ package struct Session: ActionResult, FieldCodable {
 
 /// Creates a session. ``RenewLease`` renews it, and ``RevokeLease`` destroys it.
 package struct CreateSession: Action {
-    package static let code = ActionCode(142, 2), minLevel = FormatLevel.consulAPI, consumesSpace = true
+    package static let code = ActionCode(142, 2), consumesSpace = true
     package var session = Session()
     /// The lease's time to live in milliseconds; nil for a lease without a timer.
     package var timeToLive: Int64?
@@ -50,10 +50,6 @@ package struct CreateSession: Action {
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try session.fields(&f)
         try f("ttl", &timeToLive, .lifetime)
-    }
-
-    package var requiredLevel: FormatLevel {
-        session.checks.contains(HealthCheck.livenessID) ? .hostLiveness : .consulAPI
     }
 
     package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
@@ -116,7 +112,7 @@ extension Keyspace {
 
     /// Returns whether a put leaves a key attached to this lease, so that it frees no lock.
     func outlastsPut(lease id: UnsafeRawBufferPointer) -> Bool {
-        unsafe agreedLevel >= .hostLiveness && hasSession(String(decoding: id, as: UTF8.self))
+        unsafe rules.keepsSessionsOnPut && hasSession(String(decoding: id, as: UTF8.self))
     }
 
     func isInLockDelay(_ key: [UInt8]) -> Bool { coordination.contains(RowKey(.keyLockDelay, "", key)) }

@@ -22,7 +22,6 @@ extension Limits {
 /// Creates or replaces an issuer.
 package struct PutIssuer: AccessAction, AuthorizedAction {
     package static let code: ActionCode = ActionCode(53, 60)
-    package static let minLevel: FormatLevel = .issuers
 
     package var issuer: Issuer = Issuer()
 
@@ -67,7 +66,6 @@ package struct PutIssuer: AccessAction, AuthorizedAction {
 /// Removes an issuer with its bindings and users, which a later issuer of that name must not inherit.
 package struct DeleteIssuer: AccessAction, AuthorizedAction {
     package static let code: ActionCode = ActionCode(53, 61)
-    package static let minLevel: FormatLevel = .issuers
 
     package var issuer: String = ""
 
@@ -91,7 +89,6 @@ package struct DeleteIssuer: AccessAction, AuthorizedAction {
 /// Creates or replaces a binding.
 package struct PutBinding: AccessAction, AuthorizedAction {
     package static let code: ActionCode = ActionCode(53, 62)
-    package static let minLevel: FormatLevel = .issuers
 
     package var binding: ClaimBinding = ClaimBinding()
 
@@ -139,7 +136,6 @@ package struct PutBinding: AccessAction, AuthorizedAction {
 
 package struct DeleteBinding: AccessAction, AuthorizedAction {
     package static let code: ActionCode = ActionCode(53, 63)
-    package static let minLevel: FormatLevel = .issuers
 
     package var binding: String = ""
 
@@ -163,7 +159,6 @@ package struct DeleteBinding: AccessAction, AuthorizedAction {
 /// Stores the result of a discovery, unless the issuer has moved meanwhile.
 package struct RecordIssuerMetadata: AccessAction {
     package static let code: ActionCode = ActionCode(53, 64)
-    package static let minLevel: FormatLevel = .issuers
 
     package var issuer: String = ""
     package var url: String = ""
@@ -195,7 +190,6 @@ package struct RecordIssuerMetadata: AccessAction {
 /// Creates a login token for a JWT that the proposing node has verified.
 package struct LogInIdentity: AccessAction {
     package static let code: ActionCode = ActionCode(53, 65)
-    package static let minLevel: FormatLevel = .issuers
 
     /// The ``IdentitySettings/epoch`` of the verification.
     package var epoch: UInt64 = 0

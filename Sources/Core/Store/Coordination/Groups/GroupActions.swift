@@ -95,7 +95,7 @@ package struct JoinGroup: AuthorizedAction {
         let row = RowKey.member(worker, of: group)
         state.coordination.attachHold(row, under: lease.id)
         var member = GroupMember { ($0.worker, $0.lease, $0.joinedAt) = (worker, lease.id, state.lastTime) }
-        member.isSuccessor = isSuccessor && state.agreedLevel >= .fencedLeave
+        member.isSuccessor = isSuccessor && state.rules.marksSuccessors
         member.number = state.coordination.nextNumber()
         state.coordination.set(row, member)
         state.coordination.notifications.append(
@@ -111,7 +111,7 @@ package struct JoinGroup: AuthorizedAction {
 /// tokens become stale. A request with a lease only renews that membership, so a replaced process cannot take
 /// the name back.
 package struct ClaimMembership: AuthorizedAction {
-    package static let code = ActionCode(120, 1), endsLeases = true, minLevel = FormatLevel.memberFencing
+    package static let code = ActionCode(120, 1), endsLeases = true
     /// The group, the worker and its time to live.
     package var join = JoinGroup()
     package var lease: String?
@@ -191,7 +191,6 @@ package struct LeaveGroup: AuthorizedAction {
 package struct ReleaseMembership: AuthorizedAction {
     package static let code: ActionCode = ActionCode(120, 2)
     package static let endsLeases: Bool = true
-    package static let minLevel: FormatLevel = .fencedLeave
     package var leave: LeaveGroup = LeaveGroup()
     package var lease: String?
     package init() {}

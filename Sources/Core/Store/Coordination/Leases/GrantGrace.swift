@@ -3,7 +3,6 @@ package import Primitives
 /// Gives clients time to renew after an outage, by restarting a batch of the timers that they can renew.
 package struct GrantGrace: Action {
     package static let code: ActionCode = ActionCode(150, 1)
-    package static let minLevel: FormatLevel = .outageGrace
     /// The longest grace period. It exceeds the reconnection backoff of common clients, and keeps a restart
     /// from renewing a key that lives for a day. Changing it would make replicas diverge.
     package static let maxMilliseconds: Int64 = 300_000

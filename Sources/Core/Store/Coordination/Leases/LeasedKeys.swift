@@ -68,7 +68,7 @@ extension Keyspace {
     /// Detaches the keys of a range deletion from their leases. `leased` is the number of deleted keys that
     /// had a lease.
     mutating func detach(_ deleted: [DeletedRecords], leased: Int) {
-        guard leased <= Limits.maxEagerDetachCount || agreedLevel < .sweptLeases else {
+        guard leased <= Limits.maxEagerDetachCount || !rules.sweepsLeases else {
             _ = coordination.arm(.sweep(after: RowKey(.leasedKey)), milliseconds: 1)
             return
         }

@@ -23,7 +23,7 @@ extension Keyspace {
         case .dedicated(let milliseconds):
             grantLease(
                 LeaseSettings(timeToLive: milliseconds), isPrivate: true,
-                hasLockKey: unsafe agreedLevel >= .safeRestore && (isConditional || isLockKey(key))
+                hasLockKey: unsafe rules.delaysLocksAfterRestore && (isConditional || isLockKey(key))
             ).id
         }
     }

@@ -111,7 +111,7 @@ public enum TimerCommand: Sendable, Equatable {
     /// Records the remaining time of these timers, so that a later leader can resume them.
     case elapsed(term: Term, [RemainingTime])
     /// Sets the state machine's time (the latest timestamp in the log) back to the wall clock of the leader
-    /// of `term`. All members must support the format level ``FormatLevel/timeTurnsBack``.
+    /// of `term`.
     case rewind(term: Term, to: WallTime)
 
     /// The remaining time of one timer.

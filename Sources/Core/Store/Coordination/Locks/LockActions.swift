@@ -33,7 +33,7 @@ package struct AcquireLock: LockAction {
     package var permission: RequiredPermission { RequiredPermission(.acquire, lock) }
 
     /// Requires permissions on both the lock and the request's lease. The lease is included here because the
-    /// generic ``attachedLease`` check is skipped at format levels below ``FormatLevel/owners``.
+    /// generic ``attachedLease`` check is skipped without ``ReplayRules/checksOwners``.
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         [permission] + state.requiredPermissions(toAttachTo: request.lease, by: authorizer)
     }

@@ -3,7 +3,7 @@ package import Primitives
 /// Records the URL at which a member serves the etcd API. etcd clients replace their endpoints with these.
 /// An empty URL removes the record.
 package struct PublishEtcdURL: Action {
-    package static let code = ActionCode(140, 5), minLevel = FormatLevel.etcdAPI
+    package static let code = ActionCode(140, 5)
     package var member = NodeID.zero, url = ""
     package init() {}
 

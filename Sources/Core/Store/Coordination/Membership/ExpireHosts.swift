@@ -3,7 +3,6 @@ package import Primitives
 /// Removes dead hosts that have no replicas. Unlike a node that an operator removes, they may join again.
 package struct ExpireHosts: Action {
     package static let code: ActionCode = ActionCode(121, 19)
-    package static let minLevel: FormatLevel = .fleet
     package var nodes: [NodeID] = []
     package init() {}
 
@@ -26,7 +25,6 @@ package struct ExpireHosts: Action {
 /// Adds an expired host under a new ID. It then rejoins as after a lost disk, which needs no token.
 package struct ReadmitHost: Action {
     package static let code: ActionCode = ActionCode(121, 20)
-    package static let minLevel: FormatLevel = .fleet
     package var node: NodeID = .zero
     package var url: String = ""
     /// Whether a host that has this URL is removed.

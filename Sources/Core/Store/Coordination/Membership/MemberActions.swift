@@ -67,8 +67,6 @@ package struct ChangeMembers: AuthorizedAction {
         try f.hidden(&removesUnlisted, extendedBy: &unreachable, unless: [], and: &reusesURL, unless: false)
     }
 
-    package var requiredLevel: FormatLevel { reusesURL ? .fleet : unreachable.isEmpty ? .first : .namespaces }
-
     package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ClusterMembers {

@@ -3,7 +3,6 @@ package import Primitives
 /// Records the fingerprint of a member's own key, with which it returns after the peer secret was replaced.
 package struct PublishMemberKey: Action {
     package static let code: ActionCode = ActionCode(121, 21)
-    package static let minLevel: FormatLevel = .secretRotation
     package var member: NodeID = .zero
     package var fingerprint: String = ""
     package init() {}

@@ -13,8 +13,7 @@ public struct Announcement: Sendable, Equatable {
     public var channel: String
     /// The payload.
     public var body: [UInt8]
-    /// Metadata for the receiving nodes, like ``LoggedMessage/context``. Empty below
-    /// ``FormatLevel/stampedAnnouncements``.
+    /// Metadata for the receiving nodes, like ``LoggedMessage/context``. Empty in old entries.
     public var context: [UInt8] = []
 
     /// Creates an announcement. The body is limited to ``Limits/valueBytes`` bytes.

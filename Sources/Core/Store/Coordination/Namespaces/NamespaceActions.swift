@@ -12,12 +12,8 @@ enum NamespaceActions {
     ]
 }
 
-/// An action that releases older than ``FormatLevel/namespaces`` cannot decode.
+/// An action on the catalogue of namespaces.
 package protocol NamespaceAction: Action {}
-
-extension NamespaceAction {
-    package static var minLevel: FormatLevel { .namespaces }
-}
 
 /// Creates a namespace, or changes its size limit or where its replicas are.
 package struct PutNamespace: NamespaceAction, AuthorizedAction {
@@ -51,11 +47,6 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
 
     package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
 
-    package var requiredLevel: FormatLevel {
-        if listsNodesOfAllShards { return .conditionalSettings }
-        return leaderZone != nil ? .fleet : maxBytes != nil ? .namespaceLimits : .namespaces
-    }
-
     /// Whether `nodes` can only describe shards that are pinned to different nodes, as a GET does.
     package var listsNodesOfAllShards: Bool {
         guard !isUpdate, let nodes, let replicaCount, let sharding else { return false }
@@ -74,7 +65,7 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
         }
         guard isUpdate else {
             let wanted: PutNamespace =
-                state.agreedLevel >= .conditionalSettings ? omittingCurrentPlacement(of: shards) : self
+                state.rules.ignoresRepeatedSettings ? omittingCurrentPlacement(of: shards) : self
             guard shards.allSatisfy(wanted.matches) else { throw .namespace(.exists(name)) }
             return NamespaceChange { $0.shards = shards }
         }
@@ -152,7 +143,7 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
             (shards[index].group, shards[index].continuesCounters) = (state.nextGroupID(), isReused)
             state.set(shards[index])
         }
-        let reportsGrants: Bool = isReused && state.agreedLevel >= .staleGrants
+        let reportsGrants: Bool = isReused && state.rules.reportsGrantsOnCreation
         return NamespaceChange {
             $0.shards = shards
             $0.isNew = true
@@ -205,7 +196,7 @@ package struct DeleteNamespace: NamespaceAction, AuthorizedAction {
         state.awaitLocks(of: state.shards(of: name))
         state.removeNamespace(name)
         // The result may be stored under an idempotency key, so its format depends on the level.
-        guard state.agreedLevel >= .namespaceLimits else { return NamespaceChange() }
+        guard state.rules.reportsGrantsOnDeletion else { return NamespaceChange() }
         return NamespaceChange { $0.remainingGrants = state.access.grants(naming: name) }
     }
 }

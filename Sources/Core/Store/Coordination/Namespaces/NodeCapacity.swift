@@ -42,7 +42,6 @@ package struct NodeCapacity: FieldCodable, Equatable {
 /// Stores a node's report and capacity, and gives the node the missing replicas that now fit on it.
 package struct ReportCapacity: Action {
     package static let code: ActionCode = ActionCode(121, 10)
-    package static let minLevel: FormatLevel = .nodeCapacity
     package var base: ReportNode = ReportNode()
     package var capacity: NodeCapacity = NodeCapacity()
     package init() {}

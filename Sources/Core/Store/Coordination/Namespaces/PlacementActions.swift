@@ -27,7 +27,6 @@ package struct ChangePlacement: NamespaceAction, AuthorizedAction {
 /// ``ChangePlacement`` with the settings of level 5.
 package struct ChangeFleetSettings: AuthorizedAction {
     package static let code: ActionCode = ActionCode(121, 18)
-    package static let minLevel: FormatLevel = .fleet
     package var base: ChangePlacement = ChangePlacement()
     package var removeAfter: Int64?
     package var leaderZone: String?
@@ -143,7 +142,7 @@ package struct MoveReplica: NamespaceAction, Equatable {
         let members = state.memberList.active.filter { hosts.contains($0.id) }
         if namespace.version == version, members.count == hosts.count, !state.placement(of: target).isDraining
         {
-            if namespace.isReady || state.agreedLevel < .fleet {
+            if namespace.isReady || !state.rules.restartsCreationOnMove {
                 namespace.assign(to: members, because: reason)
             } else {
                 state.restartCreation(of: &namespace, on: members)

@@ -36,7 +36,7 @@ package struct PlacementPlanner {
         placer = ReplicaPlacer(state, namespaces: namespaces, unreachable: silence.keys)
         suspendsRepairs = Self.suspendsRepairs(
             unreachable: Set(silence.keys), of: placer.candidates.count, hosting: namespaces)
-        if state.agreedLevel >= .fleet { groups = namespaces.filter { !$0.isReady && !$0.isPinned } }
+        groups = namespaces.filter { !$0.isReady && !$0.isPinned }
         for namespace in namespaces where namespace.isReady && !namespace.awaitsHosts {
             guard namespace.voters.count(where: isReachable) * 2 > namespace.voters.count else { continue }
             groups.append(namespace)

@@ -91,7 +91,7 @@ struct ReplicaPlacer {
     private var indices: [NodeID: Int] = [:]
     /// The largest reported size of each group's replicas.
     private var sizes: [GroupID: Int] = [:]
-    /// Below ``FormatLevel/nodeCapacity``, the state machine places replicas whether or not they fit.
+    /// Old entries place replicas whether or not they fit.
     private var checksCapacity: Bool = false
     /// The voters that have deferred seeds to pass on, and the size of all of those.
     private var seedHolders: Set<NodeID> = []
@@ -114,7 +114,7 @@ struct ReplicaPlacer {
 
     init(_ state: Keyspace, namespaces: some Sequence<Namespace>, unreachable: some Sequence<NodeID> = []) {
         self.init(members: state.memberList.active) { state.placement(of: $0.id).report.zone }
-        checksCapacity = state.agreedLevel >= .nodeCapacity
+        checksCapacity = state.rules.checksNodeCapacity
         for index in candidates.indices {
             let placement = state.placement(of: candidates[index].id)
             candidates[index].isDraining = placement.isDraining
@@ -302,7 +302,7 @@ extension Keyspace {
             if namespace.isReady {
                 // After a recovery, dead members are removed one by one. None may get a replica meanwhile.
                 let addsUnreachable: Bool =
-                    agreedLevel < .onlineRestore || old.replicas.contains { memberList.hasRemoved($0.node) }
+                    !rules.avoidsUnreachableNodes || old.replicas.contains { memberList.hasRemoved($0.node) }
                 namespace.assign(
                     to: placer.nodes(for: namespace, addsUnreachable: addsUnreachable), because: .request)
             } else if old.replicas.contains(where: { memberList.hasRemoved($0.node) }) {

@@ -74,7 +74,6 @@ extension Namespace {
 /// Commits a shard's size limit in its own group.
 package struct SetSizeLimit: Action {
     package static let code: ActionCode = ActionCode(121, 11)
-    package static let minLevel: FormatLevel = .namespaceLimits
     package var limit: SizeLimit = SizeLimit()
     package init() {}
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&limit) }

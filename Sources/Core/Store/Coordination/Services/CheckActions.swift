@@ -14,8 +14,6 @@ package struct PutCheck: InstanceAction {
         try f.hidden(&check)
     }
 
-    package var requiredLevel: FormatLevel { check.definition.requiredLevel }
-
     package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         let permissions: [Permission] = check.definition.isActive ? [.write, .admin] : [.write]
         return permissions.map { state.requiredPermission(to: $0, selector) }
@@ -119,7 +117,7 @@ package struct CheckVerdict: FieldCodable, Equatable {
 /// Applies the verdicts of the leader of `term`. They are void in another term, because a leader that was cut
 /// off has missed heartbeats.
 package struct RecordVerdicts: Action {
-    package static let code = ActionCode(141, 8), minLevel = FormatLevel.services
+    package static let code = ActionCode(141, 8)
     package var term = Term.zero, verdicts: [CheckVerdict] = []
     package init() {}
 

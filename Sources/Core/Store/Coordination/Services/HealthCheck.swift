@@ -15,7 +15,7 @@ package enum HealthStatus: UInt8, StringEnumValue, Comparable {
     package static func < (a: HealthStatus, b: HealthStatus) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// The settings of a probe that need ``FormatLevel/extendedProbes``.
+/// The optional settings of a probe.
 package struct ProbeOptions: FieldCodable, Equatable {
     package var body: String = ""
     package var followsRedirects: Bool = false
@@ -66,11 +66,6 @@ package struct CheckDefinition: FieldCodable, Equatable {
 
     /// Whether a node connects to the target.
     package var isActive: Bool { kind == .http || kind == .tcp || kind == .grpc }
-
-    package var requiredLevel: FormatLevel {
-        if warningThreshold > 0 { return .hostLiveness }
-        return kind == .grpc || options != ProbeOptions() ? .extendedProbes : .services
-    }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&kind)

@@ -4,7 +4,6 @@ package import Primitives
 /// when it is removed. Their sessions end at once.
 package struct SetFailedHosts: Action {
     package static let code: ActionCode = ActionCode(141, 21)
-    package static let minLevel: FormatLevel = .hostLiveness
 
     /// The action is void in another term, because a leader that was cut off sees healthy nodes fail.
     package var term: Term = .zero

@@ -33,8 +33,6 @@ package protocol InstanceAction: Action where Output == InstanceChange {
 }
 
 extension InstanceAction {
-    package static var minLevel: FormatLevel { .services }
-
     package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         [state.requiredPermission(to: .write, selector)]
     }
@@ -43,7 +41,7 @@ extension InstanceAction {
 /// Creates or replaces an instance. Maintenance, and the status of unchanged active checks, are kept. TTLs
 /// and deregistration periods start again.
 package struct RegisterInstance: Action {
-    package static let code = ActionCode(141, 1), minLevel = FormatLevel.services, consumesSpace = true
+    package static let code = ActionCode(141, 1), consumesSpace = true
     package var instance = ServiceInstance()
     /// Whether existing checks stay although `instance` does not list them.
     package var keepsOtherChecks = false
@@ -58,9 +56,6 @@ package struct RegisterInstance: Action {
     }
 
     package var storedBytes: Int { instance.storedBytes }
-    package var requiredLevel: FormatLevel {
-        instance.checks.reduce(instance.formatLevel) { max($0, $1.definition.requiredLevel) }
-    }
 
     package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         var required = [RequiredPermission.service(.write, instance.service)]
@@ -162,7 +157,7 @@ package struct SetMaintenance: InstanceAction {
 
 /// Removes a host's node entry and all its instances.
 package struct DeregisterNode: Action {
-    package static let code = ActionCode(141, 4), minLevel = FormatLevel.services
+    package static let code = ActionCode(141, 4)
     package var node = ""
     package init() {}
 

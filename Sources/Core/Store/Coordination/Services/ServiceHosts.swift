@@ -24,7 +24,7 @@ package enum HostAddress {
 extension Keyspace {
     /// Returns the node entry whose checks count for an instance, whatever the reader may see.
     package func hostEntry(of instance: ServiceInstance) -> ServiceInstance? {
-        guard agreedLevel >= .serviceHosts, !instance.node.isEmpty, !instance.service.isEmpty else {
+        guard rules.propagatesHostHealth, !instance.node.isEmpty, !instance.service.isEmpty else {
             return nil
         }
         // Earlier levels merged the local clients of all machines. One of them must not fail the others.
@@ -49,7 +49,7 @@ extension Keyspace {
 
     /// Stores a host's instances again, so that their statuses, counts and indexes follow its checks.
     mutating func propagateHealth(ofHost node: String) {
-        guard agreedLevel >= .serviceHosts else { return }
+        guard rules.propagatesHostHealth else { return }
         for instance in instances(onNode: node) where !instance.key.isNodeEntry {
             storeInstance(instance, replacing: instance, hasHostChanged: true)
         }
@@ -63,7 +63,6 @@ extension Keyspace {
 /// Makes several changes to one host, or none if one is rejected.
 package struct UpdateHost: Action {
     package static let code: ActionCode = ActionCode(141, 20)
-    package static let minLevel: FormatLevel = .serviceHosts
     package static let consumesSpace: Bool = true
 
     /// The instances that first move to ``node`` and ``address``, from a former name of the host.
@@ -84,7 +83,6 @@ package struct UpdateHost: Action {
 
     /// The checks and registrations, in the order in which they apply.
     package var steps: [any Action] { (checks as [any Action]) + (registrations as [any Action]) }
-    package var requiredLevel: FormatLevel { steps.reduce(Self.minLevel) { max($0, $1.requiredLevel) } }
     package var storedBytes: Int { steps.reduce(0) { $0 + $1.storedBytes } }
 
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {

@@ -89,7 +89,7 @@ package struct TaggedAddress: FieldCodable, Equatable {
     }
 }
 
-/// The fields of an instance that need ``FormatLevel/serviceHosts``.
+/// An instance's tagged addresses, and the status of its host.
 package struct InstanceDetails: FieldCodable, Equatable {
     package var taggedAddresses: [TaggedAddress] = []
     package var nodeTaggedAddresses: [NamedValue] = []
@@ -180,17 +180,6 @@ package struct ServiceInstance: FieldCodable, Equatable {
         return storageError
     }
 
-    /// The format level that the instance needs, apart from its checks.
-    var formatLevel: FormatLevel {
-        if service.utf8.contains(UInt8(ascii: " "))
-            || tags.contains(where: { $0.utf8.count > Limits.shortTagBytes })
-        {
-            return .hostLiveness
-        }
-        return details == InstanceDetails() && (service.isEmpty || ServiceName.isLabel(service))
-            ? .services : .serviceHosts
-    }
-
     /// The rules that apply to log entries. A stricter rule here would change the effect of old entries.
     var storageError: String? {
         if !key.isNodeEntry {
@@ -230,8 +219,6 @@ extension Limits {
     package static let checksPerInstance = 16
     package static let instanceBytes = 64 << 10
     static let tagBytes: Int = 16 << 10
-    /// The limit below ``FormatLevel/hostLiveness``.
-    static let shortTagBytes: Int = 1_024
     /// The maximum length of a check's output, and of the reason for maintenance.
     package static let checkOutputBytes = 1_024
     static let nameRule = "1 to \(nameBytes) bytes without control characters"

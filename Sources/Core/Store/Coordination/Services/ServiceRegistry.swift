@@ -202,7 +202,7 @@ extension Keyspace {
 
     /// Wakes the queries that list the cluster's own nodes, which have no rows here.
     mutating func recordChangeOfNodes() {
-        guard agreedLevel >= .hostLiveness else { return }
+        guard rules.indexesChangesOfNodes else { return }
         var registry: RegistrySummary = registry
         registry.index = coordination.nextNumber() + 1
         registry.removalIndex = registry.index

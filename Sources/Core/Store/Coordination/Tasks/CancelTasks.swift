@@ -3,7 +3,6 @@ package import Primitives
 /// Cancels the matching ones among a bounded number of tasks.
 package struct CancelTasks: TaskAction {
     package static let code: ActionCode = ActionCode(8, 28)
-    package static let minLevel: FormatLevel = .taskFailures
     /// The number of tasks that one command examines.
     static let pageSize: Int = 1_000
 

@@ -5,7 +5,6 @@ package import Primitives
 package struct RetryFailedTasks: TaskAction {
     package static let code: ActionCode = ActionCode(8, 24)
     package static let consumesSpace: Bool = true
-    package static let minLevel: FormatLevel = .taskControl
     /// The number of tasks that one command examines.
     static let pageSize: Int = 1_000
     private static let maxDepth: Int = 16

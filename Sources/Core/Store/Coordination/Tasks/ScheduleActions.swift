@@ -17,10 +17,6 @@ package struct PutSchedule: TaskAction {
 
     package var permission: RequiredPermission { RequiredPermission(.write, .schedules, name) }
 
-    package var requiredLevel: FormatLevel {
-        max(plan.zone == nil ? .first : .timeZones, plan.task.requiredLevel)
-    }
-
     /// Also requires the permission to add the task, because the schedule will add tasks on the caller's
     /// behalf.
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
@@ -38,7 +34,7 @@ package struct PutSchedule: TaskAction {
         }
         var schedule = known ?? Schedule(name: name, plan: plan, next: next)
         (schedule.plan, schedule.next) = (plan, next)
-        if state.agreedLevel >= .staleGrants {
+        if state.rules.recordsScheduleOwners {
             schedule.owner = state.access.isEnabled ? state.sender?.principal.user : nil
         }
         state.coordination.set(schedule)
@@ -90,7 +86,6 @@ extension ScheduleControl {
 /// Pauses or resumes a schedule. Runs that were due meanwhile are not made up for.
 package struct PauseSchedule: ScheduleControl {
     package static let code: ActionCode = ActionCode(8, 25)
-    package static let minLevel: FormatLevel = .taskControl
     package var name: String = ""
     package var isPaused: Bool = true
 
@@ -118,7 +113,6 @@ package struct PauseSchedule: ScheduleControl {
 package struct TriggerSchedule: ScheduleControl {
     package static let code: ActionCode = ActionCode(8, 26)
     package static let consumesSpace: Bool = true
-    package static let minLevel: FormatLevel = .taskControl
     package var name: String = ""
 
     package init() {}

@@ -189,7 +189,7 @@ extension Keyspace {
     /// Checks the user and not its token, so that a schedule outlives a login.
     package func isAuthorized(_ schedule: Schedule) -> Bool {
         guard access.isEnabled, let owner = schedule.owner else { return true }
-        let user: Authorizer = access.authorizer(Principal(user: owner), at: lastTime, level: agreedLevel)
+        let user: Authorizer = access.authorizer(Principal(user: owner), at: lastTime, rules: rules)
         return user.allows(RequiredPermission(.write, .schedules, schedule.name))
             && user.allows(AddTask(schedule.plan.task).permission)
     }

@@ -38,7 +38,6 @@ package struct AddTask: TaskAction {
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&task) }
 
     package var permission: RequiredPermission { RequiredPermission(.write, .tasks, task.kind) }
-    package var requiredLevel: FormatLevel { task.requiredLevel }
 
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         [permission] + dependencyPermissions(in: state, by: authorizer)
@@ -72,7 +71,6 @@ package struct AddTaskBatch: TaskAction {
     package init(_ batch: TaskBatch) { self.batch = batch }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&batch) }
-    package var requiredLevel: FormatLevel { batch.items.lazy.map(\.task.requiredLevel).max() ?? .first }
 
     package var permission: RequiredPermission { RequiredPermission(.write, .tasks, .some) }
 
@@ -139,7 +137,6 @@ package struct ClaimTasks: TaskAction {
         copy.fields(&writer)
     }
 
-    package var requiredLevel: FormatLevel { isProvisional ? .taskFailures : .first }
     package var permission: RequiredPermission { RequiredPermission(.acquire, .tasks) }
 
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
@@ -188,7 +185,7 @@ package struct CancelTask: TaskAction {
 
 /// Runs a failed or cancelled task again, under the same id.
 package struct RetryTask: TaskAction {
-    package static let code = ActionCode(8, 23), consumesSpace = true, minLevel = FormatLevel.taskRetry
+    package static let code = ActionCode(8, 23), consumesSpace = true
     package var id = TaskID(0)
     package init() {}
     package init(_ id: TaskID) { self.id = id }

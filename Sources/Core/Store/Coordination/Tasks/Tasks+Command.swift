@@ -9,7 +9,7 @@ extension Keyspace {
         guard let task = coordination.task(deduplicating: new), !coordination.hasExpiredDedupeID(task) else {
             return nil
         }
-        let isPerKind = access.isEnabled && agreedLevel >= .owners
+        let isPerKind = access.isEnabled && rules.deduplicatesTasksByKind
         return !isPerKind || task.kind.utf8.elementsEqual(new.kind.utf8) ? task : nil
     }
 

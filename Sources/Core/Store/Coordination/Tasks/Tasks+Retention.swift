@@ -1,4 +1,4 @@
-// The retention of finished tasks. From level 4, failed and cancelled tasks have an index of their own, so
+// The retention of finished tasks. Failed and cancelled tasks have an index of their own, so
 // that they are kept longer and completed tasks cannot evict all of them.
 
 import Primitives
@@ -23,7 +23,7 @@ extension Coordination {
         if taskCounts.tickTimer == 0 { taskCounts.tickTimer = armTick() }
         let entry: FinishedTask = FinishedTask(
             task: task.id.number, tick: taskCounts.tick, bytes: UInt64(bytes))
-        if task.state.isRetryable, value(RowKey(.agreedLevel)) ?? FormatLevel.first >= .taskControl {
+        if task.state.isRetryable, rules.indexesRetryableTasks {
             addRetryable(&task, entry, number: nextNumber())
         } else {
             set(RowKey(.finishedTask, nextNumber()), entry)
@@ -39,7 +39,7 @@ extension Coordination {
         set(RowKey(.retryableTask, number), entry)
     }
 
-    /// Moves the tasks that failed before level 4 to their own index.
+    /// Moves the tasks that old entries have failed to their own index.
     mutating func indexRetryableTasks() {
         guard retryableCount > 0 else { return }
         for key in keys(RowKey(.finishedTask)) {

@@ -367,7 +367,7 @@ extension Coordination {
     }
 
     private func recordLostWorker(of task: inout TaskRecord) {
-        task.hasLostWorker = value(RowKey(.agreedLevel)) ?? FormatLevel.first >= .taskFailures
+        task.hasLostWorker = rules.recordsLostWorkers
     }
 
     /// Records a failed attempt. Returns the retry delay in milliseconds, or nil if the task failed

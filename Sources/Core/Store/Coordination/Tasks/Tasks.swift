@@ -69,11 +69,6 @@ public struct NewTask: Sendable, Equatable {
         self.kind = kind
         self.payload = payload
     }
-
-    var requiredLevel: FormatLevel {
-        if backoff != nil { return .taskFailures }
-        return timeLimit == nil ? .first : .taskControl
-    }
 }
 
 /// A worker's time-limited claim on a task.

@@ -57,7 +57,6 @@ package struct RegisterWorker: TaskAction {
 /// registration takes precedence.
 package struct RegisterPassiveWorker: TaskAction {
     package static let code: ActionCode = ActionCode(8, 27)
-    package static let minLevel: FormatLevel = .taskControl
     package var name: String = ""
     package var timeToLive: Int64 = 0
 

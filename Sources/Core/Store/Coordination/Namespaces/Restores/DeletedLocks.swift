@@ -52,7 +52,6 @@ package struct DeletedLocks: FieldCodable, Equatable {
 /// Adds the locks of a node's closed replica to a ``DeletedLocks`` record.
 package struct ReportDeletedLocks: Action {
     package static let code: ActionCode = ActionCode(121, 17)
-    package static let minLevel: FormatLevel = .safeRestore
     private var name: String = ""
     private var group: GroupID = .first
     private var node: NodeID = .zero
@@ -110,7 +109,6 @@ package struct ReportDeletedLocks: Action {
 /// Passes the reported locks on to a namespace's restored groups, which can then start.
 package struct InheritLocks: Action {
     package static let code: ActionCode = ActionCode(121, 15)
-    package static let minLevel: FormatLevel = .safeRestore
     private var name: String = ""
     /// The newest of the waiting groups. Those of a later restore have other predecessors.
     private var group: GroupID = .first
@@ -190,7 +188,7 @@ extension Keyspace {
 
     /// Asks the nodes of a namespace's groups that are leaving the catalogue for their locks.
     mutating func awaitLocks(of entries: [Namespace]) {
-        guard agreedLevel >= .safeRestore, let namespace = entries.first?.baseName else { return }
+        guard rules.delaysLocksAfterRestore, let namespace = entries.first?.baseName else { return }
         let earlier: [DeletedLocks] = deletedLocks(of: namespace)
         for var record in earlier where record.isInherited && entries.contains(where: record.precedes) {
             // An operator may have ended an inherited delay. What remains is in the successor's own report.

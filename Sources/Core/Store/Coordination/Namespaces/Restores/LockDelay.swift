@@ -144,7 +144,6 @@ private enum HolderKind: String, CaseIterable {
 /// Sets a restored group's replicas, and starts the lock delay of the group that it replaces.
 package struct DelayLocks: Action {
     package static let code: ActionCode = ActionCode(121, 16)
-    package static let minLevel: FormatLevel = .safeRestore
     package var base: SetReplicas = SetReplicas()
     package var delay: LockDelay = LockDelay()
     package init() {}
@@ -205,7 +204,7 @@ extension Keyspace {
 
     /// Records the time to live of a lease under which a lock can be held, or that is a key's own.
     mutating func recordLockLease(milliseconds: Int64, ofKey isKey: Bool = false) {
-        guard agreedLevel >= .safeRestore else { return }
+        guard rules.delaysLocksAfterRestore else { return }
         let kind: HolderKind = isKey ? .keys : .holders
         let row: RowKey = milliseconds < LockDelay.longLease ? RowKey(.longestLease) : kind.longestLeaseRow
         if milliseconds > coordination.value(row) ?? 0 { coordination.set(row, milliseconds) }
@@ -237,7 +236,7 @@ extension Keyspace {
 
     /// Delays the locks that a later state may have granted.
     package mutating func start(_ delay: LockDelay) {
-        guard agreedLevel >= .safeRestore else { return }
+        guard rules.delaysLocksAfterRestore else { return }
         // A second restore must wait as long.
         recordLockLease(milliseconds: delay.milliseconds)
         startDelay(in: Self.allLocks, milliseconds: longestLease)

@@ -10,7 +10,6 @@ extension Limits {
 /// Starts a job, in place of the namespace's earlier one.
 package struct BeginRestore: AuthorizedAction {
     package static let code: ActionCode = ActionCode(121, 12)
-    package static let minLevel: FormatLevel = .onlineRestore
     /// Its shards have no groups and no nodes yet.
     package var job: RestoreJob = RestoreJob()
     /// Whether the operator has agreed to replace live data.
@@ -82,7 +81,6 @@ package struct BeginRestore: AuthorizedAction {
 /// Gives up a job that is still loading, which leaves the namespace as it was.
 package struct CancelRestore: AuthorizedAction {
     package static let code: ActionCode = ActionCode(121, 13)
-    package static let minLevel: FormatLevel = .onlineRestore
     package var name: String = ""
     package init() {}
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&name) }
@@ -106,7 +104,6 @@ package struct CancelRestore: AuthorizedAction {
 /// Records a node's progress with a job. It has no effect if the job has moved on or was replaced.
 package struct AdvanceRestore: Action, Equatable {
     package static let code: ActionCode = ActionCode(121, 14)
-    package static let minLevel: FormatLevel = .onlineRestore
 
     package enum Step: UInt8, StringEnumValue {
         /// The seed of `group` is on its node's disk.
@@ -221,7 +218,7 @@ extension Keyspace {
             var entry: Namespace = shard.entry
             entry.isReady = true
             entry.isRestoring = true
-            entry.restored.awaitsLocks = agreedLevel >= .safeRestore
+            entry.restored.awaitsLocks = rules.delaysLocksAfterRestore
             entry.createdAt = lastTime
             entry.replicas[0].isVoter = true
             entry.assign(to: try placer.reachableNodes(of: shard), because: .request)

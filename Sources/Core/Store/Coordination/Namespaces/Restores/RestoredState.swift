@@ -1,4 +1,4 @@
-package import Primitives
+import Primitives
 
 extension Keyspace {
     /// The rows that only the root group may have, or that the new group sets itself.
@@ -32,8 +32,8 @@ extension Keyspace {
     ///
     /// The group copies the cluster's current users. Those of the backup must neither gain access nor have
     /// their password hashes exposed to the namespace's administrators.
-    package mutating func becomeRestoredNamespace(maxLevel: FormatLevel = .newest) {
-        beginNewHistory(maxLevel: maxLevel)
+    package mutating func becomeRestoredNamespace() {
+        beginNewHistory()
         for name in access.users.keys { removeUser(name) }
         for name in access.roles.keys { removeRole(name) }
         for token in access.tokens.values { removeToken(token.id) }

@@ -1,0 +1,83 @@
+import Primitives
+
+/// The rules by which entries are applied at a format level. No other code in the store knows a level below
+/// ``FormatLevel/oldestServed``, from which on every flag is true.
+///
+/// Logs and incremental backups still hold entries of lower levels, and those must keep their effect: even
+/// the numbers that they draw name timers in later entries. So a flag's level must never change.
+package struct ReplayRules: Sendable {
+    /// The rules of every replica that serves requests.
+    package static let current: ReplayRules = ReplayRules(level: .newest)
+
+    private let level: UInt16
+
+    init(level: FormatLevel) { self.level = level.rawValue }
+
+    // MARK: Keys and leases
+
+    /// A timer detaches the keys of a large range deletion from their leases.
+    var sweepsLeases: Bool { level >= 2 }
+    var compactsWriteOrder: Bool { level >= 3 }
+    var recordsCompactedDeletions: Bool { level >= 4 }
+    var recordsTimeOfCounterJump: Bool { level >= 4 }
+    var recordsTimeOfCompaction: Bool { level >= 5 }
+    var recordsClockSteps: Bool { level >= 5 }
+    /// A put leaves a key in its Consul session, and Consul's writes detach it from any other lease.
+    var keepsSessionsOnPut: Bool { level >= 5 }
+
+    // MARK: Access
+
+    var checksOwners: Bool { level >= 3 }
+    /// A token with selected roles still has the deny grants of all its user's roles.
+    var tokensInheritDenials: Bool { level >= 3 }
+    /// Namespaces get no copies of logins, and old logins make room for new ones.
+    var keepsLoginsInRoot: Bool { level >= 5 }
+    /// A write that repeats the stored settings changes nothing.
+    var ignoresRepeatedSettings: Bool { level >= 5 }
+
+    // MARK: Tasks and groups
+
+    var deduplicatesTasksByKind: Bool { level >= 3 }
+    var indexesRetryableTasks: Bool { level >= 4 }
+    var recordsLostWorkers: Bool { level >= 5 }
+    var recordsScheduleOwners: Bool { level >= 5 }
+    var marksSuccessors: Bool { level >= 5 }
+
+    // MARK: Services
+
+    var propagatesHostHealth: Bool { level >= 4 }
+    var indexesChangesOfNodes: Bool { level >= 5 }
+
+    // MARK: Namespaces
+
+    var checksNodeCapacity: Bool { level >= 4 }
+    /// A change of members gives an unreachable node a replica only in place of a removed one.
+    var avoidsUnreachableNodes: Bool { level >= 4 }
+    var reportsGrantsOnDeletion: Bool { level >= 4 }
+    var reportsGrantsOnCreation: Bool { level >= 5 }
+    /// Moving a replica of a namespace that is not ready restarts its creation.
+    var restartsCreationOnMove: Bool { level >= 5 }
+    /// The state records what the lock delay after a restore needs.
+    var delaysLocksAfterRestore: Bool { level >= 5 }
+}
+
+extension Coordination {
+    /// The keyspace's rules, for code that has only the rows.
+    var rules: ReplayRules { ReplayRules(level: value(RowKey(.agreedLevel)) ?? .first) }
+}
+
+extension Keyspace {
+    var rules: ReplayRules { ReplayRules(level: agreedLevel) }
+
+    /// Adds the rows that the current rules expect, and that entries under the `old` ones did not write.
+    mutating func backfill(since old: ReplayRules) {
+        if !old.indexesRetryableTasks, rules.indexesRetryableTasks { coordination.indexRetryableTasks() }
+        if !old.recordsCompactedDeletions { resetCompactedDeletions() }
+        if !old.propagatesHostHealth { propagateHealthOfAllHosts() }
+        if !old.delaysLocksAfterRestore, rules.delaysLocksAfterRestore { recordLongestLease() }
+        // Namespaces then update their copies, and drop the users of others.
+        if !old.keepsLoginsInRoot, rules.keepsLoginsInRoot, access.isBootstrapped { recordAccessChange() }
+        // The cached permissions were resolved by the old rules.
+        recentPrincipals = []
+    }
+}
