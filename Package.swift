@@ -106,12 +106,13 @@ let package = Package(
 
         // A node's replicated state and the peer wire format
         target("Core/Replication", ["Primitives", "Consensus", "Store"], pure),
-        target("Core/Wire", ["Primitives", "Clocks", "JSON", "Consensus", "Replication"], pure),
+        target("Core/Wire", ["Primitives", "Clocks", "Consensus", "Replication"], pure),
         target("Core/NodeCore", ["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], pure),
         target("Core/WatchProtocol", ["Primitives", "JSON", "Store"], pure),
         target("Core/Watches", ["Primitives", "JSON", "Store", "WatchProtocol"], pure),
 
         // Operating system and third-party libraries
+        target("Server/Text", ["Primitives"], pure),
         target("Server/CPlatform"),
         target("Server/Platform", ["Primitives", "CPlatform"]),
         .systemLibrary(
@@ -121,8 +122,8 @@ let package = Package(
         .systemLibrary(
             name: "COpenSSL", path: "Sources/Server/COpenSSL", pkgConfig: "openssl",
             providers: [.apt(["libssl-dev"])]),
-        target("Server/TLS", ["Primitives", "Platform", "COpenSSL"]),
-        target("Server/Cryptography", ["Primitives", "COpenSSL"]),
+        target("Server/TLS", ["Primitives", "Text", "Platform", "COpenSSL"]),
+        target("Server/Cryptography", ["Primitives", "Text", "COpenSSL"]),
         .systemLibrary(
             name: "CNghttp2", path: "Sources/Server/CNghttp2", pkgConfig: "libnghttp2",
             providers: [.apt(["libnghttp2-dev"])]),
@@ -137,10 +138,10 @@ let package = Package(
         target("Server/PeerTransport", ["Primitives", "Platform", "Curl"]),
         target(
             "Server/BackupStorage",
-            ["Primitives", "HTTP", "Store", "WAL", "Platform", "DiskIO", "Curl", "Cryptography"]),
+            ["Primitives", "Text", "HTTP", "Store", "WAL", "Platform", "DiskIO", "Curl", "Cryptography"]),
         target("Server/DNS", ["Primitives"], pure),
         target("Server/Admission", ["Primitives", "Store", "Cryptography", "Reservations"], pure),
-        target("Server/JWT", ["Primitives", "JSON", "Store", "Cryptography"], pure),
+        target("Server/JWT", ["Primitives", "Text", "JSON", "Store", "Cryptography"], pure),
         target("Server/COpenAPI"),
         target("Server/CWebUI", [], exclude: ["page", "monitoring"]),
         target(
@@ -161,15 +162,17 @@ let package = Package(
         target(
             "Node/NodeSettings",
             [
-                "BackupStorage", "Cryptography", "DNS", "Links", "Platform", "Primitives", "Store", "TLS",
+                "BackupStorage", "Cryptography", "DNS", "Links", "Platform", "Primitives", "Text", "Store",
+                "TLS",
                 "WAL",
             ]),
+        target("Node/Migration", ["BackupStorage", "Platform", "Primitives", "Store"]),
         target(
             "Node/NodeStorage",
             [
                 "API", "Admission", "BackupStorage", "Consensus", "Cryptography", "Diagnostics", "DiskIO",
-                "NodeCore", "NodeSettings", "Platform", "Primitives", "Replication", "Store", "Telemetry",
-                "WAL", "Workers",
+                "Migration", "NodeCore", "NodeSettings", "Platform", "Primitives", "Replication", "Store",
+                "Telemetry", "WAL", "Workers",
             ]),
         target(
             "Node/PeerAuthentication",
@@ -215,7 +218,7 @@ let package = Package(
             [
                 "API", "Admission", "Clocks", "ClusterDiscovery", "Consensus", "Cryptography", "Diagnostics",
                 "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
-                "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
+                "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives", "Text",
                 "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
                 "Curl", "JWT", "Workers",
             ]),
@@ -248,12 +251,12 @@ let package = Package(
             ]),
 
         // Client library and command line
-        target("Client/ParleyClient", ["Primitives", "JSON", "Curl", "TLS"]),
-        target("CLI/CLISupport", ["Primitives", "JSON", "Platform", "ParleyClient", arguments]),
+        target("Client/ParleyClient", ["Primitives", "Text", "JSON", "Curl", "TLS"]),
+        target("CLI/CLISupport", ["Primitives", "Text", "JSON", "Platform", "ParleyClient", arguments]),
         target(
             "CLI/Bench",
             [
-                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
+                "Primitives", "Text", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
                 "COpenSSL", "CNghttp2",
                 "TLS", arguments,
             ]),
@@ -262,7 +265,8 @@ let package = Package(
         target(
             "CLI/Commands",
             [
-                "Primitives", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport", "Bench",
+                "Primitives", "Text", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport",
+                "Bench",
                 "EtcdMigration", "Cryptography", "HTTP", arguments,
             ],
             common + unoptimized),
@@ -272,17 +276,18 @@ let package = Package(
         target(
             "CLI/Apply",
             [
-                "Primitives", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient", "CLISupport",
+                "Primitives", "Text", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient",
+                "CLISupport",
                 "CYAML",
             ],
             common + unoptimized),
         program(
             "CLI/parley",
             [
-                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
+                "Primitives", "Text", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
                 "Commands",
                 arguments, log, "TLS", "Cryptography", "ClusterDiscovery", "NodeRuntime", "NodeSettings",
-                "NodeStorage",
+                "NodeStorage", "Migration",
                 "Store", "PeerAuthentication", "Diagnostics", "Apply",
                 "JWT",
             ]),
@@ -326,8 +331,9 @@ let package = Package(
         tests("Store"),
         tests("WAL", ["DiskSimulator", "Consensus", "Primitives"]),
         tests("Replication", ["Consensus", "Store", "Primitives"]),
-        tests("Wire", ["Clocks", "Replication", "Consensus", "JSON", "Primitives"]),
+        tests("Wire", ["Clocks", "Replication", "Consensus", "Primitives"]),
         tests("NodeCore", ["WAL", "Wire", "Replication", "Store", "Consensus", "Primitives"]),
+        tests("Text", []),
         tests("Platform"),
         tests("Workers", ["Platform", "Primitives"]),
         tests("HTTPServer", ["HTTP", "Platform", "Primitives", "Reservations", "TLS", "Curl"]),
@@ -362,8 +368,8 @@ let package = Package(
             [
                 "API", "Admission", "BackupStorage", "Clocks", "ClusterDiscovery", "Consensus",
                 "Cryptography", "Curl", "Diagnostics", "DiskIO", "FaultInjection", "Gossip", "HTTP",
-                "HTTPServer", "JSON", "Links", "NamespaceHosting", "NamespaceRuntime", "NodeCore",
-                "NodeServices", "NodeSettings",
+                "HTTPServer", "JSON", "Links", "Migration", "NamespaceHosting", "NamespaceRuntime",
+                "NodeCore", "NodeServices", "NodeSettings",
                 "NodeStorage", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
                 "ReplicaRuntime", "Replication", "RootRuntime", "Store", "TLS", "WAL", "WatchProtocol",
                 "Watches", "Wire", "Workers",

@@ -30,7 +30,7 @@ import Testing
         let (first, last) = (range.lowerBound, range.upperBound)
         let content: BackupFileName.Content =
             isTail ? .tail(first: first, last: last) : .changes(first: first, last: last)
-        return try store(try log.file(range).encode(), as: log.name(content, at: last))
+        return try store(try log.file(range).encodeInItsFormat(), as: log.name(content, at: last))
     }
 
     private func mark(_ log: TestLog, _ index: UInt64, until: UInt64) throws {

@@ -293,8 +293,10 @@ private final class MemoryDestination: BackupDestination {
     @Test func `incremental backups leave space for the next full backup`() throws {
         let destination = MemoryDestination()
         destination.capacity = 2_000
+        let origin: IncrementalFile.Origin = .init(
+            writer: 1, history: nil, base: .empty, previous: .init(term: Term(1), fingerprint: nil))
         let file = IncrementalFile(
-            header: .init(cluster: ClusterID(7), until: minute(0), origin: nil),
+            header: .init(cluster: ClusterID(7), until: minute(0), origin: origin),
             entries: [entry(5, bytes: 1_000)])
         func write(reserve: Int) throws {
             try IncrementalCopy(

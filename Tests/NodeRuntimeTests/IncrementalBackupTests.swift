@@ -1,13 +1,13 @@
 import Consensus
 import Platform
 import Primitives
-import Store
 import Testing
 
 @testable import BackupStorage
 @testable import NodeSettings
 @testable import NodeStorage
 @testable import ReplicaRuntime
+@testable import Store
 
 @Suite struct IncrementalBackupTests {
     private let directory: TemporaryDirectory
@@ -25,7 +25,7 @@ import Testing
     {
         let name = history.name(
             .changes(first: range.lowerBound, last: range.upperBound), at: range.upperBound)
-        try store(try history.file(range, base: base).encode(), as: name)
+        try store(try history.file(range, base: base).encodeInItsFormat(), as: name)
         return name
     }
 
@@ -49,7 +49,7 @@ import Testing
     @Test(arguments: [nil, 1] as [UInt64?])
     func `an incremental file round-trips, and corruption or truncation is detected`(writer: UInt64?) throws {
         let file = try TestLog(label: "a", writer: writer, identity: HistoryID(.max)).file(5...6)
-        let bytes = file.encode()
+        let bytes = file.encodeInItsFormat()
         let read = try IncrementalFile(decoding: bytes)
         #expect(read.header == file.header && read.entries == file.entries)
         for index in bytes.indices {
@@ -137,7 +137,7 @@ import Testing
         let (old, restored) = (TestLog(label: "old"), TestLog(label: "restored", term: 2, start: 20))
         try write(old, 3...4)
         var state = restored.state(4)
-        state.beginNewHistory(maxLevel: .members)
+        state.advanceCounters { $0 + Keyspace.countersBetweenHistories }
         try store(try encodeBackup(state).bytes, as: restored.name(.full(index: 4, term: 2), at: 4))
         try write(restored, 5...8)
         #expect(try replay(old, to: 27).contains("belong to another history"))

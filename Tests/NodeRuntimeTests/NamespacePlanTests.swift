@@ -74,7 +74,7 @@ import Testing
             let full: [UInt8] = try encodeBackup(own.state(2), cluster: own.cluster).bytes
             try store(full, as: own.name(.full(index: 2, term: 1), at: 2), in: "ns-\(entry.name)")
             let changes: BackupFileName = own.name(.changes(first: 3, last: 8), at: 8)
-            try store(try own.file(3...8).encode(), as: changes, in: "ns-\(entry.name)")
+            try store(try own.file(3...8).encodeInItsFormat(), as: changes, in: "ns-\(entry.name)")
         }
     }
 

@@ -1,5 +1,6 @@
 import DiskIO
 import Glibc
+import Migration
 import Platform
 import Testing
 import WAL

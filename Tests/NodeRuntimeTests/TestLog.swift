@@ -63,3 +63,23 @@ func encodeBackup(_ keyspace: Keyspace, cluster: ClusterID = ClusterID(7)) throw
     try reader.receive(bytes)
     return (bytes, try #require(reader.header))
 }
+
+extension IncrementalFile {
+    /// Encodes a file without an origin in format 1, as earlier releases did.
+    func encodeInItsFormat() -> [UInt8] {
+        guard header.origin == nil else { return encode() }
+        var writer: ByteWriter = ByteWriter()
+        writer.raw("parley changes 1\n".utf8)
+        writer.counter(header.cluster)
+        writer.signed(header.until.milliseconds)
+        writer.varint(UInt64(entries.count))
+        for entry in entries {
+            writer.counter(entry.index)
+            writer.counter(entry.term)
+            writer.byte(entry.kind.rawValue)
+            writer.sized(entry.payload)
+        }
+        writer.fixed(CRC32C.checksum(writer.bytes))
+        return writer.take()
+    }
+}

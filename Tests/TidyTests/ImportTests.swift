@@ -16,7 +16,10 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "Primitives": (["CChecksum"], []), "CSimulationPreload": (["CSimulation"], []),
     ],
-    ["Reservations": (["Primitives"], ["Synchronization"])],
+    [
+        "Reservations": (["Primitives"], ["Synchronization"]),
+        "Text": (["Primitives"], ["FoundationEssentials"]),
+    ],
     [
         "Clocks": (["Primitives"], []),
         "Links": (["Primitives"], []),
@@ -29,15 +32,15 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Store": (["Primitives", "CMemory"], []),
         "Platform": (["Primitives", "CPlatform"], ["Glibc", "Synchronization"]),
         "Curl": (["Primitives", "CCurl"], ["Glibc"]),
-        "Cryptography": (["Primitives", "COpenSSL"], []),
+        "Cryptography": (["Primitives", "Text", "COpenSSL"], []),
         "GRPC": (["Primitives", "CNghttp2", "Reservations"], ["Synchronization"]),
     ],
     [
-        "JWT": (["Primitives", "JSON", "Store", "Cryptography"], []),
+        "JWT": (["Primitives", "Text", "JSON", "Store", "Cryptography"], []),
         "Admission": (["Primitives", "Store", "Cryptography", "Reservations"], ["Synchronization"]),
         "Diagnostics": (["Primitives", "JSON"], []),
         "Workers": (["Primitives", "Platform"], ["Synchronization"]),
-        "TLS": (["Primitives", "Platform", "COpenSSL"], ["Glibc", "Synchronization"]),
+        "TLS": (["Primitives", "Text", "Platform", "COpenSSL"], ["Glibc", "Synchronization"]),
     ],
     [
         "WAL": (["Primitives", "Consensus", "CMemory"], []),
@@ -47,7 +50,10 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         ),
         "PeerTransport": (["Primitives", "Platform", "Curl"], []),
         "Telemetry": (["Primitives", "Platform", "Logging"], ["Glibc", "Synchronization"]),
-        "ParleyClient": (["Primitives", "JSON", "Curl", "TLS"], ["Glibc", "Synchronization"]),
+        "ParleyClient": (
+            ["Primitives", "Text", "JSON", "Curl", "TLS"],
+            ["FoundationEssentials", "Glibc", "Synchronization"]
+        ),
         "WatchProtocol": (["Primitives", "JSON", "Store"], []),
     ],
     [
@@ -56,7 +62,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     ],
     [
         "CLISupport": (
-            ["Primitives", "JSON", "Platform", "ParleyClient", "ArgumentParser"],
+            ["Primitives", "Text", "JSON", "Platform", "ParleyClient", "ArgumentParser"],
             ["Glibc", "Synchronization"]
         )
     ],
@@ -66,7 +72,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         ),
         "Bench": (
             [
-                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
+                "Primitives", "Text", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
                 "COpenSSL", "CNghttp2",
                 "TLS", "ArgumentParser",
             ], ["Glibc", "Synchronization"]
@@ -75,7 +81,8 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "Commands": (
             [
-                "Primitives", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport", "Bench",
+                "Primitives", "Text", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport",
+                "Bench",
                 "EtcdMigration", "Cryptography", "HTTP", "ArgumentParser",
             ],
             ["Glibc", "Synchronization"]
@@ -92,17 +99,18 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         ),
         "ConsulAPI": (["Primitives", "JSON", "HTTP", "Store", "Watches", "Cryptography", "Admission"], []),
         "EtcdAPI": (["Primitives", "JSON", "Store", "Watches", "Cryptography", "Admission"], []),
-        "Wire": (["Primitives", "Clocks", "JSON", "Consensus", "Replication"], []),
+        "Wire": (["Primitives", "Clocks", "Consensus", "Replication"], []),
     ],
     [
         "BackupStorage": (
-            ["Primitives", "HTTP", "Store", "WAL", "Platform", "DiskIO", "Curl", "Cryptography"],
+            ["Primitives", "Text", "HTTP", "Store", "WAL", "Platform", "DiskIO", "Curl", "Cryptography"],
             ["Glibc", "Synchronization"]
         ),
         "NodeCore": (["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], []),
         "Apply": (
             [
-                "Primitives", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient", "CLISupport",
+                "Primitives", "Text", "JSON", "HTTP", "Store", "API", "Platform", "ParleyClient",
+                "CLISupport",
                 "CYAML",
             ],
             ["Glibc"]
@@ -121,17 +129,19 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "NodeSettings": (
             [
-                "BackupStorage", "Cryptography", "DNS", "Links", "Platform", "Primitives", "Store", "TLS",
+                "BackupStorage", "Cryptography", "DNS", "Links", "Platform", "Primitives", "Text", "Store",
+                "TLS",
                 "WAL",
             ], ["Glibc"]
-        )
+        ),
+        "Migration": (["BackupStorage", "Platform", "Primitives", "Store"], []),
     ],
     [
         "NodeStorage": (
             [
                 "API", "Admission", "BackupStorage", "Consensus", "Cryptography", "Diagnostics", "DiskIO",
-                "NodeCore", "NodeSettings", "Platform", "Primitives", "Replication", "Store", "Telemetry",
-                "WAL", "Workers",
+                "Migration", "NodeCore", "NodeSettings", "Platform", "Primitives", "Replication", "Store",
+                "Telemetry", "WAL", "Workers",
             ], ["Glibc", "Synchronization"]
         )
     ],
@@ -189,7 +199,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
             [
                 "API", "Admission", "Clocks", "ClusterDiscovery", "Consensus", "Cryptography", "Diagnostics",
                 "FaultInjection", "Gossip", "HTTP", "HTTPServer", "JSON", "Links", "NodeCore", "NodeServices",
-                "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives",
+                "NodeSettings", "PeerAuthentication", "PeerTransport", "Platform", "Primitives", "Text",
                 "ReplicaRuntime", "Replication", "Store", "TLS", "WAL", "WatchProtocol",
                 "Curl", "JWT", "Workers",
             ], ["Synchronization"]
@@ -237,8 +247,9 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "parley": (
             [
-                "Primitives", "JSON", "Links", "Platform", "ClusterDiscovery", "NodeRuntime", "NodeSettings",
-                "NodeStorage", "PeerAuthentication", "Telemetry", "TLS", "Cryptography",
+                "Primitives", "Text", "JSON", "Links", "Platform", "ClusterDiscovery", "NodeRuntime",
+                "NodeSettings",
+                "NodeStorage", "Migration", "PeerAuthentication", "Telemetry", "TLS", "Cryptography",
                 "Store", "ParleyClient", "CLISupport", "Diagnostics", "Apply",
                 "Commands", "ArgumentParser", "Logging",
                 "JWT",
@@ -310,6 +321,12 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "Telemetry": ["Glibc": ["LogHandler.swift"], "Synchronization": ["LogHandler.swift"]],
 ]
 
+/// The targets outside `Core` that ordinary requests pass through. Foundation is too slow for them.
+private let requestPath: Set<String> = [
+    "HTTPServer", "GRPC", "DNS", "Reservations", "Admission", "API", "EtcdAPI", "ConsulAPI", "APIPorts",
+    "PeerTransport", "ReplicaRuntime", "NamespaceRuntime", "NamespaceHosting",
+]
+
 /// Other packages, which are in no layer.
 private let packages: Set<String> = ["ArgumentParser", "Logging"]
 
@@ -378,11 +395,14 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
             })
     }
 
-    @Test func `no source imports Foundation`() {
+    /// The rest of Foundation would add ICU to the program.
+    @Test func `only FoundationEssentials is imported, and not by the core or the request path`() {
         expectNone(
-            Self.imports.filter { $0.module.hasPrefix("Foundation") }.map {
-                "\($0.file.path):\($0.line): Foundation"
-            })
+            Self.imports.filter { found in
+                guard found.module.hasPrefix("Foundation") || found.module == "Text" else { return false }
+                return !["FoundationEssentials", "Text"].contains(found.module)
+                    || found.file.path.contains("Sources/Core/") || requestPath.contains(found.file.target)
+            }.map { "\($0.file.path):\($0.line): \($0.module)" })
     }
 
     @Test func `every allowed dependency is used`() {

@@ -200,6 +200,7 @@ import Testing
         "Bench": "explained in the manual",
         "CLISupport": "one concern per file",
         "Commands": "each command has its help text; the conventions are in the contributor guide",
+        "Text": "two small files",
         "parley": "explained in the contributor guide",
         "parley-lab": "explained in the overviews of Simulator and Linearizability",
     ]

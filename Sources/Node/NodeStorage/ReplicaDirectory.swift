@@ -114,8 +114,6 @@ extension NodeConfiguration {
         var configuration = self
         (configuration.namespace, configuration.dataDirectory) = (namespace, directory.path)
         configuration.scheduledBackups = scheduledBackups?.inSubdirectory("ns-\(namespace)")
-        // The cluster has agreed on this level, whatever `--max-level` says.
-        configuration.maxFormatLevel = max(maxFormatLevel, .namespaces)
         // A node may host hundreds of replicas, and each preallocates two segments.
         configuration.logLimits = WAL.Limits(
             segmentBytes: 2 << 20, spareSegments: 1, spareSliceBytes: 1 << 20)

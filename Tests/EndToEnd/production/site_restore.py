@@ -1,4 +1,4 @@
-"""site_restore.py DIRECTORY PORT NEW [OLD]: loses the production fixture, and prints how each program restores it."""
+"""site_restore.py DIRECTORY PORT NEW [OLD WRITER]: loses the production fixture, and prints how each program restores it."""
 
 import contextlib
 import json
@@ -81,8 +81,6 @@ def wait_for_backups(cluster):
 
 
 def fill(cluster):
-    # Release 0.4.0 must be able to read the backups.
-    cluster.extra_options = ["--max-level=4"]
     cluster.start()
     write_keys(cluster, [f"data/{number}" for number in range(KEYS)], VALUE_BYTES)
     for node in cluster.nodes:
@@ -144,10 +142,12 @@ def restore(cluster, name, binary, timeout):
     return figures
 
 
-def main(directory, port, new, old=None):
+def main(directory, port, new, old=None, writer=None):
     endpoint, _, bucket_port = os.environ["AWS_ENDPOINT_URL"].rpartition(":")
     os.environ["AWS_ENDPOINT_URL"] = f"{endpoint}:{start_delay_proxy(int(bucket_port))}"
-    cluster = Cluster(Settings(shards=SHARDS, backups=False), new, Path(directory), int(port))
+    cluster = Cluster(Settings(shards=SHARDS, backups=False), writer or new, Path(directory), int(port))
+    # Release 0.4.0 must be able to read the backups, and only 0.5.0 still writes at its level.
+    cluster.extra_options = ["--max-level=4"] if writer else []
     try:
         fill(cluster)
         figures = {"new": restore(cluster, "new", new, TIMEOUT_SECONDS)}

@@ -99,7 +99,6 @@ final class RestoreHandler: EnvironmentAccess {
             throw Problem(
                 .backupUnavailable, "the backups were not read within \(Int(Self.timeout.seconds)) s")
         }
-        guard root.level >= .onlineRestore else { throw Problem(.upgradeUnfinished) }
         try authorize(request.plan.namespace, request)
         let job: RestoreJob?
         switch request.plan.step {

@@ -2,6 +2,7 @@
 // that wrote them.
 import BackupStorage
 package import Consensus
+import Migration
 package import Primitives
 package import Store
 
@@ -127,17 +128,16 @@ extension IncrementalFile {
 }
 
 extension IncrementalFile.Header {
-    private static func magic(_ format: Int) -> [UInt8] { Array("parley changes \(format)\n".utf8) }
+    private static let magic: [UInt8] = Array("parley changes 2\n".utf8)
 
     init(from reader: inout ByteReader) throws(ByteReaderError) {
-        let magic = Array(try reader.raw(Self.magic(1).count))
-        guard magic == Self.magic(1) || magic == Self.magic(2) else { throw .malformed }
-        cluster = try reader.counter()
-        until = WallTime(milliseconds: try reader.signed())
-        guard magic == Self.magic(2) else {
-            origin = nil
+        if let old = try UntaggedBackups.incrementalHeader(from: &reader) {
+            (cluster, until, origin) = (old.cluster, old.until, nil)
             return
         }
+        guard Array(try reader.raw(Self.magic.count)) == Self.magic else { throw .malformed }
+        cluster = try reader.counter()
+        until = WallTime(milliseconds: try reader.signed())
         let writer: UInt64 = try reader.fixed()
         let history: HistoryID? = try reader.bool() ? try reader.counter(HistoryID.self) : nil
         let base = BaseID(
@@ -151,10 +151,10 @@ extension IncrementalFile.Header {
     }
 
     fileprivate func write(to writer: inout ByteWriter) {
-        writer.raw(Self.magic(origin == nil ? 1 : 2))
+        guard let origin else { preconditionFailure("format 1 is never written") }
+        writer.raw(Self.magic)
         writer.counter(cluster)
         writer.signed(until.milliseconds)
-        guard let origin else { return }
         writer.fixed(origin.writer)
         writer.bool(origin.history != nil)
         if let history = origin.history { writer.counter(history) }

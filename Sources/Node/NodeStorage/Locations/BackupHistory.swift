@@ -1,11 +1,10 @@
 import BackupStorage
+import Migration
 import Primitives
 import Store
 
 /// The files that all nodes have written for one log of one store, from a bootstrap or a restore onwards.
 struct BackupHistory {
-    /// A restore by a release without history IDs shows only as a jump of the revision.
-    static let restoreJump: UInt64 = Keyspace.countersBetweenHistories / 2
     /// The number of full backups that are tried to learn a history's cluster.
     private static let maxProbes: Int = 8
 
@@ -147,43 +146,29 @@ struct BackupHistory {
         return result
     }
 
-    /// Groups the files of releases that wrote no tags, by their cluster and by the restores between them.
     private static func untagged(_ files: [StoredFile], in location: BackupFiles) throws(BackupReadError)
         -> [BackupHistory]
     {
-        var histories: [BackupHistory] = []
-        var revisions: [ClusterID: UInt64] = [:]
-        for file in files where file.name.isFull {
-            var current: Int? = histories.indices.last
-            var cluster: ClusterID?
-            if case .success(let header) = try location.snapshotHeader(of: file) {
-                let revision: UInt64 = header.revision.rawValue
-                let previous: UInt64 = revisions.updateValue(revision, forKey: header.cluster) ?? revision
-                cluster = header.cluster
-                current = histories.lastIndex { $0.cluster == cluster }
-                let own: StoredFile? = current.flatMap {
-                    histories[$0].files.last { $0.name.node == file.name.node }
+        let groups: [UntaggedBackups.History] = try UntaggedBackups.histories(
+            of: files.map(\.name),
+            snapshotHeader: { (file: Int) throws(BackupReadError) -> CheckpointHeader? in
+                guard case .success(let header) = try location.snapshotHeader(of: files[file]) else {
+                    return nil
                 }
-                let hasJumped: Bool = max(revision, previous) - min(revision, previous) > restoreJump
-                if hasJumped || own?.name.last ?? 0 > file.name.last { current = nil }
-            }
-            if current == nil {
-                histories.append(BackupHistory(id: HistoryID(fnv1a(file.name.text.utf8))))
-                histories[histories.count - 1].cluster = cluster
-            }
-            histories[current ?? histories.count - 1].add(file)
+                return header
+            },
+            clusterOfIncremental: { (file: Int) throws(BackupReadError) -> ClusterID? in
+                guard case .success(let header) = try location.incrementalHeader(of: files[file]) else {
+                    return nil
+                }
+                return header.cluster
+            })
+        return groups.map { group in
+            var history: BackupHistory = BackupHistory(id: group.id)
+            history.cluster = group.cluster
+            for file in group.files { history.add(files[file]) }
+            return history
         }
-        for file in files where !file.name.isFull {
-            var cluster: ClusterID?
-            if revisions.count > 1, case .success(let header) = try location.incrementalHeader(of: file) {
-                cluster = header.cluster
-            }
-            let index: Int? = histories.lastIndex {
-                $0.start <= file.name.time && (cluster == nil || $0.cluster == cluster)
-            }
-            if let index { histories[index].add(file) }
-        }
-        return histories
     }
 
     /// The last entry that is known to have been committed. A tail follows such an entry.

@@ -1,7 +1,7 @@
 import Primitives
 import Store
 
-/// Finds a namespace without a manifest, as earlier releases wrote it, by loading backups of `default`.
+/// Finds a namespace whose manifest is lost or was never written, by loading backups of `default`.
 struct CatalogueSearch {
     /// The number of backups of `default` in which a deleted namespace's catalogue entry is sought.
     private static let maxCatalogues: Int = 8

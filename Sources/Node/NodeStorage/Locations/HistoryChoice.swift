@@ -1,4 +1,5 @@
 import BackupStorage
+import Migration
 package import Primitives
 import Store
 
@@ -101,9 +102,7 @@ extension BackupHistory {
         }
         if lineage?.ancestors.contains(old.clusterHistory) == true { return true }
         guard (start, end, id) > (old.start, old.end, old.id) else { return false }
-        // Earlier releases record no ancestors, so only the order in time is left.
-        guard let lineage else { return true }
-        return lineage.isRestored && (lineage.ancestors.isEmpty || old.lineage == nil)
+        return mayHaveUnrecordedAncestor(lineage, old.lineage)
     }
 
     fileprivate var summary: String {

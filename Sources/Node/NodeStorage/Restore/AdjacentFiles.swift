@@ -1,6 +1,7 @@
 import BackupStorage
 import Consensus
 import Cryptography
+import Migration
 import Primitives
 import Store
 
@@ -145,7 +146,7 @@ struct AdjacentFiles {
                 && $0.name.time <= file.name.time
         }
         guard let revision = earlier.compactMap(header).last?.revision else { return false }
-        return max(revision, base.revision) - min(revision, base.revision) > BackupHistory.restoreJump
+        return UntaggedBackups.isRestore(between: revision, and: base.revision)
     }
 
     private func header(of backup: StoredFile) -> CheckpointHeader? {

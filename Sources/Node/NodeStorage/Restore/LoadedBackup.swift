@@ -92,10 +92,8 @@ package struct LoadedBackup {
     }
 
     /// Writes the state to a new data directory, as the start of a new history.
-    mutating func seed(
-        _ settings: RestoreSettings, maxLevel: FormatLevel, _ progress: BackupProgressHandler
-    ) throws(StartError) {
-        keyspace.beginNewHistory(maxLevel: maxLevel)
+    mutating func seed(_ settings: RestoreSettings, _ progress: BackupProgressHandler) throws(StartError) {
+        keyspace.beginNewHistory()
         do throws(RestoreError) {
             try seedDataDirectory(
                 settings, with: keyspace, at: position, members: Configuration(voters: settings.voters),

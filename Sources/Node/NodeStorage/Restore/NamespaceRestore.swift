@@ -81,10 +81,6 @@ struct NamespaceRestore {
         let deferred: String = Set(pending.values.filter(\.isDeferred).map(\.baseName)).sorted().joined(
             separator: ", ")
         guard !deferred.isEmpty else { return }
-        guard configuration.maxFormatLevel >= .safeRestore else {
-            throw .usage(
-                "the members have no room for \(deferred): restore to more nodes, or without --max-level")
-        }
         root.summary.warnings.append(
             "the members have too little memory for \(deferred), which will serve once hosts have joined "
                 + "(parley serve --join URL --as host)")
@@ -100,7 +96,7 @@ struct NamespaceRestore {
             voters: memberList.members.map(\.id))
         root.keyspace.discardHistory()
         try budget.check(needing: root.keyspace.memoryUsage.total + residentBytes + deferredBytes)
-        try root.seed(settings, maxLevel: configuration.maxFormatLevel, progress)
+        try root.seed(settings, progress)
     }
 
     func needs(_ name: String) -> Bool { pending[name] != nil }
@@ -140,7 +136,7 @@ struct NamespaceRestore {
         try asStartError {
             try Files.createDirectory(ReplicaDirectory.parent(in: configuration.dataDirectory))
         }
-        try backup.seed(settings, maxLevel: max(configuration.maxFormatLevel, .namespaces), progress)
+        try backup.seed(settings, progress)
         return backup.keyspace.memoryUsage.total
     }
 

@@ -1,4 +1,5 @@
 import DiskIO
+import Migration
 package import NodeSettings
 import Platform
 import WAL
@@ -49,10 +50,8 @@ package enum RestoreMarker {
     private static func names(in directory: String) -> [String] { (try? Files.list(directory)) ?? [] }
 
     private static func exists(in directory: String) -> Bool {
-        // 0.4.0 kept the marker among the replicas, and may have left it beside a complete directory.
         names(in: directory).contains(name)
-            || !names(in: directory).contains("identity")
-                && names(in: ReplicaDirectory.parent(in: directory)).contains(name)
+            || hasOldRestoreMarker(in: directory, replicas: ReplicaDirectory.parent(in: directory))
     }
 
     private static func checkUnused(_ configuration: NodeConfiguration) throws(StartError) {

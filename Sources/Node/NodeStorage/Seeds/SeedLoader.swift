@@ -151,7 +151,7 @@ package struct SeedLoader: Sendable {
         guard keyspace.agreedLevel <= level else {
             throw Failure(.upgradeUnfinished, "the backup has a later format level than the cluster")
         }
-        keyspace.becomeRestoredNamespace(maxLevel: level)
+        keyspace.becomeRestoredNamespace()
         do {
             try seed(of: shard).write(
                 keyspace, of: shard.entry.name, node: node, cluster: cluster, written: written)

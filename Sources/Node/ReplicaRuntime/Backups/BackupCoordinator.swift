@@ -59,10 +59,8 @@ package final class BackupCoordinator: LoopComponent {
             BackupLagMonitor(services: services, plan: $0, uploads: uploads)
         }
         // After a restart, back up immediately, before compaction drops log entries that are not backed up
-        // yet. A new group first commits its history ID (its random identity), if its format level has one.
-        let expectsHistory: Bool = environment.configuration.maxFormatLevel >= .historyIdentity
-        let delay: Instant.TimeAmount =
-            core.keyspace.historyID == nil && expectsHistory ? .seconds(10) : .zero
+        // yet. A new group first commits its history ID (its random identity).
+        let delay: Instant.TimeAmount = core.keyspace.historyID == nil ? .seconds(10) : .zero
         schedule = environment.configuration.scheduledBackups.map {
             BackupScheduler(plan: $0, next: environment.startedAt + min($0.interval, delay))
         }

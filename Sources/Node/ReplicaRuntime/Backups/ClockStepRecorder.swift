@@ -45,7 +45,7 @@ final class ClockStepRecorder: LoopComponent {
         // A replica reads the wall clock when it wakes, which may be long after `now`.
         let current: Int64 = wall.milliseconds - (Clock.now() - .zero).milliseconds
         guard let previous = exchange(&offset, with: current), abs(current - previous) > ClockStep.tolerance,
-            core.isLeader, core.keyspace.agreedLevel >= .clockSteps
+            core.isLeader
         else { return }
         var step: RecordClockStep = RecordClockStep()
         step.from = WallTime(milliseconds: wall.milliseconds - (current - previous))

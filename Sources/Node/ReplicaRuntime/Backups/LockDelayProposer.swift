@@ -12,7 +12,6 @@ final class LockDelayProposer: LoopComponent {
 
     init?(services: RequestServices) {
         guard services.core.keyspace.memberList.version == 0,
-            services.core.keyspace.agreedLevel >= .safeRestore,
             let saved = services.records.lockDelay
         else { return nil }
         environment = services.environment
