@@ -275,7 +275,9 @@ private let onlyIn: [String: [String: Set<String>]] = [
         "Glibc": ["SecretReloader.swift"], "Synchronization": ["PeerKeyring.swift", "SecretReloader.swift"],
         "Curl": ["PeerCredentials.swift", "SecretClient.swift", "SecretExchange.swift"],
     ],
-    "ClusterDiscovery": ["Synchronization": ["Discovery.swift"], "Curl": ["PeerProbe.swift"]],
+    "ClusterDiscovery": [
+        "Synchronization": ["Discovery.swift"], "Curl": ["PeerProbe.swift", "OlderPeers+Probe.swift"],
+    ],
     "NodeServices": [
         "Glibc": ["AuditFile.swift", "AuditStream.swift"],
         "Synchronization": [
