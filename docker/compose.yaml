@@ -1,5 +1,4 @@
 # Three nodes on one machine: curl http://127.0.0.1:7071/leader (the others are on ports 7072 and 7073).
-# A cluster from before 0.5.0 needs `-p docker` to find its volumes.
 name: parley
 x-node: &node
   image: parley:dev

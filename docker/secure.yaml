@@ -5,7 +5,6 @@
 #   curl --cacert ca.crt -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" https://127.0.0.1:7081/leader
 # The others are on ports 7082 and 7083. --cacert alone does not authenticate a client.
 # Each `up` renews the nodes' certificates, which are valid for 825 days.
-# A cluster from before 0.5.0 needs `-p docker` to find its volumes.
 name: parley-secure
 x-image: &image
   image: parley:dev

@@ -52,7 +52,7 @@ private struct Surprise: Error {}
         (HTTP.Method.post, "/events/" + String(repeating: "t", count: 129), "bad_request"),
         (.post, "/events/t?ttl=0", "bad_duration"), (.post, "/events/t?ttl=25h", "bad_duration"),
         (.post, "/events/t?ttl=soon", "bad_duration"), (.post, "/events/t?scope=n1", "not_implemented"),
-        (.post, "/events/t?fanout=3", "not_implemented"), (.post, "/events/%ff", "bad_request"),
+        (.post, "/events/t?fanout=3", "unknown_parameter"), (.post, "/events/%ff", "bad_request"),
         (.get, "/events?after=1", "bad_request"), (.get, "/events?max=0", "bad_request"),
         (.get, "/events/nonsense", "event_not_found"), (.get, "/events/1-18f2a-07", "event_not_found"),
     ]) func `invalid event requests are rejected with the matching error code`(

@@ -18,7 +18,7 @@ import Testing
     @Test func `a link fault is parsed with its effects, direction and TTL`() throws {
         let body = """
             {"drop":0.1,"delay_ms":{"min":20,"max":200,"dist":"pareto"},"duplicate":0.05,"reorder":0.2,
-            "corrupt":0.0,"bandwidth_bps":0,"block":false,"ttl":"60s","seed":42}
+            "block":false,"ttl":"60s","seed":42}
             """
         var effect = LinkEffect()
         effect.drop = 0.1
@@ -71,8 +71,6 @@ import Testing
         (#"{"block":true,"seed":9007199254740992}"#, "seed", "invalid"),
         (#"{"delay_ms":{"mx":1}}"#, "delay_ms.mx", "unknown_parameter"),
         (#"{"dorp":0.1}"#, "dorp", "unknown_parameter"),
-        (#"{"drop":0.1,"corrupt":0.1}"#, "corrupt", "not_implemented"),
-        (#"{"drop":0.1,"bandwidth_bps":1000}"#, "bandwidth_bps", "not_implemented"),
         (#"{"block":"yes"}"#, nil, "bad_json"), ("[]", nil, "bad_json"), ("", nil, "bad_json"),
         (#"{"drop":0.1,"drop":0.2}"#, nil, "bad_json"), (#"{"drop":"0.1"}"#, nil, "bad_json"),
     ])

@@ -57,19 +57,13 @@ import Testing
         for number in 0..<20 { fixture.put("a\(number)", "v") }
         let page = try #require(try fixture.get("/kv?limit=1"))
         let token = try #require(page.json["next"]?.string)
-        var padded = token.replacing("-", with: "+").replacing("_", with: "/")
-        while padded.utf8.count % 4 != 0 { padded += "=" }
-        let bytes = try #require(Base64.decode(Array(padded.utf8)))
+        let bytes = try #require(Base64.decode(token.utf8, .urlSafe))
         for revision in [UInt64(0), 1, 22, .max] {
             for index: [UInt8] in [[0, 0], [0, 1, 255], [1, 5], [2, 9], [3], [0, 200, 1]] {
                 var writer = ByteWriter(continuing: Array(bytes[..<9]))
                 writer.varint(revision)
                 writer.raw(index)
-                var forged: [UInt8] = []
-                Base64.encode(writer.bytes, into: &forged)
-                var encoded: [UInt8] = []
-                PercentEncoding.encode(forged, into: &encoded)
-                let target = "/kv?cursor=" + String(decoding: encoded, as: UTF8.self)
+                let target = "/kv?cursor=" + Base64.text(writer.bytes, .urlSafe)
                 if immediate(.get, target)?.status == 400 { continue }
                 let status = try #require(try fixture.get(target)).status
                 #expect([200, 400, 410].contains(status))

@@ -32,15 +32,6 @@ import Testing
         #expect(immediate(.put, "/kv/a?prevRevison=3", body: "x")?.code == "unknown_parameter")
     }
 
-    @Test(arguments: ["fanout=3", "as_of"])
-    func `a parameter reserved for a later version returns 501`(_ parameter: String) throws {
-        let response = try #require(immediate(.put, "/kv/a?\(parameter)", body: "x"))
-        #expect(response.status == 501)
-        #expect(response.code == "not_implemented")
-        #expect(response.json["parameter"]?.string == String(parameter.prefix { $0 != "=" }))
-        #expect(response.json["applied"]?.string == "no")
-    }
-
     @Test(arguments: [
         "/kv/a?rev=1&rev=2", "/kv/a?rev=1&rev=1", "/kv?prefix=a&pref%69x=b", "/kv/a?pretty&pretty",
     ])

@@ -60,7 +60,7 @@ sleep 0.3
 json "${R[@]}" -X PUT "$a/kv/new" -d 1 >/dev/null
 wait "$following"
 same "what comes is told at once" '"new"' "$(jq -c .name "$WORK/followed")"
-export PARLEY_TOKEN=$root
+export PARLEY_AUTH_TOKEN=$root
 check "the command line shows a table" eval '"$PARLEY_BIN" audit --table --user root --max 3 --endpoints "$a" | grep "PUT .*/kv/{key...} *new" >/dev/null'
 
 # The file.

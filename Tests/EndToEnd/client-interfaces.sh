@@ -6,6 +6,8 @@ source "$(dirname "$0")/lib.sh"
 # shellcheck source=releases-lib.sh
 source "$(dirname "$0")/releases-lib.sh"
 export_release "$PREVIOUS_RELEASE" "$WORK/old"
+# Deprecated names are not promised.
+rm -f "$WORK"/old/Sources/*/*/Deprecated.swift
 mkdir "$WORK/new"
 cp -r "$repository"/{Package.swift,Sources,Tests,openapi} "$WORK/new"
 cd "$WORK"

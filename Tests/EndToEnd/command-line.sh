@@ -79,8 +79,6 @@ refused 1 'No space left' export /dev/full
 printf '\xef\xbb\xbf{"key":"s/1","value":"1"}\r\n\r\nnonsense\r\n{"key":"s/2","value":"2"}' >"$WORK/saved"
 refused 1 'line 3: an object is expected' import "$WORK/saved"
 same "the other lines are stored" "s/1 s/2" "$("$PARLEY_BIN" list --prefix s/ --keys | xargs)"
-printf '\xff\xfe{\0}\0' >"$WORK/wide"
-refused 1 'wide is UTF-16' import "$WORK/wide"
 same "a transaction with a byte order mark" true "$(printf '\xef\xbb\xbf{"then":[]}' | "$PARLEY_BIN" txn - | jq .succeeded)"
 
 # How far long work is, on a terminal alone.

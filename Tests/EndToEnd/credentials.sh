@@ -47,25 +47,22 @@ for verbs in "create revoke" "make end"; do
     same "token $revoke invalidates it" 401 "$(status -H "Authorization: Bearer $token" "$(url 1)/auth/whoami")"
 done
 
-# Both names, in commands under a lock
-for name in PARLEY_TOKEN PARLEY_AUTH_TOKEN; do
-    same "a command under a lock keeps $name's credential" alice "$(env "$name=$alice" parley lock a -- who-am-i)"
-    for other in PARLEY_TOKEN=$bob PARLEY_AUTH_TOKEN=$bob PARLEY_TOKEN_FILE=$WORK/bob; do
-        same "and may use ${other%%=*} instead" bob "$(env "$name=$alice" parley lock a -- env "$other" who-am-i)"
-    done
+# Commands under a lock
+export PARLEY_AUTH_TOKEN=$alice
+same "a command under a lock keeps the credential" alice "$(parley lock a -- who-am-i)"
+for other in PARLEY_AUTH_TOKEN=$bob PARLEY_TOKEN_FILE=$WORK/bob; do
+    same "and may use ${other%%=*} instead" bob "$(parley lock a -- env "$other" who-am-i)"
 done
-export PARLEY_TOKEN=$alice
-check "the fencing token has both names" parley lock a -- sh -c \
-    '[ "$PARLEY_TOKEN" = "$PARLEY_FENCING_TOKEN" ] && parley put report done --fence "a:$PARLEY_TOKEN" >/dev/null'
-check "a nested lock has its own" parley lock a -- parley lock b -- sh -c 'parley put report again --fence "b:$PARLEY_TOKEN" >/dev/null'
-same "a nested lock passes on another credential" bob "$(parley lock a -- sh -c 'PARLEY_TOKEN=$bob parley elect b -- who-am-i')"
-same "PARLEY_TOKEN stays the credential where there is no fencing token" "$alice" "$(parley lease hold --ttl 5s -- sh -c 'echo "$PARLEY_TOKEN"')"
-same "the new name wins, with a warning" "parley: warning: PARLEY_TOKEN is ignored, because PARLEY_AUTH_TOKEN is set bob" \
-    "$(PARLEY_AUTH_TOKEN=$bob who-am-i 2>&1 | paste -sd' ')"
+check "it has the fencing token" parley lock a -- sh -c 'parley put report done --fence "a:$PARLEY_FENCING_TOKEN" >/dev/null'
+check "a nested lock has its own" parley lock a -- parley lock b -- sh -c 'parley put report again --fence "b:$PARLEY_FENCING_TOKEN" >/dev/null'
+same "a nested lock passes on another credential" bob "$(parley lock a -- sh -c 'PARLEY_AUTH_TOKEN=$bob parley elect b -- who-am-i')"
+check "PARLEY_TOKEN alone is an error that names its successor" grep -q 'set PARLEY_AUTH_TOKEN instead' \
+    <<<"$(PARLEY_AUTH_TOKEN='' PARLEY_TOKEN=$bob parley get report 2>&1)"
+same "and no child inherits it" unset "$(PARLEY_TOKEN=$bob parley lease hold --ttl 5s -- sh -c 'echo "${PARLEY_TOKEN-unset}"')"
 
 # Flags reach every kind of child, also in another directory
 with_flags() { # with_flags ARGUMENT...: runs who-am-i under that command, without any variable
-    env -u PARLEY_TOKEN -u PARLEY_ENDPOINTS -u PARLEY_CA parley "$@" --endpoints "$(url 1)" --ca certs/ca.crt --token-file bob -- who-am-i
+    env -u PARLEY_AUTH_TOKEN -u PARLEY_ENDPOINTS -u PARLEY_CA parley "$@" --endpoints "$(url 1)" --ca certs/ca.crt --token-file bob -- who-am-i
 }
 parley semaphore set s --permits 1 >/dev/null
 for command in 'lock a' 'elect e' 'semaphore s' 'lease hold --ttl 5s' 'watch --key report --from 1 --max 1'; do
@@ -77,9 +74,9 @@ with_flags worker --kinds who --once
 same "a worker does" bob "$(parley task wait "$task")"
 job=$(parley job create --from 0 --to 1 --size 1 --combine concat | jq -r .id)
 same "a job does" bob "$(with_flags job run "$job" | jq -r .result)"
-same "a token from a pipe is passed on" bob "$(PARLEY_TOKEN='' parley lock a --token-file <(echo "$bob") -- who-am-i)"
+same "a token from a pipe is passed on" bob "$(PARLEY_AUTH_TOKEN='' parley lock a --token-file <(echo "$bob") -- who-am-i)"
 same "an exported credential stays the child's" alice "$(parley lock a --token-file bob -- who-am-i)"
-unset PARLEY_TOKEN
+unset PARLEY_AUTH_TOKEN
 
 # Rotation: the old token is revoked, and the new one arrives a moment later
 new_token() { admin token make --user alice >next && mv next rotating; }

@@ -31,7 +31,15 @@ same "etcd's binary and empty values are kept" '["/w==",""]' "$(values e/)"
 
 printf '\xef\xbb\xbf{"then":\r\n[{"put":{"key":"..","value":"t"}}]}' >"$file"
 check "a transaction is read from a file" reports 0 '"succeeded":true' txn "$file"
-check "UTF-16 is named" reports 1 UTF-16 txn <(iconv -f UTF-8 -t UTF-16LE "$file")
+check "UTF-16 without a byte order mark is named" reports 1 UTF-16 txn <(echo '{}' | iconv -t UTF-16LE)
+for encoding in UTF-8 UTF-16LE UTF-16BE; do
+    windows() { printf '\xef\xbb\xbf%s\r\n' "$1" | sed '$!s/$/\r/' | iconv -f UTF-8 -t "$encoding"; }
+    parley import <(windows $'{"key":"w/1","value":"é"}\n{"key":"w/2","value":"Ċ"}') >/dev/null
+    parley import <(windows $'[\n{"key":"w/3","value":"€"}]') >/dev/null
+    windows $'{"then":\n[{"put":{"key":"w/4","value":"😀"}}]}' | parley txn - >/dev/null
+    same "files that Windows saved as $encoding are read like clean ones" '["é","Ċ","€","😀"]' "$(values w/)"
+    parley delete --prefix w/ >/dev/null
+done
 check "a missing file is named" reports 1 missing.json txn "$WORK/missing.json"
 
 check "an empty prefix is rejected" reports 2 "every key" delete --prefix ''

@@ -23,9 +23,9 @@ cat >"$WORK/app/Sources/app/main.swift" <<'EOF'
 import ParleyClient
 
 let endpoints = CommandLine.arguments.dropFirst().compactMap { Endpoint($0) }
-var client = ClusterClient(endpoints: endpoints, timeout: .seconds(5), carrier: CurlTransport())
-_ = try client.succeed(Call("PUT", "/kv/greeting", body: Array("hello".utf8)))
-print(try client.leader().name, String(decoding: try client.succeed(Call("GET", "/kv/greeting")).body, as: UTF8.self))
+var client = ClusterClient(endpoints: endpoints, timeout: .seconds(5), transport: CurlTransport())
+_ = try client.sendChecked(ParleyRequest("PUT", "/kv/greeting", body: Array("hello".utf8)))
+print(try client.leader().name, String(decoding: try client.sendChecked(ParleyRequest("GET", "/kv/greeting")).body, as: UTF8.self))
 EOF
 for name in start blocking leader config worker; do
     main=$WORK/app/Sources/$name/main.swift
@@ -43,7 +43,7 @@ bin=$WORK/app/.build/debug
 same "the first example reads its Codable value" db1 "$(PARLEY_ENDPOINTS=$(endpoints) timeout 60 "$bin/start")"
 same "the blocking example reads its fenced write" v42 "$("$bin/blocking" "$(url 1)")"
 ldd "$bin/start" >"$WORK/libraries"
-no_output "the library does not link Foundation" sed -n /Foundation/p "$WORK/libraries"
+no_output "the library links only the essentials of Foundation" sed -n '/libFoundationEssentials/d; /Foundation/p' "$WORK/libraries"
 no_output "the library does not link libyaml" sed -n /libyaml/p "$WORK/libraries"
 check "the async client's calls work" env PARLEY_ENDPOINTS="$(endpoints)" timeout 300 "$bin/calls"
 

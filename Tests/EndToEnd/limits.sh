@@ -86,7 +86,7 @@ check "others have the limits of all" admits 4 200 "$a/kv/k" "${M[@]}"
 check "who is not known has them by his address" admits 4 401 "$a/kv/k"
 same "probes are always answered" " 20 200 " "$(codes "$a/readyz")"
 same "an administrator gets through" " 20 200 " "$(codes "$a/auth/users" "${R[@]}")"
-export PARLEY_ENDPOINTS=$a PARLEY_TOKEN=${R[1]##* }
+export PARLEY_ENDPOINTS=$a PARLEY_AUTH_TOKEN=${R[1]##* }
 check "the command line lists them" eval '"$PARLEY_BIN" limit --table | grep "^\*  *4" >/dev/null'
 "$PARLEY_BIN" limit set max --requests 100 --bytes 1MiB >/dev/null
 same "and sets them" '{"user":"max","requests_per_s":100,"bytes_per_s":1048576}' "$(json "${R[@]}" "$a/auth/limits" | jq -c '.items[]|select(.user=="max")')"

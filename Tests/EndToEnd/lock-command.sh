@@ -20,8 +20,8 @@ same "a command that can't be run" 126 "$(code "$PARLEY_BIN" lock a -- /etc/pass
 same "no command" 2 "$(code "$PARLEY_BIN" lock a)"
 check "the lock is free again" free a
 same "the command knows what it holds" "a a" "$("$PARLEY_BIN" lock a -- sh -c 'echo "$PARLEY_LOCK ${PARLEY_FENCE%=*}"')"
-T=$("$PARLEY_BIN" lock a -- sh -c 'echo $PARLEY_TOKEN')
-check "and its token, which grows" [ "$("$PARLEY_BIN" lock a -- sh -c 'echo $PARLEY_TOKEN')" -gt "$T" ]
+T=$("$PARLEY_BIN" lock a -- sh -c 'echo $PARLEY_FENCING_TOKEN')
+check "and its token, which grows" [ "$("$PARLEY_BIN" lock a -- sh -c 'echo $PARLEY_FENCING_TOKEN')" -gt "$T" ]
 
 # Two never run at a time.
 one() { for _ in 1 2 3 4 5; do "$PARLEY_BIN" lock both --wait 1m -- sh -c 'mkdir in || echo overlap; sleep 0.1; rmdir in'; done; }

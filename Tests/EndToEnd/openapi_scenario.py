@@ -62,7 +62,6 @@ def keys():
     call("POST /txn", b"{", [400], {"Content-Type": "application/json"})
     call("PUT /kv/s/a", b"1", [415], {"Content-Encoding": "gzip"})
     call("PUT /kv/s/a", b"1", [403], {"Origin": "http://other.example"})
-    call("GET /kv/s/a?as_of=1", status=[501])
     call("POST /compact?keep=1")
     call(f"GET /kv/s/a?rev={first}", status=[410])
 

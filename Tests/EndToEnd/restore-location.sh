@@ -48,8 +48,8 @@ parley ns create carts
 write carts new 5
 last=$(now)
 check "the spans of idle stores keep growing" within 30 reaches "$last"
-(cd "$WORK" && parley backup list 2>/dev/null)
-check "without a location, list still names a backup file" test -s "$WORK/list"
+check "a list needs a location" exits_with 2 "$PARLEY_BIN" backup list
+parley backup "$WORK/archive" >/dev/null
 end KILL 1
 
 same "the list has deleted namespaces" "default:current carts:current carts:deleted gone:deleted idle:current" \
@@ -96,7 +96,7 @@ age-keygen -o "$WORK/wrong" 2>/dev/null
 recipient=$(age-keygen -y "$WORK/key")
 copy
 while IFS= read -r file; do age -r "$recipient" -o "$WORK/copy/$file" "$backups/$file"; done < <(cd "$backups" && find . -type f)
-age -r "$recipient" -o "$WORK/archive.age" "$WORK/list"
+age -r "$recipient" -o "$WORK/archive.age" "$WORK/archive"
 same "encrypted files are restored" "carts=20 gone=3 idle=2" "$(keys "$WORK/copy" --at "$before" --identity "$WORK/key")"
 refused "but not without a key" "is encrypted.*--identity" "$WORK/copy"
 refused "nor with a wrong one" "no given identity matches" "$WORK/copy" --identity "$WORK/wrong"

@@ -15,11 +15,11 @@ up() { # up NODE [TOKEN]
     # Only its first start bootstraps a cluster.
     [ "$1" != 1 ] || [ ! -e "$WORK/n1.log" ] || flags+=(--join "$(url 2),$(url 3)")
     [ "$1" = 1 ] || flags+=(--join "$(url 1),$(url $((5 - $1)))" --backup-to "$WORK/backups" --backup-every 2s --memory-limit 256MiB)
-    env -u PARLEY_CLIENT_CERT -u PARLEY_CLIENT_KEY -u PARLEY_CA PARLEY_TOKEN="${2:-}" "$PARLEY_BIN" serve --name "n$1" \
+    env -u PARLEY_CLIENT_CERT -u PARLEY_CLIENT_KEY -u PARLEY_CA PARLEY_AUTH_TOKEN="${2:-}" "$PARLEY_BIN" serve --name "n$1" \
         --listen "127.0.0.1:$((PORT + $1 - 1))" --data-dir "$WORK/n$1" "${flags[@]}" </dev/null >>"$WORK/n$1.log" 2>&1 &
     PID[$1]=$!
 }
-root() { curl -s -m 15 -H "Authorization: Bearer $PARLEY_TOKEN" "$@"; }
+root() { curl -s -m 15 -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$@"; }
 alice() { curl -s -m 20 -u alice:correct-horse "$@"; }
 parley() { "$PARLEY_BIN" "${@:2}" --endpoints "$(url "$1")"; }
 history_of() { root "$(url "$1")/cluster" | jq -r '.history // empty'; }
@@ -34,8 +34,8 @@ is_rejected() { [ "$(curl -s -m 15 "$@" | jq -r .code)" = permission_denied ]; }
 
 up 1
 wait_ready
-PARLEY_TOKEN=$(parley 1 auth bootstrap)
-export PARLEY_TOKEN
+PARLEY_AUTH_TOKEN=$(parley 1 auth bootstrap)
+export PARLEY_AUTH_TOKEN
 parley 1 role set app --allow 'read,write,watch=kv:app/*' --allow acquire=locks:app --allow acquire=groups:app >/dev/null
 echo correct-horse | parley 1 user set alice --role app --password >/dev/null
 parley 1 auth enable >/dev/null
@@ -50,8 +50,8 @@ mv "$WORK/n1" "$WORK/old-n1"
 "$PARLEY_BIN" restore "$WORK/first.parley" --name n1 --data-dir "$WORK/n1" >/dev/null
 up 1
 wait_ready
-up 2 "$PARLEY_TOKEN"
-up 3 "$PARLEY_TOKEN"
+up 2 "$PARLEY_AUTH_TOKEN"
+up 3 "$PARLEY_AUTH_TOKEN"
 check "two nodes join the restored cluster" within 40 tolerates_one
 check "which has kept its users and keys" within 15 serves 3
 second=$(history_of 3)

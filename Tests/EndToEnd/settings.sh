@@ -64,7 +64,7 @@ same "a data directory of an earlier release is closed at start" "750 " "$(stat 
 
 # Secrets as people save them.
 root=$(printf '\xef\xbb\xbfroot password\r\n' | parley auth bootstrap --password)
-PARLEY_TOKEN=$root parley auth enable >/dev/null
+PARLEY_AUTH_TOKEN=$root parley auth enable >/dev/null
 printf '%s \n   \n' "$root" >spaces
 printf '\xef\xbb\xbf%s\r\n' "$root" >marked
 utf16 "$root" >wide

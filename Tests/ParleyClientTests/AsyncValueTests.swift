@@ -39,6 +39,7 @@ import Testing
     @Test func `a number that JSON cannot hold is an encoding error`() {
         #expect(throws: EncodingError.self) { try AsyncParley.Value.json([Double.nan]) }
         #expect(throws: EncodingError.self) { try AsyncParley.Value.json(Float.infinity) }
+        #expect(throws: EncodingError.self) { try AsyncParley.Value.json([Decimal.nan]) }
     }
 
     private struct Order: Codable, Equatable {
@@ -59,6 +60,36 @@ import Testing
         #expect(try AsyncParley.Value.json(large).decode(Order.self) == large)
         #expect(try AsyncParley.Value.text("[-0.0,1.50E+2]").decode([Decimal].self) == [0, 150])
         #expect(throws: DecodingError.self) { try AsyncParley.Value.text("1e300").decode(Decimal.self) }
+    }
+
+    private struct Record: Codable, Equatable {
+        var data: Data = Data([0, 255, 254, 1])
+        var date: Date = Date(timeIntervalSinceReferenceDate: 700_000_000.25)
+        var decimals: [Decimal?] = ["19.99", "-1e40", "1e-30"].map { Decimal(string: $0) }
+        var id: UUID? = UUID(uuidString: "E621E1F8-C36C-495A-93FC-0C247A3E6E5F")
+        var names: [Int: String] = [2: "é/\u{1}", 10: ""]
+        var numbers: [Double] = [1, 0.1, 1e300]
+        var url: URL? = URL(string: "https://example.com/a?b=c%20d")
+    }
+
+    @Test func `values are read and written as by release 0.5.0`() throws {
+        let stored: AsyncParley.Value = """
+            {"data":"AP/+AQ==","date":700000000.25,"decimals":[19.99,\
+            -10000000000000000000000000000000000000000.0,0.000000000000000000000000000001],\
+            "id":"E621E1F8-C36C-495A-93FC-0C247A3E6E5F","names":{"10":"","2":"é/\\u0001"},\
+            "numbers":[1.0,0.1,1e+300],"url":"https://example.com/a?b=c%20d"}
+            """
+        #expect(try stored.decode(Record.self) == Record())
+        // That release also reads a whole Double without a fraction.
+        let written: String = try AsyncParley.Value.json(Record()).description
+        #expect(written == stored.description.replacing("[1.0,", with: "[1,"))
+        let relative: AsyncParley.Value = #"[{"base":"https://example.com/a/","relative":"b"}]"#
+        #expect(try relative.decode([URL].self).map(\.absoluteString) == ["https://example.com/a/b"])
+    }
+
+    @Test func `a program's own type may look like a stored URL`() throws {
+        let value: AsyncParley.Value = #"{"relative":"b"}"#
+        #expect(try value.decode([String: String].self) == ["relative": "b"])
     }
 
     @Test func `Foundation's types are decoded as earlier releases stored them`() throws {

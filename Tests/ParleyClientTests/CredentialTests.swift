@@ -26,30 +26,37 @@ private func child(
 }
 
 @Suite(.timeLimit(.minutes(1))) struct `CLI credentials` {
-    @Test func `a numeric PARLEY_TOKEN is a fencing token, and PARLEY_AUTH_TOKEN takes precedence`() throws {
-        #expect(try token(["PARLEY_TOKEN": "51"]) == nil)
-        #expect(try token(["PARLEY_TOKEN": "51", "PARLEY_AUTH_TOKEN": "new"]) == "new")
-        let both = ["PARLEY_TOKEN": "old", "PARLEY_AUTH_TOKEN": "new"]
-        #expect(try token(both) == "new")
-        #expect(environment(both).credentialConflict != nil)
-        #expect(environment(["PARLEY_TOKEN": "a", "PARLEY_AUTH_TOKEN": "a"]).credentialConflict == nil)
+    @Test(
+        arguments: [
+            [:], ["PARLEY_TOKEN_FILE": "file"],
+            ["PARLEY_AUTH_TOKEN": "parent", "PARLEY_AUTH_INHERITED": "1"],
+        ] as [[String: String]])
+    func `PARLEY_TOKEN is an error that names its successor`(others: [String: String]) {
+        let failure = #expect(throws: CommandFailure.self) {
+            try token(others.merging(["PARLEY_TOKEN": "old"]) { $1 })
+        }
+        #expect(failure?.message == "PARLEY_TOKEN is no longer read: set PARLEY_AUTH_TOKEN instead")
     }
 
-    @Test(arguments: ["PARLEY_TOKEN", "PARLEY_AUTH_TOKEN"], [nil, UInt64(51)])
-    func `a child process inherits the credential and can override it`(_ name: String, _ fence: UInt64?)
-        throws
-    {
-        let variables = try child(of: [name: "parent"], fencingToken: fence)
+    @Test func `PARLEY_TOKEN is ignored beside its successor, and does not reach a child`() throws {
+        #expect(try token(["PARLEY_TOKEN": "51", "PARLEY_FENCING_TOKEN": "51"]) == nil)
+        let both: [String: String] = ["PARLEY_TOKEN": "old", "PARLEY_AUTH_TOKEN": "new"]
+        #expect(try token(both) == "new")
+        for fence in [nil, UInt64(51)] {
+            #expect(try child(of: both, fencingToken: fence)["PARLEY_TOKEN"] == nil)
+        }
+    }
+
+    @Test(arguments: [nil, UInt64(51)])
+    func `a child process inherits the credential and can override it`(_ fence: UInt64?) throws {
+        let variables = try child(of: ["PARLEY_AUTH_TOKEN": "parent"], fencingToken: fence)
         #expect(try token(variables) == "parent")
         #expect(variables["PARLEY_ENDPOINTS"] == "http://a:1,http://b:2")
         #expect(variables["PARLEY_FENCING_TOKEN"] == fence.map { "\($0)" })
-        if fence != nil { #expect(variables["PARLEY_TOKEN"] == "51") }
-        for other in ["PARLEY_TOKEN", "PARLEY_AUTH_TOKEN"] {
-            let overridden = variables.merging([other: "other"]) { $1 }
-            #expect(try token(overridden) == "other")
-            #expect(try token(try child(of: overridden)) == "other")
-            #expect(try token(try child(of: overridden, fencingToken: 52)) == "other")
-        }
+        let overridden = variables.merging(["PARLEY_AUTH_TOKEN": "other"]) { $1 }
+        #expect(try token(overridden) == "other")
+        #expect(try token(try child(of: overridden)) == "other")
+        #expect(try token(try child(of: overridden, fencingToken: 52)) == "other")
     }
 
     @Test func `a token file is reread on change, and passed to child processes by path`() throws {
@@ -67,7 +74,6 @@ private func child(
         #expect(try token(retained) == "own" && retained["PARLEY_ENDPOINTS"] == "c:3")
         let variables = try child(of: [:], fencingToken: 1, tokenFile: file)
         #expect(variables["PARLEY_TOKEN_FILE"] == file && variables["PARLEY_AUTH_TOKEN"] == nil)
-        #expect(try child(of: ["PARLEY_TOKEN": "own"], tokenFile: file)["PARLEY_TOKEN"] == "own")
         unlink(file)
         #expect(endpoint.token == "second")
     }

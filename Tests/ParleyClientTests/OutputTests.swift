@@ -44,15 +44,6 @@ import Testing
         #expect(throws: SystemError.self) { try full.write([1]) }
     }
 
-    @Test func `a UTF-8 byte order mark is stripped, and UTF-16 is rejected`() throws {
-        #expect(try removingByteOrderMark([0xef, 0xbb, 0xbf, 0x7b], "f") == [0x7b])
-        #expect(try removingByteOrderMark([0x7b], "f") == [0x7b])
-        for wide in [[0xff, 0xfe, 0x7b, 0], [0xfe, 0xff, 0, 0x7b], [0x7b, 0], [0, 0x7b]] as [[UInt8]] {
-            let failure = #expect(throws: CommandFailure.self) { try removingByteOrderMark(wide, "f") }
-            #expect(failure?.message == "f is UTF-16: save it as UTF-8")
-        }
-    }
-
     @Test func `a table cell stays on one line and formats durations readably`() throws {
         let item = try JSONValue(
             parsing: #"{"a":{"b":"x\ny"},"left_ms":3599000,"body_b64":"/w==","on":true,"no":[],"l":[1,"b"]}"#)

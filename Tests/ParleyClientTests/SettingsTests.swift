@@ -180,7 +180,7 @@ private func environment(_ variables: [String: String]) -> Environment {
     }
 
     @Test(
-        arguments: [([0xff, 0xfe, 97, 0], "UTF-16"), ([0xe9], "UTF-8"), ([13], "no password")]
+        arguments: [([97, 0], "binary"), ([0xe9], "UTF-8"), ([13], "no password")]
             as [([UInt8], String)])
     func `an invalid password line is rejected with its cause`(line: [UInt8], cause: String) {
         let error = #expect(throws: CommandFailure.self) { try Password(line: line) }

@@ -38,10 +38,10 @@ import Testing
             try Environment { variables[$0] }.endpoints("a:1", tokenFile: file)[0].token
         }
         #expect(try token([:]) == nil)
-        #expect(try token(["PARLEY_TOKEN": "parley-a-b"]) == "parley-a-b")
+        #expect(try token(["PARLEY_AUTH_TOKEN": "parley-a-b"]) == "parley-a-b")
         #expect(try token(["PARLEY_TOKEN_FILE": file]) == "parley-c-d")
-        #expect(try token(["PARLEY_TOKEN": "parley-a-b"], file) == "parley-c-d")
+        #expect(try token(["PARLEY_AUTH_TOKEN": "parley-a-b"], file) == "parley-c-d")
         #expect(throws: CommandFailure.self) { try token([:], file + ".none") }
-        #expect(throws: CommandFailure.self) { try token(["PARLEY_TOKEN": "a b"]) }
+        #expect(throws: CommandFailure.self) { try token(["PARLEY_AUTH_TOKEN": "a b"]) }
     }
 }

@@ -3,7 +3,7 @@ import Primitives
 import Testing
 
 @Suite(.timeLimit(.minutes(1))) struct WatchHistoryTests {
-    @Test func `a blocking watch passes an older node, and ends in another history`() throws {
+    @Test func `a blocking watch passes a node without a history, and ends in another history`() throws {
         let node = try FakeEndpoint(
             .response(200, fields: ["Parley-History: a"], body: "{\"bookmark\":1}\n"),
             .response(200, body: "{\"bookmark\":2}\n"),

@@ -81,6 +81,16 @@ import Testing
     func `non-canonical base64 is rejected`(_ text: String) {
         #expect(Base64.decode(Array(text.utf8)) == nil)
     }
+
+    @Test func `each variant of base 64 accepts only its own form`() {
+        let forms: [(Base64.Variant, String)] = [(.padded, "+/8="), (.unpadded, "+/8"), (.urlSafe, "-_8")]
+        for (variant, text) in forms {
+            #expect(Base64.text([0xfb, 0xff], variant) == text)
+            for (_, other) in forms {
+                #expect(Base64.decode(other.utf8, variant) == (other == text ? [0xfb, 0xff] : nil))
+            }
+        }
+    }
 }
 
 @Suite struct TimeTests {

@@ -39,20 +39,3 @@ import Testing
         #expect(parseByteCount(Array(text.utf8)) == nil)
     }
 }
-
-@Suite struct SecretTextTests {
-    @Test(arguments: [
-        "a-1", "a-1 \n", "a-1\r\n", "a-1\n   \n", "\ta-1\u{a0}", "\u{feff}a-1\r\n", "a-1\u{200b}",
-    ])
-    func `a secret is trimmed and decoded identically from UTF-8, UTF-16LE and UTF-16BE`(text: String) {
-        let units = Array(text.utf16)
-        let little = units.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
-        let big = units.flatMap { [UInt8($0 >> 8), UInt8($0 & 255)] }
-        for bytes in [Array(text.utf8), little, big] { #expect(secretText(bytes) == "a-1") }
-    }
-
-    @Test func `secret text keeps the lines of concatenated files and may be empty`() {
-        #expect(secretText(Array("\u{feff}a\n\u{feff}b\n".utf8)) == "a\nb")
-        for bytes in [[], [0], [0xff, 0xfe], [10]] as [[UInt8]] { #expect(secretText(bytes) == "") }
-    }
-}

@@ -4,6 +4,7 @@ import JSON
 import ParleyClient
 import Platform
 import Primitives
+import Text
 
 /// A server to send requests to.
 struct BenchTarget {
@@ -25,21 +26,18 @@ struct BenchTarget {
     var bodyLimit = 0
 
     init(_ endpoint: Endpoint, _ environment: Environment = .process) throws(CommandFailure) {
-        let isEncrypted = endpoint.url.hasPrefix("https://")
         let node = endpoint.with(namespace: nil).url
-        let authority = String(node.dropFirst(isEncrypted ? 8 : 7))
         basePath = Array(endpoint.url.utf8.dropFirst(node.utf8.count))
-        guard !authority.contains("/") else {
+        guard let url = URLParts(node), url.path.isEmpty else {
             throw .usage("--endpoints and --etcd take URLs with no path but /ns/NAME, not \(endpoint)")
         }
-        tls = isEncrypted ? try BenchTLSContext(environment) : nil
+        tls = url.isEncrypted ? try BenchTLSContext(environment) : nil
         token = endpoint.token
         identity = endpoint.identity
         let fixedToken: String? = endpoint.identity == nil ? endpoint.token : ""
         let credentials = fixedToken.map { "\r\nAuthorization: Bearer \($0)" } ?? ""
-        fixedHost = Array((authority + credentials).utf8)
-        address =
-            SocketAddress.split(authority) == nil ? authority + (isEncrypted ? ":443" : ":80") : authority
+        fixedHost = Array((url.authority + credentials).utf8)
+        address = url.address
     }
 }
 

@@ -49,10 +49,7 @@ struct Workload {
         self.prefix = prefix
         var generator = SeededRandom(seed: seed)
         func encode(_ bytes: [UInt8]) -> [UInt8] {
-            guard dialect == .etcd else { return Array(percentEncoded(bytes).utf8) }
-            var text: [UInt8] = []
-            Base64.encode(bytes, into: &text)
-            return text
+            Array((dialect == .etcd ? Base64.text(bytes) : percentEncoded(bytes)).utf8)
         }
         keyTexts = (0..<keys).map { index in
             let digits = String(index)

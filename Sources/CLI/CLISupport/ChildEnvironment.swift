@@ -25,19 +25,15 @@ package struct ChildEnvironment {
         for name in ["PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY"] {
             if let path = parent[name] { set(name, absolutePath(path)) }
         }
-        // `PARLEY_TOKEN` can hold either a credential or a fencing token. Scripts may read the credential
-        // from it directly, so replace that credential only when there is a fencing token to pass.
-        if fencingToken != nil || parent.credentialVariable != CredentialVariable.legacy {
-            let tokens: Environment = parent.identityFile == nil ? parent : parent.withoutCredentials
-            // Look up the credential in the parent's environment. If there is none, the endpoint keeps its
-            // current credential.
-            let authenticated = try? tokens.authenticated([endpoints[0]], tokenFile: nil)
-            if let endpoint = authenticated?.first { pass(credentialOf: endpoint, parent) }
-        }
-        if let fencingToken {
-            set("PARLEY_FENCING_TOKEN", "\(fencingToken)")
-            set(CredentialVariable.legacy, "\(fencingToken)")
-        }
+        let tokens: Environment =
+            parent.identityFile == nil
+            ? parent.without(CredentialVariable.removed) : parent.withoutCredentials
+        // Look up the credential in the parent's environment. If there is none, the endpoint keeps its
+        // current credential.
+        let authenticated = try? tokens.authenticated([endpoints[0]], tokenFile: nil)
+        if let endpoint = authenticated?.first { pass(credentialOf: endpoint, parent) }
+        set(CredentialVariable.removed, nil)
+        if let fencingToken { set("PARLEY_FENCING_TOKEN", "\(fencingToken)") }
     }
 
     private mutating func pass(credentialOf endpoint: Endpoint, _ parent: Environment) {
@@ -50,7 +46,6 @@ package struct ChildEnvironment {
         set(CredentialVariable.file, file)
         set(CredentialVariable.token, token)
         set(CredentialVariable.inherited, token.map { _ in "1" })
-        if let legacy = parent.legacyToken, legacy != token { set(CredentialVariable.legacy, nil) }
     }
 
     package mutating func set(_ name: String, _ value: String?) { changes.updateValue(value, forKey: name) }

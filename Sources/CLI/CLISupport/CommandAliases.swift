@@ -84,10 +84,6 @@ enum CommandAliases {
         guard !words.isEmpty else { return arguments }
         translateCommand(&words, hasChild: !rest.isEmpty, below: root)
         translateArguments(&words)
-        // Without a location, `backup list` keeps its released meaning: a backup to the file `list`.
-        if words.starts(with: ["backup", "list"]), words.count == 2 || words[2].hasPrefix("-") {
-            words.insert("take", at: 1)
-        }
         // Of two equal options the later one counts, as it was typed.
         let position: Int = words.firstIndex { $0.hasPrefix("--") } ?? words.count
         words.insert(contentsOf: connection, at: position)

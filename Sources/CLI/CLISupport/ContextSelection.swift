@@ -42,7 +42,7 @@ package struct ContextSelection {
             managesToken ? environment.without(CredentialVariable.identity) : environment
         if named != nil {
             if !managesToken { changes.updateValue(nil, forKey: CredentialVariable.identity) }
-            for name in [CredentialVariable.token, CredentialVariable.legacy] {
+            for name in [CredentialVariable.token, CredentialVariable.removed] {
                 changes.updateValue(nil, forKey: name)
             }
         }

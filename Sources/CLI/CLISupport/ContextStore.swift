@@ -3,6 +3,7 @@ import JSON
 import ParleyClient
 import Platform
 import Primitives
+import Text
 
 /// The saved connection to one cluster.
 package struct ClientContext {
@@ -136,7 +137,7 @@ package struct ContextStore {
             guard let bytes = try Terminal.readAll(file.number, limit: Self.maxFileBytes) else {
                 throw SystemError(code: EFBIG, call: "read")
             }
-            return bytes
+            return utf8Text(bytes)
         }
     }
 

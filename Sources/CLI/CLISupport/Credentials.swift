@@ -6,15 +6,15 @@ import ParleyClient
 import Platform
 import Primitives
 import Synchronization
+import Text
 
 /// The environment variables that carry credentials.
 package enum CredentialVariable {
     package static let token = "PARLEY_AUTH_TOKEN"
     package static let file = "PARLEY_TOKEN_FILE"
     package static let identity: String = "PARLEY_IDENTITY_FILE"
-    /// The legacy variable, which may hold either a credential or a fencing token. A numeric value is a
-    /// fencing token.
-    package static let legacy = "PARLEY_TOKEN"
+    /// No longer read. It may still hold a credential, so children do not inherit it.
+    package static let removed: String = "PARLEY_TOKEN"
     /// Set if ``token`` was set by a parent `parley` process rather than by the user. Any other credential
     /// variable that the child script sets then takes precedence over ``token``.
     package static let inherited = "PARLEY_AUTH_INHERITED"
@@ -24,7 +24,7 @@ extension Environment {
     /// This environment without any credential.
     package var withoutCredentials: Environment {
         without(
-            CredentialVariable.token, CredentialVariable.legacy, CredentialVariable.file,
+            CredentialVariable.token, CredentialVariable.removed, CredentialVariable.file,
             CredentialVariable.identity)
     }
 
@@ -42,33 +42,18 @@ extension Environment {
         credentialVariable == CredentialVariable.identity ? self[CredentialVariable.identity] : nil
     }
 
-    /// The credential in `PARLEY_TOKEN`; nil if that variable is unset or holds a numeric fencing token.
-    var legacyToken: String? {
-        self[CredentialVariable.legacy].flatMap { UInt64($0) == nil ? $0 : nil }
-    }
-
     /// The variable that supplies the credential if no flag does.
     var credentialVariable: String? {
         let primary = self[CredentialVariable.token].map { _ in CredentialVariable.token }
-        let others =
-            legacyToken.map { _ in CredentialVariable.legacy }
-            ?? [CredentialVariable.file, CredentialVariable.identity].first { self[$0] != nil }
+        let others = [CredentialVariable.file, CredentialVariable.identity].first { self[$0] != nil }
         return self[CredentialVariable.inherited] == nil ? primary ?? others : others ?? primary
-    }
-
-    /// A warning if `PARLEY_AUTH_TOKEN` and `PARLEY_TOKEN` hold different credentials, because the user may
-    /// have meant the ignored `PARLEY_TOKEN`.
-    package var credentialConflict: String? {
-        guard credentialVariable == CredentialVariable.token, let legacyToken,
-            legacyToken != self[CredentialVariable.token]
-        else { return nil }
-        return "\(CredentialVariable.legacy) is ignored, because \(CredentialVariable.token) is set"
     }
 
     /// The endpoints with the credential from `tokenFile`, or else from the environment.
     func authenticated(_ endpoints: [Endpoint], tokenFile: String?, timeout: DurationArgument? = nil)
         throws(CommandFailure) -> [Endpoint]
     {
+        if let problem = removedTokenProblem(variable: { self[$0] }) { throw .usage(problem) }
         if tokenFile == nil, let identityFile {
             let source: TokenSource = try IdentitySources.source(
                 identityFile, binding: binding, at: endpoints, timeout: requestTimeout(timeout))

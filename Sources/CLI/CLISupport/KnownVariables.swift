@@ -6,7 +6,7 @@ import Primitives
 package enum KnownVariables {
     /// Settings of client commands.
     static let client = [
-        "PARLEY_ENDPOINTS", "PARLEY_NS", "PARLEY_TIMEOUT", "PARLEY_TOKEN", "PARLEY_AUTH_TOKEN",
+        "PARLEY_ENDPOINTS", "PARLEY_NS", "PARLEY_TIMEOUT", "PARLEY_AUTH_TOKEN",
         "PARLEY_TOKEN_FILE", "PARLEY_IDENTITY_FILE", "PARLEY_BINDING",
         "PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY", "PARLEY_CONTEXT", "PARLEY_CONTEXT_TOKEN",
     ]
@@ -18,6 +18,8 @@ package enum KnownVariables {
         "PARLEY_TASK_ID", "PARLEY_TASK_KIND", "PARLEY_TASK_ATTEMPT", "PARLEY_TASK_MAX_ATTEMPTS",
         "PARLEY_TASK_TOKEN", "PARLEY_AUTH_INHERITED", "PARLEY_RUN", "PARLEY_BIN", "PARLEY_PLANT",
         "PARLEY_SERVICE", "PARLEY_INSTANCE", "PARLEY_CONTEXT_LOGIN", "PARLEY_THREADS",
+        // It gets an error of its own.
+        "PARLEY_TOKEN",
     ]
 
     private static let prefix = "PARLEY_"

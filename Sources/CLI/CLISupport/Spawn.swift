@@ -91,7 +91,8 @@ package enum Spawn {
         let bytes = (try? Terminal.readAll(file.number, limit: 8 << 20)) ?? []
         let lines: [String] = bytes.split(separator: 0).map { String(rawBytes: Array($0)) }
         let names: [String] = KnownVariables.client
-        return lines.filter { !names.contains(String($0.prefix { $0 != "=" })) }
+        let omitted: [String] = names + [CredentialVariable.removed]
+        return lines.filter { !omitted.contains(String($0.prefix { $0 != "=" })) }
             + names.compactMap { name in Environment.process.verbatim(name).map { "\(name)=\($0)" } }
     }
 }

@@ -1,8 +1,9 @@
-// Unbuffered standard output and error, without Foundation.
+// Unbuffered standard output and error.
 
 import Glibc
 import ParleyClient
 package import Platform
+import Text
 
 package enum Terminal {
     /// Whether the program keeps running after its standard output is closed. Set for checks that report
@@ -108,10 +109,10 @@ package enum Terminal {
             let count = try withSystemErrors("cannot read standard input") { () throws(SystemError) in
                 try systemCall("read") { read(STDIN_FILENO, &byte, 1) }
             }
-            if count == 0 || byte == 10 { break }
+            if count == 0 || byte == 10 && !isUTF16(line) { break }
             line.append(byte)
         }
-        return try Password(line: line)
+        return try Password(line: isUTF16(line) ? Array(utf8Text(line).prefix { $0 != 10 }) : line)
     }
 
     /// Reads a descriptor to its end. Returns nil if there are more than `limit` bytes.

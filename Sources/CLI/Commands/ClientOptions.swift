@@ -3,7 +3,6 @@ package import CLISupport
 import Glibc
 package import ParleyClient
 package import Primitives
-import Synchronization
 
 /// The options of every command that connects to a cluster.
 ///
@@ -54,18 +53,6 @@ package final class ClientOptions: ParsableArguments {
     package var json = false
 
     package init() {}
-
-    /// Warns about conflicting credentials.
-    package func validate() {
-        guard tokenFile == nil, let conflict = Environment.process.credentialConflict,
-            !Self.hasWarned.exchange(true, ordering: .relaxed)
-        else { return }
-        Terminal.write("parley: warning: \(conflict)\n", to: STDERR_FILENO)
-    }
-
-    /// Ensures that the warning is printed once; the argument parser may validate the same options several
-    /// times.
-    private static let hasWarned = Atomic(false)
 
     /// Creates a client from the options and the environment. `waiting` is added to the timeout, for requests
     /// that block on the server.

@@ -3,6 +3,7 @@ import JSON
 import ParleyClient
 import Platform
 import Primitives
+import Text
 
 /// A request body from an argument, a file or standard input.
 struct JSONInput {
@@ -27,7 +28,7 @@ struct JSONInput {
             return try Terminal.readAll(file.number, limit: limit)
         }
         guard let content else { throw CommandFailure(.failure, "\(name) holds more than \(limit) bytes") }
-        return try removingByteOrderMark(content, name)
+        return utf8Text(content)
     }
 
     /// Runs a request, and adds the line to an error that names a byte or a field of its body.

@@ -7,6 +7,7 @@ import JSON
 import ParleyClient
 import Platform
 import Primitives
+import Text
 
 /// The pagination options of a list.
 struct PageOptions: ParsableArguments {
@@ -37,19 +38,9 @@ func readArgument(_ text: String, limit: Int = 16 << 20) throws(CommandFailure) 
     throw CommandFailure(.failure, "standard input holds more than \(limit) bytes")
 }
 
-/// Like ``readArgument(_:limit:)``, for JSON: removes a leading byte order mark.
+/// Like ``readArgument(_:limit:)``, but decodes the bytes as text.
 func readJSONArgument(_ text: String, limit: Int = 16 << 20) throws(CommandFailure) -> [UInt8] {
-    try removingByteOrderMark(
-        try readArgument(text, limit: limit), text == "-" ? "standard input" : "the argument")
-}
-
-/// Removes a leading UTF-8 byte order mark. Rejects UTF-16 with an error that names the encoding.
-func removingByteOrderMark(_ bytes: [UInt8], _ source: String) throws(CommandFailure) -> [UInt8] {
-    // Valid input starts with an ASCII character, so a zero in the first two bytes indicates UTF-16.
-    let isUTF16 =
-        bytes.starts(with: [0xff, 0xfe]) || bytes.starts(with: [0xfe, 0xff]) || bytes.prefix(2).contains(0)
-    guard !isUTF16 else { throw CommandFailure(.failure, "\(source) is UTF-16: save it as UTF-8") }
-    return bytes.starts(with: [0xef, 0xbb, 0xbf]) ? Array(bytes.dropFirst(3)) : bytes
+    utf8Text(try readArgument(text, limit: limit))
 }
 
 extension ParleyRequest {

@@ -4,7 +4,7 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Finds a named resource, for `show` and `create`.
+/// Finds a named resource, for `show`.
 enum ResourceLookup {
     /// The resource has its own path below this one.
     case item(String)
@@ -18,7 +18,7 @@ enum ResourceLookup {
         printResponse(found)
     }
 
-    fileprivate func find(_ name: String, _ connection: ClientOptions) throws(CommandFailure) -> [UInt8]? {
+    private func find(_ name: String, _ connection: ClientOptions) throws(CommandFailure) -> [UInt8]? {
         var client: ClusterClient<CurlTransport> = try connection.client()
         return try withClientErrors { () throws(ClientError) in
             switch self {
@@ -50,21 +50,13 @@ struct CreationOptions: ParsableArguments {
     var ifAbsent: Bool = false
 
     /// Sends the PUT, and prints its response.
-    func send(_ put: ParleyRequest, _ name: String, in lookup: ResourceLookup, _ connection: ClientOptions)
-        throws(CommandFailure)
-    {
+    func send(_ put: ParleyRequest, _ name: String, _ connection: ClientOptions) throws(CommandFailure) {
         guard ifAbsent else { return try sendAndPrint(put, connection) }
         var conditional: ParleyRequest = put
         conditional.headers.append(("If-None-Match", "*"))
-        do throws(CommandFailure) { return try sendAndPrint(conditional, connection) } catch {
-            if error.code == .preconditionFailed { throw Self.exists(name) }
-            let isUnsupported: Bool =
-                error.message.hasPrefix("upgrade_unfinished") || error.message.hasSuffix("if-none-match")
-            guard isUnsupported else { throw error }
+        do throws(CommandFailure) { try sendAndPrint(conditional, connection) } catch {
+            throw error.code == .preconditionFailed ? Self.exists(name) : error
         }
-        // On an older cluster, the check is a separate request, which guards against mistakes but not races.
-        guard try lookup.find(name, connection) == nil else { throw Self.exists(name) }
-        try sendAndPrint(put, connection)
     }
 
     private static func exists(_ name: String) -> CommandFailure {

@@ -11,11 +11,7 @@ extension JSONValue {
 
     static func int64(_ number: Int64) -> JSONValue { .string(String(number)) }
 
-    static func base64(_ bytes: [UInt8]) -> JSONValue {
-        var text: [UInt8] = []
-        Base64.encode(bytes, into: &text)
-        return .string(String(decoding: text, as: UTF8.self))
-    }
+    static func base64(_ bytes: [UInt8]) -> JSONValue { .string(Base64.text(bytes)) }
 
     /// As `key`, the lowest key. As `range_end`, no upper bound.
     static let unbounded = JSONValue.base64([0])

@@ -19,10 +19,6 @@ struct ParleyCluster {
             }
             throw CommandFailure.usage("--endpoints must name Parley's native ports, not etcd ports")
         }
-        if cluster["level_waits_for"] != nil, cluster.int64("level") < FormatLevel.etcdAPI.rawValue {
-            throw CommandFailure(
-                .failure, "the etcd API needs format level \(FormatLevel.etcdAPI): upgrade all nodes")
-        }
         let ports =
             given
             ?? (cluster.items("members") ?? []).compactMap { $0.text("etcd_url").flatMap { Endpoint($0) } }

@@ -33,7 +33,7 @@ public struct NodeStatus: Sendable {
 private struct ClusterIdentity {
     var name, id, history: String?
 
-    /// A missing value matches any other, because earlier releases and empty nodes report no history.
+    /// A missing value matches any other, because empty nodes report no history.
     func matches(_ other: ClusterIdentity) -> Bool {
         (id == nil || other.id == nil || id == other.id)
             && (history == nil || other.history == nil || history == other.history)

@@ -1,3 +1,5 @@
+import Text
+
 /// A node's base URL, without a trailing slash, and the credentials to use there.
 public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     /// The base URL, such as `http://127.0.0.1:7071`.
@@ -18,14 +20,9 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
         var url = String(text)
         if !url.contains("://") { url = "http://" + url }
         while url.hasSuffix("/") { url.removeLast() }
-        let schemes = ["http://", "https://"]
-        guard let scheme = schemes.first(where: url.hasPrefix) else { return nil }
-        let rest = url.dropFirst(scheme.count)
-        let authority = rest.prefix { $0 != "/" }
-        guard Endpoint.isAuthority(authority) else { return nil }
-        guard rest.utf8.allSatisfy({ $0 > 32 && $0 < 127 && $0 != 35 && $0 != 63 && $0 != 34 }) else {
-            return nil
-        }
+        guard let parts = URLParts(url), ["http", "https"].contains(parts.scheme), parts.port != 0,
+            url.utf8.allSatisfy({ (33...126).contains($0) && !"#?\"".utf8.contains($0) })
+        else { return nil }
         self.url = url
     }
 
@@ -79,18 +76,6 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
 
     /// The URL.
     public var description: String { url }
-
-    private static func isAuthority(_ text: Substring) -> Bool {
-        var host = text
-        if let colon = text.lastIndex(of: ":"), !text.hasSuffix("]") {
-            let digits = text[text.index(after: colon)...]
-            guard digits.utf8.allSatisfy({ (48...57).contains($0) }), let port = UInt16(digits), port > 0
-            else { return false }
-            host = text[..<colon]
-        }
-        if host.hasPrefix("["), host.hasSuffix("]") { return host.count > 2 }
-        return !host.isEmpty && !host.contains(":") && !host.contains("@")
-    }
 }
 
 /// An error for text that is not a valid endpoint.

@@ -1,6 +1,7 @@
 import Glibc
 import JSON
 import Primitives
+import Text
 
 /// A file with a JWT, which its issuer may replace at any time.
 package struct IdentityFile: Sendable {

@@ -6,8 +6,8 @@ struct WatchHistory {
 
     private var id: String?
 
-    /// Records the history of a new connection, which nodes of earlier releases omit. Returns an error if the
-    /// watch would resume in another history.
+    /// Records the history of a new connection. Returns an error if the watch would resume in another
+    /// history.
     mutating func connect(to current: String?, at endpoint: Endpoint, isResuming: Bool) -> Problem? {
         if !isResuming || id == nil { id = current }
         guard current != nil, current != id else { return nil }

@@ -1,5 +1,11 @@
 /// Base 64 with padding (RFC 4648, section 4), and its URL-safe alphabet without padding (section 5).
 public enum Base64 {
+    package enum Variant: Sendable {
+        case padded, unpadded
+        /// Has no padding either.
+        case urlSafe
+    }
+
     private static let alphabet = Array(
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
 
@@ -71,6 +77,34 @@ public enum Base64 {
         }
         output.removeLast(padding)
         return output
+    }
+
+    /// Returns the encoding of `bytes` as text.
+    package static func text(_ bytes: [UInt8], _ variant: Variant = .padded) -> String {
+        var text: [UInt8] = []
+        encode(bytes, into: &text)
+        if variant != .padded { text.removeAll { $0 == UInt8(ascii: "=") } }
+        return String(decoding: variant == .urlSafe ? text.map(swapAlphabet) : text, as: UTF8.self)
+    }
+
+    /// Decodes `text`, or returns nil unless it is the canonical form of this variant.
+    package static func decode(_ text: some Collection<UInt8>, _ variant: Variant) -> [UInt8]? {
+        guard variant != .padded else { return decode(text) }
+        guard !text.contains(UInt8(ascii: "=")) else { return nil }
+        var standard: [UInt8] = variant == .urlSafe ? text.map(swapAlphabet) : Array(text)
+        while !standard.count.isMultiple(of: 4) { standard.append(UInt8(ascii: "=")) }
+        return decode(standard)
+    }
+
+    /// Converts in both directions, so that each alphabet rejects the digits of the other.
+    private static func swapAlphabet(_ digit: UInt8) -> UInt8 {
+        switch digit {
+        case UInt8(ascii: "+"): UInt8(ascii: "-")
+        case UInt8(ascii: "-"): UInt8(ascii: "+")
+        case UInt8(ascii: "/"): UInt8(ascii: "_")
+        case UInt8(ascii: "_"): UInt8(ascii: "/")
+        default: digit
+        }
     }
 
     private static func digit(_ character: UInt8) -> UInt32? {

@@ -1,5 +1,6 @@
 import Platform
 import Store
+import Text
 
 /// The settings of a port that serves the etcd API or the Consul API.
 public struct APIPort: Sendable {
@@ -47,10 +48,7 @@ public struct APIPort: Sendable {
     package func url(onNodeAt nodeURL: String, usesTLS: Bool, port: UInt16) -> String {
         if let advertisedURL { return advertisedURL }
         var host = SocketAddress.split(listen)?.host ?? ""
-        if ["", "0.0.0.0", "::"].contains(host) {
-            let authority = String(nodeURL.split(separator: "/").dropFirst().first ?? "")
-            host = SocketAddress.split(authority)?.host ?? authority
-        }
+        if ["", "0.0.0.0", "::"].contains(host) { host = URLParts(nodeURL)?.host ?? "" }
         if host.contains(":"), !host.hasPrefix("[") { host = "[\(host)]" }
         return "\(usesTLS ? "https" : "http")://\(host):\(port)"
     }

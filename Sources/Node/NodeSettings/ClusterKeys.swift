@@ -2,6 +2,7 @@ import Glibc
 public import Links
 import Platform
 import Primitives
+import Text
 
 /// The maximum number of cluster keys. One key is in use; the others are accepted during a rotation.
 private let maxKeys = 8

@@ -168,9 +168,7 @@ final class S3Client {
         if request.body != nil { httpRequest.headers.append(("Content-Type", "application/octet-stream")) }
         // The S3 server verifies the Content-MD5 header, and Object Lock requires that header.
         if request.method == "PUT", let digest = request.body.flatMap(Crypto.md5) {
-            var text: [UInt8] = []
-            Base64.encode(digest, into: &text)
-            httpRequest.headers.append(("Content-MD5", String(decoding: text, as: UTF8.self)))
+            httpRequest.headers.append(("Content-MD5", Base64.text(digest)))
         }
         httpRequest.connectTimeout = .seconds(10)
         httpRequest.timeout = .seconds(300)

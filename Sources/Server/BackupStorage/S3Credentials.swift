@@ -2,6 +2,7 @@
 import Glibc
 import Platform
 import Primitives
+import Text
 
 struct S3Credentials: Equatable, Sendable {
     let key, secret: String

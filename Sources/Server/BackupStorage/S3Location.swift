@@ -1,6 +1,7 @@
 // Parses the bucket URLs of --backup-to.
 import HTTP
 import Primitives
+import Text
 
 /// Looks up an environment variable; nil if it is unset or empty.
 package typealias VariableLookup = (String) -> String?
@@ -23,14 +24,14 @@ struct S3Location: Equatable, Sendable {
 
     /// Parses `s3://bucket/prefix`, `https://host/bucket/prefix` or `https://bucket.host/prefix`.
     init(_ text: String, variables: VariableLookup) throws(BackupError) {
-        let url = try SplitURL(text)
+        let url = try BucketURL(text)
         let configured = variables("AWS_REGION") ?? variables("AWS_DEFAULT_REGION") ?? "us-east-1"
         guard percentEncoded(configured) == configured else {
             throw BackupError("\"\(configured)\" is not a region: check AWS_REGION")
         }
         let endpoint = variables("AWS_ENDPOINT_URL_S3") ?? variables("AWS_ENDPOINT_URL")
         guard url.scheme != "s3" else {
-            guard percentEncoded(url.host) == url.host else { throw SplitURL.malformed }
+            guard percentEncoded(url.host) == url.host else { throw BucketURL.malformed }
             region = configured
             address = Address(
                 bucketURL: try Self.url(ofBucket: url.host, in: configured, at: endpoint),
@@ -45,13 +46,15 @@ struct S3Location: Equatable, Sendable {
         let service = labels.lastIndex { $0 == "s3" || $0.hasPrefix("s3-") }
         let isAmazon = labels.suffix(3).contains("amazonaws")
         region = service.flatMap { isAmazon ? Self.region(in: labels[$0...]) : nil } ?? configured
-        let isBelowEndpoint = endpoint.flatMap { try? SplitURL($0) }.map { url.host.hasSuffix(".\($0.host)") }
+        let isBelowEndpoint = endpoint.flatMap { try? BucketURL($0) }.map {
+            url.host.hasSuffix(".\($0.host)")
+        }
         let isVirtual =
             (service ?? 0) > 0 || isBelowEndpoint == true || labels.count > 1 && labels.last == "localhost"
         if let pathStyle {
             (address, alternative) = isVirtual ? (virtual, pathStyle) : (pathStyle, virtual)
         } else {
-            guard service != 0 else { throw SplitURL.malformed }
+            guard service != 0 else { throw BucketURL.malformed }
             address = virtual
         }
     }
@@ -76,7 +79,7 @@ struct S3Location: Equatable, Sendable {
         ofBucket bucket: String, in region: String, at endpoint: String?
     ) throws(BackupError) -> String {
         if let endpoint {
-            guard let url = try? SplitURL(endpoint), url.scheme != "s3" else {
+            guard let url = try? BucketURL(endpoint), url.scheme != "s3" else {
                 throw BackupError("AWS_ENDPOINT_URL must be of the form https://host or http://host:port")
             }
             return "\(url.origin)/\(prefix(url.path[...]))\(bucket)"
@@ -95,7 +98,7 @@ struct S3Location: Equatable, Sendable {
     }
 }
 
-private struct SplitURL {
+private struct BucketURL {
     static let malformed = BackupError(
         "a bucket URL must be https://host/bucket/prefix, https://bucket.host/prefix or "
             + "s3://bucket/prefix, in letters, digits and .-_~")
@@ -106,12 +109,11 @@ private struct SplitURL {
     var origin: String { "\(scheme)://\(host)" }
 
     init(_ text: String) throws(BackupError) {
-        let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
-        guard parts.count > 2, ["http:", "https:", "s3:"].contains(parts[0].lowercased()), parts[1].isEmpty,
-            !parts[2].isEmpty, !parts[2].contains(where: { "@?# ".contains($0) })
+        guard let url = URLParts(text), ["http", "https", "s3"].contains(url.scheme.lowercased()),
+            !text.contains(where: { "?# ".contains($0) })
         else { throw Self.malformed }
-        (scheme, host) = (String(parts[0].lowercased().dropLast()), parts[2])
-        path = parts.dropFirst(3).filter { !$0.isEmpty }
+        (scheme, host) = (url.scheme.lowercased(), url.authority)
+        path = url.path.split(separator: "/").map(String.init)
         // Reject characters that need percent-encoding, because paths are sent and signed as they are.
         guard path.allSatisfy({ percentEncoded($0) == $0 && $0 != "." && $0 != ".." }) else {
             throw Self.malformed

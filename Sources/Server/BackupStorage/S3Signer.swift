@@ -2,6 +2,7 @@ import Cryptography
 import Curl
 import Primitives
 import Store
+import Text
 
 /// Signs requests with AWS Signature Version 4. libcurl can do that too, but its versions disagree on how to
 /// encode the query: 8.14 signs a `%2B` as `%20`, which breaks continuation tokens and upload IDs.
@@ -14,7 +15,10 @@ struct S3Signer {
 
     /// Adds the authentication headers. The URL's query must be sorted and percent-encoded.
     func sign(_ request: inout CurlRequest, at time: WallTime) {
-        let (host, path, query): (String, Substring, Substring) = Self.split(request.url)
+        // libcurl reports a malformed URL.
+        guard let url = URLParts(request.url) else { return }
+        // Proxies remove a default port, which would invalidate the signature.
+        let host: String = url.port == url.defaultPort ? url.bracketedHost : url.authority
         let timestamp: String = time.rfc3339.prefix { $0 != "." }.filter { $0.isNumber || $0 == "T" } + "Z"
         request.headers.append(("Host", host))
         request.headers.append(("x-amz-content-sha256", Self.payloadHash))
@@ -26,7 +30,7 @@ struct S3Signer {
         let names: String = headers.map(\.name).joined(separator: ";")
         let lines: String = headers.map { "\($0.name):\($0.value)\n" }.joined()
         let canonical: String =
-            "\(request.method)\n\(path)\n\(query)\n\(lines)\n\(names)\n\(Self.payloadHash)"
+            "\(request.method)\n\(url.path)\n\(url.query ?? "")\n\(lines)\n\(names)\n\(Self.payloadHash)"
         let digest: String = hexadecimal(Crypto.digest(Array(canonical.utf8)))
 
         let scope: String = "\(timestamp.prefix { $0 != "T" })/\(region)/s3/aws4_request"
@@ -37,15 +41,5 @@ struct S3Signer {
         let fields: String =
             "Credential=\(credentials.key)/\(scope), SignedHeaders=\(names), Signature=\(signature)"
         request.headers.append(("Authorization", "\(Self.algorithm) \(fields)"))
-    }
-
-    private static func split(_ url: String) -> (host: String, path: Substring, query: Substring) {
-        let rest: Substring = url.drop { $0 != "/" }.drop { $0 == "/" }
-        var host: Substring = rest.prefix { $0 != "/" }
-        let path: Substring = rest[host.endIndex...].prefix { $0 != "?" }
-        // Proxies remove a default port, which would invalidate the signature.
-        let defaultPort: String = url.hasPrefix("https:") ? ":443" : ":80"
-        if host.hasSuffix(defaultPort) { host.removeLast(defaultPort.count) }
-        return (String(host), path, rest[path.endIndex...].dropFirst())
     }
 }

@@ -55,7 +55,7 @@ package struct KeySet {
     private static func signingKey(_ json: JSONValue) -> Key? {
         func bytes(_ name: String) -> [UInt8]? {
             // Some issuers add padding.
-            json[name]?.string.flatMap { decodeBase64URL($0.utf8.prefix { $0 != UInt8(ascii: "=") }) }
+            json[name]?.string.flatMap { Base64.decode($0.utf8.prefix { $0 != UInt8(ascii: "=") }, .urlSafe) }
         }
         if let use = json["use"], use.string != "sig" { return nil }
         if let operations = json["key_ops"]?.elements, !operations.contains(.string("verify")) { return nil }

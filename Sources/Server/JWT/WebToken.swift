@@ -40,7 +40,7 @@ package struct WebToken {
         let parts: [ArraySlice<UInt8>] = text.split(
             separator: UInt8(ascii: "."), maxSplits: 3, omittingEmptySubsequences: false)
         guard parts.count == 3, let header = Self.object(parts[0]), let claims = Self.object(parts[1]),
-            let signature = decodeBase64URL(parts[2])
+            let signature = Base64.decode(parts[2], .urlSafe)
         else {
             throw IdentityError(
                 "the JWT is malformed: expected a header, claims and a signature in base64url")
@@ -61,7 +61,9 @@ package struct WebToken {
     }
 
     private static func object(_ text: ArraySlice<UInt8>) -> JSONValue? {
-        guard let bytes = decodeBase64URL(text), let json = try? JSONValue(parsing: bytes) else { return nil }
+        guard let bytes = Base64.decode(text, .urlSafe), let json = try? JSONValue(parsing: bytes) else {
+            return nil
+        }
         return json.members == nil ? nil : json
     }
 
@@ -98,19 +100,4 @@ package struct WebToken {
             }
         }
     }
-}
-
-/// Accepts only the canonical, unpadded form.
-func decodeBase64URL(_ text: some Collection<UInt8>) -> [UInt8]? {
-    var standard: [UInt8] = []
-    for byte in text {
-        switch byte {
-        case UInt8(ascii: "+"), UInt8(ascii: "/"), UInt8(ascii: "="): return nil
-        case UInt8(ascii: "-"): standard.append(UInt8(ascii: "+"))
-        case UInt8(ascii: "_"): standard.append(UInt8(ascii: "/"))
-        default: standard.append(byte)
-        }
-    }
-    while !standard.count.isMultiple(of: 4) { standard.append(UInt8(ascii: "=")) }
-    return Base64.decode(standard)
 }

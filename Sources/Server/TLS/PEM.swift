@@ -1,4 +1,5 @@
 import COpenSSL
+import Primitives
 
 /// The blocks of a PEM file (RFC 7468). Byte order marks, UTF-16, any line endings, indentation and text
 /// between blocks are accepted. A damaged block is an error, so that a half-written file is never used.
@@ -27,7 +28,7 @@ struct PEM {
             rest = rest[end.upperBound...]
             if body.starts(with: [10] + "Proc-Type".utf8) || body.starts(with: [13, 10] + "Proc-Type".utf8) {
                 blocks.append(("ENCRYPTED PRIVATE KEY", []))
-            } else if let der = Self.decodeBase64(body.filter { $0 > 32 }) {
+            } else if let der = Base64.decode(body.filter { $0 > 32 }), !der.isEmpty {
                 blocks.append((label, der))
             } else {
                 throw error("PEM block \(blocks.count + 1) is not base64")
@@ -81,15 +82,4 @@ struct PEM {
     }
 
     private func error(_ reason: String) -> TLSError { TLSError(line: "cannot use \(source): \(reason)") }
-
-    private static func decodeBase64(_ text: [UInt8]) -> [UInt8]? {
-        guard !text.isEmpty, text.count % 4 == 0 else { return nil }
-        var bytes = [UInt8](repeating: 0, count: text.count / 4 * 3)
-        guard Int(EVP_DecodeBlock(&bytes, text, Int32(clamping: text.count))) == bytes.count else {
-            return nil
-        }
-        // EVP_DecodeBlock outputs a zero byte for each `=` of Base64 padding, so remove those bytes.
-        bytes.removeLast(text.suffix(2).count { $0 == UInt8(ascii: "=") })
-        return bytes
-    }
 }

@@ -2,6 +2,7 @@ import COpenSSL
 import Platform
 import Primitives
 import Synchronization
+import Text
 
 /// A node's TLS settings.
 public struct TLSFiles: Sendable, Equatable {
@@ -84,9 +85,8 @@ public final class TLSCredentials: Sendable {
     /// Records this node's member URL and whether the cluster has other members. Reloaded TLS files are
     /// validated against both.
     public func setMembership(url: String, hasPeers: Bool) {
-        let authority = String(url.dropFirst("https://".count).prefix { $0 != "/" })
-        let host = (SocketAddress.split(authority) ?? SocketAddress.split(authority + ":443"))?.host
-        membership.withLock { $0 = (url.hasPrefix("https://") ? host : nil, hasPeers) }
+        let host: String? = URLParts(url).flatMap { $0.isEncrypted ? $0.host : nil }
+        membership.withLock { $0 = (host, hasPeers) }
     }
 
     /// Creates the session for a new connection on a non-blocking socket.

@@ -27,8 +27,7 @@ while read -r name account user ttl && [ -n "$name" ]; do
     parley binding set "helm-$name" --issuer kubernetes --claim "sub=system:serviceaccount:$account" --user "$user" --ttl "$ttl"
     wanted+="helm-$name "
 done <<<"${BINDINGS:-}"
-# Nodes of earlier releases have no bindings.
-existing=$(parley binding list --json) || [ -z "${ISSUER_URL:-}" ]
+existing=$(parley binding list --json)
 for name in $({ grep -o '"name":"helm-[^"]*"' || true; } <<<"$existing" | cut -d '"' -f 4); do
     [[ $wanted == *" $name "* ]] || parley binding remove "$name"
 done

@@ -3,6 +3,7 @@ import Glibc
 import ParleyClient
 import Platform
 import Store
+import Text
 
 /// A resource as a file declares it.
 struct Resource {
@@ -180,6 +181,6 @@ package struct Manifest {
         guard let text else {
             throw CommandFailure(.failure, "\(path) is larger than \(InputSize.maxBytes >> 20) MiB")
         }
-        return text
+        return utf8Text(text)
     }
 }

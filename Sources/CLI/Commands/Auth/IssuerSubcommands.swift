@@ -68,7 +68,7 @@ struct IssuerSubcommand: ParsableCommand, ListedResource {
                     "scopes": .array(scope.map(JSONValue.string)),
                 ])
             try creation.send(
-                .json("PUT", ParleyRequest.path(path, name), json), name, in: lookup, connection)
+                .json("PUT", ParleyRequest.path(path, name), json), name, connection)
         }
     }
 
@@ -157,7 +157,7 @@ struct BindingSubcommand: ParsableCommand, ListedResource {
             ]
             let json: [UInt8] = settings(texts, ["claims": claims, "groups": groups])
             try creation.send(
-                .json("PUT", ParleyRequest.path(path, name), json), name, in: lookup, connection)
+                .json("PUT", ParleyRequest.path(path, name), json), name, connection)
         }
     }
 

@@ -146,18 +146,7 @@ struct AuthSubcommand: ParsableCommand {
                 if let secret { json.field("password", secret.text) }
             }
             let response = try withClientErrors { () throws(ClientError) in
-                // A cluster that has just started has not agreed on its format level yet.
-                let deadline = Clock.now() + client.timeout
-                while true {
-                    do throws(ClientError) {
-                        return try client.sendChecked(.json("POST", "/auth/bootstrap", json))
-                    } catch {
-                        guard case .refused(let problem) = error, problem.code == "upgrade_unfinished",
-                            Clock.now() < deadline
-                        else { throw error }
-                        CurrentThread.sleep(for: .milliseconds(100))
-                    }
-                }
+                try client.sendChecked(.json("POST", "/auth/bootstrap", json))
             }
             try saveToken(response, connection.tokenFile ?? environment["PARLEY_TOKEN_FILE"], connection)
         }

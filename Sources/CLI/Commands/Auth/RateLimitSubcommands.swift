@@ -63,8 +63,7 @@ struct RateLimitSubcommand: ParsableCommand, ListedResource {
                 for (name, limit) in limits { if let limit { json.field(name, limit) } }
             }
             try creation.send(
-                .json("PUT", ParleyRequest.path("/auth/limits", user), json), user,
-                in: RateLimitSubcommand.lookup, connection)
+                .json("PUT", ParleyRequest.path("/auth/limits", user), json), user, connection)
         }
     }
 
@@ -117,8 +116,7 @@ struct QuotaSubcommand: ParsableCommand, ListedResource {
         func run() throws {
             let path = ParleyRequest.path("/auth/quotas", prefix)
             try creation.send(
-                ParleyRequest("PUT", path, query: [("max_bytes", "\(bytes.bytes)")]), prefix,
-                in: QuotaSubcommand.lookup, connection)
+                ParleyRequest("PUT", path, query: [("max_bytes", "\(bytes.bytes)")]), prefix, connection)
         }
     }
 

@@ -44,7 +44,7 @@ struct SingleSignOn: ParsableArguments {
             of: provider,
             [
                 ("redirect_uri", listener.uri), ("state", state), ("nonce", nonce),
-                ("code_challenge", Self.urlSafeBase64(Crypto.digest(Array(verifier.utf8)))),
+                ("code_challenge", Base64.text(Crypto.digest(Array(verifier.utf8)), .urlSafe)),
             ])
         Terminal.write("To log in, open this address in a browser:\n\(url)\n", to: STDERR_FILENO)
         Self.openBrowser(at: url)
@@ -122,13 +122,5 @@ struct SingleSignOn: ParsableArguments {
         } catch { printWarning("cannot start \(program): \(error.reason)") }
     }
 
-    private static func makeSecret() -> String { urlSafeBase64(Crypto.random(secretBytes)) }
-
-    private static func urlSafeBase64(_ bytes: [UInt8]) -> String {
-        var encoded: [UInt8] = []
-        Base64.encode(bytes, into: &encoded)
-        let text: Substring = String(decoding: encoded, as: UTF8.self).prefix { $0 != "=" }
-        return String(
-            text.map { (digit: Character) -> Character in digit == "+" ? "-" : digit == "/" ? "_" : digit })
-    }
+    private static func makeSecret() -> String { Base64.text(Crypto.random(secretBytes), .urlSafe) }
 }

@@ -74,8 +74,7 @@ struct UserSubcommand: ParsableCommand {
                 }
             }
             try creation.send(
-                .json("PUT", ParleyRequest.path("/auth/users", name), json), name, in: .item("/auth/users"),
-                connection)
+                .json("PUT", ParleyRequest.path("/auth/users", name), json), name, connection)
         }
     }
 
@@ -143,8 +142,7 @@ struct RoleSubcommand: ParsableCommand {
                 try allow.map { try grant($0, isDenial: false) } + deny.map { try grant($0, isDenial: true) }
             let json: [UInt8] = JSONValue.object([.init("grants", .array(grants))]).serialized()
             try creation.send(
-                .json("PUT", ParleyRequest.path("/auth/roles", name), json), name, in: .item("/auth/roles"),
-                connection)
+                .json("PUT", ParleyRequest.path("/auth/roles", name), json), name, connection)
         }
 
         private func grant(_ text: String, isDenial: Bool) throws -> JSONValue {

@@ -150,7 +150,6 @@ struct MemberChangeOptions: ParsableArguments {
     func send(_ request: ParleyRequest, acceptsPending: Bool = false) throws {
         var request = request
         if request.body != nil { request.headers.append(("Content-Type", "application/json")) }
-        // Earlier releases reject the `wait` parameter, so it is sent only if the user gave `--wait`.
         if let wait { request.query.append(("wait", "\(wait.span.milliseconds)ms")) }
         var client = try connection.client(waiting: wait?.span ?? .zero)
         let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
@@ -170,11 +169,7 @@ struct MemberChangeOptions: ParsableArguments {
             let isExpected = wait.map { $0.span == .zero } ?? acceptsPending
             guard isExpected else { throw CommandFailure(.unavailable, line) }
             Terminal.write("parley: \(line)\n", to: STDERR_FILENO)
-        case let status?: throw CommandFailure(.failure, "the change is \(status): \(detail)")
-        case nil:
-            Terminal.write(
-                "parley: the change may be pending: \(response.endpoint) runs an earlier release, which does "
-                    + "not wait. 'parley members' shows what is left\n", to: STDERR_FILENO)
+        case let status: throw CommandFailure(.failure, "the change is \(status ?? "unknown"): \(detail)")
         }
     }
 }

@@ -55,13 +55,8 @@ package enum NamespaceSubcommands {
         }
     }
 
-    /// Earlier releases reject the parameter.
-    private static func withHealth(_ path: String, _ send: (ParleyRequest) throws -> Void) throws {
-        do {
-            try send(ParleyRequest("GET", path, query: [("health", nil)]))
-        } catch let failure as CommandFailure where failure.message.contains("no parameter health") {
-            try send(ParleyRequest("GET", path))
-        }
+    private static func withHealth(_ path: String) -> ParleyRequest {
+        ParleyRequest("GET", path, query: [("health", nil)])
     }
 
     struct List: ParsableCommand {
@@ -71,7 +66,7 @@ package enum NamespaceSubcommands {
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            try withHealth("/ns") { try list($0, as: .namespaces, output, connection, page: page) }
+            try list(withHealth("/ns"), as: .namespaces, output, connection, page: page)
         }
     }
 
@@ -82,7 +77,7 @@ package enum NamespaceSubcommands {
         @Argument(help: "The namespace.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            try withHealth(ParleyRequest.path("/ns", name)) { try sendAndPrint($0, connection) }
+            try sendAndPrint(withHealth(ParleyRequest.path("/ns", name)), connection)
         }
     }
 

@@ -27,7 +27,7 @@ package struct TakeBackup: ParsableCommand {
 
     package func run() throws {
         try Self.rejectTerminal(file)
-        if ["list", "ls", "show", "create", "save", "status"].contains(file) {
+        if ["show", "create", "save", "status"].contains(file) {
             Terminal.write(
                 "parley: warning: '\(file)' is not a subcommand here, so it names the new backup's file; "
                     + "parley backup list LOCATION shows scheduled backups\n",
@@ -98,9 +98,9 @@ package struct TakeBackup: ParsableCommand {
         let query = queryItems(("limit", "10000"), ("consistency", stale ? "stale" : nil))
         return try withClientErrors { () throws(ClientError) in
             let response = try client.perform(ParleyRequest("GET", "/ns", query: query))
-            // An earlier release has no such route. A client that may not list may not back up either, and
-            // the snapshot request names the permission that it lacks.
-            if [401, 403, 404].contains(response.status) { return [] }
+            // A client that may not list may not back up either, and the snapshot request names the
+            // permission that it lacks.
+            if [401, 403].contains(response.status) { return [] }
             guard response.status == 200 else { throw .refused(Problem(response)) }
             let items = try response.json().items("items") ?? []
             return items.flatMap(Self.stores)

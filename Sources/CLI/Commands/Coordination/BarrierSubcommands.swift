@@ -89,7 +89,7 @@ struct BarrierSubcommand: ParsableCommand {
             if once { query.append(("generations", "once")) }
             try creation.send(
                 ParleyRequest("PUT", ParleyRequest.path("/barriers", barrier), query: query), barrier,
-                in: .item("/barriers"), connection)
+                connection)
         }
     }
 

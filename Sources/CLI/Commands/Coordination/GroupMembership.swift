@@ -155,9 +155,8 @@ struct GroupMembership: ~Copyable {
         guard let json = try? JSONValue(parsing: response.body), let next = json.number("generation"),
             let revocation = json.number("revocation_ms")
         else { return nil }
-        // A different lease means that another process has replaced this member. Older nodes omit the lease,
-        // but they never replace members.
-        isFenced = json.text("lease").map { $0 != lease } ?? false
+        // A different lease means that another process has replaced this member.
+        isFenced = json.text("lease") != lease
         guard !isFenced else { return nil }
         polledAt = requestedAt
         self.revocation = .milliseconds(Int(revocation))

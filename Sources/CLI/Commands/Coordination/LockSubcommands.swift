@@ -253,7 +253,7 @@ struct SemaphoreSubcommand: LockKindSubcommand {
             try creation.send(
                 ParleyRequest(
                     "PUT", ParleyRequest.path("/semaphores", name), query: [("permits", "\(permits)")]), name,
-                in: .item("/semaphores"), connection)
+                connection)
         }
     }
 

@@ -198,8 +198,7 @@ struct QueueSubcommand: ParsableCommand {
             if let order { json.field("order", order) }
             json.endObject()
             try creation.send(
-                .json("PUT", ParleyRequest.path("/queues", queue), json.take()), queue, in: .item("/queues"),
-                connection)
+                .json("PUT", ParleyRequest.path("/queues", queue), json.take()), queue, connection)
         }
     }
 

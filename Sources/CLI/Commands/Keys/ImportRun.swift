@@ -4,6 +4,7 @@ import JSON
 import ParleyClient
 import Platform
 import Primitives
+import Text
 
 /// Imports NDJSON lines, many per request, through any available node. A key with a lease, flags or a
 /// condition gets its own request, because the cluster applies each such key as a separate command.
@@ -60,7 +61,14 @@ struct ImportRun {
             return bytes
         }
         defer { progress.finish() }
-        var chunk = try removingByteOrderMark(try readChunk(while: ImportDocument.needsMore), name)
+        var chunk: [UInt8] = try readChunk(while: ImportDocument.needsMore)
+        if isUTF16(chunk) {
+            chunk += try readChunk { $0.count < ImportDocument.maxBytes }
+            guard chunk.count <= ImportDocument.maxBytes else {
+                throw CommandFailure(.failure, "\(name) is too large for UTF-16: save it as UTF-8")
+            }
+        }
+        chunk = utf8Text(chunk)
         if ImportDocument.matches(chunk) {
             chunk += try readChunk { $0.count < ImportDocument.maxBytes }
             return try add(ImportDocument(chunk, name: name))

@@ -47,8 +47,7 @@ struct ScheduleSubcommand: ParsableCommand {
             json.endObject()
             json.endObject()
             try creation.send(
-                .json("PUT", ParleyRequest.path("/schedules", name), json.take()), name,
-                in: .item("/schedules"), connection)
+                .json("PUT", ParleyRequest.path("/schedules", name), json.take()), name, connection)
         }
     }
 

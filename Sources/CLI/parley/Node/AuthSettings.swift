@@ -5,6 +5,7 @@ import NodeSettings
 import Platform
 import Primitives
 import Store
+import Text
 
 /// The options of `parley serve` for authentication.
 struct AuthSettings: ParsableArguments {
@@ -42,14 +43,11 @@ struct AuthSettings: ParsableArguments {
         configuration.issuerTokenFiles = try issuerTokenFiles(environment)
         guard let path = try environment.value(rootPasswordFile, "PARLEY_ROOT_PASSWORD_FILE") else { return }
         let option: String = "--root-password-file \(path)"
-        guard configuration.maxFormatLevel >= .peerSecret else {
-            throw .usage("\(option) needs format level \(FormatLevel.peerSecret): raise or omit --max-level")
-        }
         let bytes: [UInt8] = try withSystemErrors("can't read \(option)") { () throws(SystemError) in
             let file = try Files.open(path, .read)
             return try Terminal.readAll(file.number, limit: Self.maxFileBytes) ?? []
         }
-        let line: [UInt8] = Array(bytes.prefix { $0 != UInt8(ascii: "\n") })
+        let line: [UInt8] = Array(utf8Text(bytes).prefix { $0 != UInt8(ascii: "\n") })
         let password: [UInt8] = (try? Password(line: line)).map { Array($0.text.utf8) } ?? []
         let lengths: ClosedRange<Int> = PasswordHash.passwordBytes
         guard lengths.contains(password.count) else {

@@ -29,10 +29,6 @@ struct ConsulSettings: ParsableArguments {
         configuration.consulProxies = try withStartErrors { () throws(StartError) in
             try TrustedProxies(environment.list(consulTrustedProxies, "PARLEY_CONSUL_TRUSTED_PROXIES"))
         }
-        guard addresses.isEmpty || configuration.maxFormatLevel >= .consulAPI else {
-            throw .usage(
-                "--listen-consul needs format level \(FormatLevel.consulAPI): raise or omit --max-level")
-        }
         guard let name = consulDatacenter ?? environment["PARLEY_CONSUL_DATACENTER"] else { return }
         guard (1...63).contains(name.count),
             name.allSatisfy({ $0.isASCII && ($0.isLowercase || $0.isNumber || $0 == "-" || $0 == "_") })

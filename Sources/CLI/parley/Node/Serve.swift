@@ -3,6 +3,7 @@ import CLISupport
 import ClusterDiscovery
 import Glibc
 public import Logging
+import Migration
 import NodeRuntime
 import NodeSettings
 import NodeStorage
@@ -100,7 +101,7 @@ struct Serve: ParsableCommand, LogsWarnings {
         @Option(
             help: ArgumentHelp(
                 "The highest data format version (level) that the cluster may enable. Limit it to keep "
-                    + "a downgrade to an earlier release possible; release 0.1.0 needs level 1. (default: "
+                    + "a downgrade to an earlier release possible; release 0.5.0 needs level 5. (default: "
                     + "\(FormatLevel.newest), the newest)",
                 valueName: "level"))
         var maxLevel: UInt16?

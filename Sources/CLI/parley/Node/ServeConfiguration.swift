@@ -75,8 +75,11 @@ extension Serve.Identity {
             configuration.clusterKeyFile = path
         }
         if let level = try environment.value(maxLevel, "PARLEY_MAX_LEVEL") {
-            guard (1...FormatLevel.newest.rawValue).contains(level) else {
-                throw .usage("--max-level \(level): this release supports 1 to \(FormatLevel.newest)")
+            let (oldest, newest): (FormatLevel, FormatLevel) = (.oldestServed, .newest)
+            guard (oldest...newest).contains(FormatLevel(level)) else {
+                let step: String =
+                    OlderPeers.includes(FormatLevel(level)) ? "; \(OlderPeers.upgradeStep)" : ""
+                throw .usage("--max-level \(level): this release supports \(oldest) to \(newest)\(step)")
             }
             configuration.maxFormatLevel = FormatLevel(level)
         }
@@ -175,9 +178,6 @@ extension Serve {
         try consul.apply(to: &configuration, environment)
         try authentication.apply(to: &configuration, environment)
         configuration.etcdPorts = try etcd.ports(environment)
-        guard configuration.etcdPorts.isEmpty || configuration.maxFormatLevel >= .etcdAPI else {
-            throw .usage("--listen-etcd needs format level \(FormatLevel.etcdAPI): raise or omit --max-level")
-        }
         try withStartErrors { () throws(StartError) in try configuration.validateListeners() }
         configuration.allowHosts = environment.list(http.allowHost, "PARLEY_ALLOW_HOST")
         configuration.corsOrigins = environment.list(http.corsOrigin, "PARLEY_CORS_ORIGIN")

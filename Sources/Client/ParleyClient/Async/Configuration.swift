@@ -1,6 +1,7 @@
 import Curl
 import Glibc
 import Primitives
+import Text
 
 extension AsyncParley {
     /// The settings of a client.
@@ -39,13 +40,12 @@ extension AsyncParley {
 
         /// Reads the command line's environment variables. An empty variable counts as unset.
         public static func fromEnvironment() throws -> Configuration {
-            // Under `parley lock`, a numeric PARLEY_TOKEN is a fencing token, and an inherited credential
-            // yields to any other.
-            let legacy = variable("PARLEY_TOKEN").flatMap { UInt64($0) == nil ? $0 : nil }
+            if let problem = removedTokenProblem(variable: variable) { throw UsageError(problem) }
             let file = variable("PARLEY_TOKEN_FILE")
             let identity: String? = variable("PARLEY_IDENTITY_FILE")
-            let isOverridden = variable("PARLEY_AUTH_INHERITED") != nil && (legacy ?? file ?? identity) != nil
-            let token = isOverridden ? legacy : variable("PARLEY_AUTH_TOKEN") ?? legacy
+            // A credential that was inherited from a `parley` command yields to any other.
+            let isOverridden = variable("PARLEY_AUTH_INHERITED") != nil && (file ?? identity) != nil
+            let token = isOverridden ? nil : variable("PARLEY_AUTH_TOKEN")
             var configuration = try Configuration(
                 endpoints: [variable("PARLEY_ENDPOINTS") ?? "http://127.0.0.1:7071"], token: token,
                 tokenFile: token == nil ? file : nil)
@@ -92,6 +92,15 @@ extension AsyncParley {
             }
         }
     }
+}
+
+/// Returns an error message if ignoring `PARLEY_TOKEN` would change the caller's identity.
+package func removedTokenProblem(variable: (String) -> String?) -> String? {
+    // The `parley lock` of 0.5.0 also passes its fencing token under this name.
+    guard let value = variable("PARLEY_TOKEN"), value != variable("PARLEY_FENCING_TOKEN"),
+        variable("PARLEY_AUTH_TOKEN") == nil || variable("PARLEY_AUTH_INHERITED") != nil
+    else { return nil }
+    return "PARLEY_TOKEN is no longer read: set PARLEY_AUTH_TOKEN instead"
 }
 
 private func variable(_ name: String) -> String? {

@@ -37,9 +37,7 @@ extension HoldDescriptor {
         writer.varint(member?.generation ?? 0)
         writer.bool(releasesOnDisconnect)
         for span in [timeToLive, remaining] { writer.fixed(UInt32(clamping: span.milliseconds)) }
-        var text: [UInt8] = []
-        Base64.encode(writer.bytes, into: &text)
-        return String(decoding: text, as: UTF8.self)
+        return Base64.text(writer.bytes)
     }
 
     package init?(encoded: String) {

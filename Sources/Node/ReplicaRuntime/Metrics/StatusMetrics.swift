@@ -99,15 +99,6 @@ struct StatusMetrics {
             "parley_http_sent_bytes_total", "Bytes written to clients and peers.",
             { Double($0.server.bytesSent) }
         ),
-        // Metric names from the first release, kept for compatibility.
-        (
-            "parley_http_received_bytes", "The same as parley_http_received_bytes_total.",
-            { Double($0.server.bytesReceived) }
-        ),
-        (
-            "parley_http_sent_bytes", "The same as parley_http_sent_bytes_total.",
-            { Double($0.server.bytesSent) }
-        ),
         (
             "parley_memory_bytes", "Memory in use, excluding reclaimable pages.",
             { Double($0.status.memoryBytes) }
@@ -139,8 +130,6 @@ struct StatusMetrics {
 /// The per-peer metrics.
 private struct PeerMetrics {
     private let sent, received, failed, roundTrip, lag, isBehind: Metrics.Family
-    /// The same metrics under their names from the first release, kept for compatibility.
-    private let oldSent, oldReceived, oldFailed: Metrics.Family
 
     init(_ metrics: inout Metrics) {
         func family(_ name: String, _ kind: Metrics.Kind, _ help: String) -> Metrics.Family {
@@ -150,12 +139,6 @@ private struct PeerMetrics {
         received = family("parley_peer_messages_received_total", .total, "Messages received, by peer.")
         failed = family(
             "parley_peer_requests_failed_total", .total, "Requests that got no response, by peer.")
-        func legacyFamily(_ name: String) -> Metrics.Family {
-            family(name, .gauge, "The same as \(name)_total.")
-        }
-        oldSent = legacyFamily("parley_peer_messages_sent")
-        oldReceived = legacyFamily("parley_peer_messages_received")
-        oldFailed = legacyFamily("parley_peer_requests_failed")
         roundTrip = family(
             "parley_peer_rtt_seconds", .gauge, "Smoothed round-trip time of a request, by peer.")
         lag = family(
@@ -168,19 +151,13 @@ private struct PeerMetrics {
     func set(_ status: NodeStatus, in metrics: inout Metrics) {
         // The alerts of removed members must clear, and their series must leave room for new members.
         let present: Set<String> = Set(status.links.map(\.name))
-        for family in [sent, received, failed, roundTrip, lag, isBehind, oldSent, oldReceived, oldFailed] {
+        for family in [sent, received, failed, roundTrip, lag, isBehind] {
             metrics.removeSeries(in: family, except: present)
         }
         for link in status.links {
-            for family in [sent, oldSent] {
-                metrics.set(metrics.gauge(in: family, [link.name]), to: link.sent)
-            }
-            for family in [received, oldReceived] {
-                metrics.set(metrics.gauge(in: family, [link.name]), to: link.received)
-            }
-            for family in [failed, oldFailed] {
-                metrics.set(metrics.gauge(in: family, [link.name]), to: link.failed)
-            }
+            metrics.set(metrics.gauge(in: sent, [link.name]), to: link.sent)
+            metrics.set(metrics.gauge(in: received, [link.name]), to: link.received)
+            metrics.set(metrics.gauge(in: failed, [link.name]), to: link.failed)
             metrics.set(metrics.gauge(in: roundTrip, [link.name]), to: link.roundTrip?.seconds ?? 0)
             let member = status.members.first { $0.name == link.name }
             metrics.set(metrics.gauge(in: lag, [link.name]), to: member?.lagEntries ?? 0)

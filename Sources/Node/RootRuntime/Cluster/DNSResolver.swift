@@ -4,6 +4,7 @@ import Diagnostics
 package import NodeSettings
 package import Platform
 package import Primitives
+import Text
 
 /// Resolves each peer's host name on its own thread, so that a slow or failing lookup delays only that peer.
 package struct DNSResolver: Sendable {
@@ -32,7 +33,7 @@ package struct DNSResolver: Sendable {
     /// Starts resolving a peer at this URL, replacing any earlier URL.
     mutating func startResolving(_ peer: NodeID, at url: String) throws(SystemError) {
         let inboxes = try ResolverThread.Inboxes()
-        let hostPort = String(url.firstRange(of: "://").map { url[$0.upperBound...] } ?? url[...])
+        let hostPort: String = URLParts(url)?.address ?? url
         let thread = ResolverThread(
             peer: peer, hostPort: hostPort, inboxes: inboxes, onResolved: onResolved, onLookup: onLookup)
         _ = try startThread(named: "names", owning: thread) { $0.run() }

@@ -11,6 +11,7 @@ import Platform
 import Primitives
 import ReplicaRuntime
 import Store
+import Text
 
 /// Gathers the measurements that `parley doctor` evaluates, and tracks how some of them change over time.
 package final class DiagnosticsCollector: LoopComponent {
@@ -178,7 +179,8 @@ package final class DiagnosticsCollector: LoopComponent {
             }
             stats.append(
                 LinkStats(
-                    to: peer.name, at: peer.host, blocked: member.cut ?? heartbeatLoss(to: member),
+                    to: peer.name, at: URLParts(peer.url)?.host ?? peer.url,
+                    blocked: member.cut ?? heartbeatLoss(to: member),
                     roundTrip: doctor.roundTrip(to: member.id),
                     bytesPerSecond: bandwidth, fastestRoundTrip: doctor.fastestRoundTrips[member.id] ?? .zero)
             )
@@ -266,13 +268,5 @@ extension MemberView {
         case .onewayFrom: .inbound
         default: nil
         }
-    }
-}
-
-extension MemberList.Member {
-    /// The host in its URL.
-    fileprivate var host: String {
-        let authority = url.split(separator: "/").last ?? ""
-        return String(authority.prefix(upTo: authority.lastIndex(of: ":") ?? authority.endIndex))
     }
 }

@@ -6,6 +6,7 @@ import JWT
 import Platform
 import Primitives
 import Store
+import Text
 
 /// Makes the blocking requests to one issuer. It follows no redirect.
 struct IssuerClient: Sendable {
@@ -109,9 +110,8 @@ struct IssuerClient: Sendable {
         do throws(SystemError) {
             let file: Descriptor = try Files.open(path, .read)
             let bytes: [UInt8] = try file.read(at: 0, count: WebToken.maxBytes)
-            // This drops line ends and a byte order mark.
-            return String(
-                decoding: bytes.filter { UInt8(ascii: "!")...UInt8(ascii: "~") ~= $0 }, as: UTF8.self)
+            // A header must not contain line ends.
+            return secretText(bytes).filter { ("!"..."~").contains($0) && $0.isASCII }
         } catch { throw unavailable("can't read its --issuer-token-file: \(error.reason)") }
     }
 

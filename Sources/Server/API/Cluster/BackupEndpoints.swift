@@ -189,8 +189,6 @@ extension HTTPAPI {
     }
 
     private static func base64(_ checksum: UInt32) -> String {
-        var text: [UInt8] = []
-        Base64.encode([24, 16, 8, 0].map { UInt8(truncatingIfNeeded: checksum >> $0) }, into: &text)
-        return String(decoding: text, as: UTF8.self)
+        Base64.text([24, 16, 8, 0].map { UInt8(truncatingIfNeeded: checksum >> $0) })
     }
 }

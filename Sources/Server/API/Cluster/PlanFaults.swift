@@ -144,11 +144,6 @@ private struct LinkFields {
                 guard effect.seed < 1 << 53 else { throw Problem.invalid(name, "must be below 2^53") }
                 hasSeed = true
             case "ttl": ttl = try parseDuration(&reader, named: name)
-            case "corrupt", "bandwidth_bps":
-                guard try reader.double() == 0 else {
-                    throw Problem(.notImplemented, "the JSON member \(name) is not supported yet")
-                        .with("parameter", .text(name))
-                }
             default: throw Problem.unknownMember(name, among: Self.names)
             }
         }

@@ -10,11 +10,11 @@ extension ProblemCode {
             .notImplemented, "not_implemented", 501, "Not implemented",
             cause:
                 """
-                The request uses a method, parameter or header that this version does not support yet. It is \
+                The request uses a method, parameter or header that this version does not support. It is \
                 rejected because ignoring it would change the meaning of the request.
                 """,
             remedy: "Remove the unsupported method, parameter or header if the request does not need it.",
-            example: "curl '$P/kv/a?as_of=1'"),
+            example: "curl -X CONNECT $P/kv/a"),
         entry(
             .noLeader, "no_leader", 503, "No leader", retry: .safe,
             cause:

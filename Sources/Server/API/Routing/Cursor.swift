@@ -40,7 +40,7 @@ extension CursorPosition {
     /// Parses a page token. Returns nil if the token is invalid or was issued for a query with a different
     /// hash (`fingerprint`).
     init?(_ token: [UInt8], of fingerprint: UInt64) {
-        guard let bytes = PageToken.decode(token) else { return nil }
+        guard let bytes = Base64.decode(token, .urlSafe) else { return nil }
         var reader = ByteReader(bytes)
         do {
             guard try reader.byte() == Self.version else { return nil }
@@ -78,28 +78,7 @@ extension CursorPosition {
             writer.counter(from)
             writer.sized(key)
         }
-        return PageToken.encode(writer.bytes)
-    }
-}
-
-/// The text form of page tokens: unpadded URL-safe Base64 (RFC 4648, section 5).
-enum PageToken {
-    static func decode(_ token: [UInt8]) -> [UInt8]? {
-        var text: [UInt8] = token.map { $0 == UInt8(ascii: "-") ? UInt8(ascii: "+") : $0 }
-        text = text.map { $0 == UInt8(ascii: "_") ? UInt8(ascii: "/") : $0 }
-        while text.count % 4 != 0 { text.append(UInt8(ascii: "=")) }
-        return Base64.decode(text)
-    }
-
-    static func encode(_ bytes: [UInt8]) -> String {
-        var text: [UInt8] = []
-        Base64.encode(bytes, into: &text)
-        while text.last == UInt8(ascii: "=") { text.removeLast() }
-        for index in text.indices {
-            if text[index] == UInt8(ascii: "+") { text[index] = UInt8(ascii: "-") }
-            if text[index] == UInt8(ascii: "/") { text[index] = UInt8(ascii: "_") }
-        }
-        return String(decoding: text, as: UTF8.self)
+        return Base64.text(writer.bytes, .urlSafe)
     }
 }
 

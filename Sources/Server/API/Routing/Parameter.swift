@@ -50,12 +50,6 @@ public enum Parameter: String, Sendable, CaseIterable {
     /// All parameters by name. This is faster than `init(rawValue:)`, which compares the name with every
     /// case.
     static let byName = Dictionary(uniqueKeysWithValues: allCases.map { ($0.rawValue, $0) })
-
-    /// Parameters reserved for future versions. They get their own error, because ignoring one would change
-    /// the request's meaning.
-    static let reserved: Set<String> = [
-        "fanout", "as_of",
-    ]
 }
 
 extension Parameter {

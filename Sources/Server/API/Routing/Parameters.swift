@@ -63,10 +63,6 @@ struct Parameters {
 
     private static func unknown(_ name: String, on route: RouteEntry) -> Problem {
         let shown = readable(name.utf8)
-        if Parameter.reserved.contains(name) {
-            return Problem(.notImplemented, "the parameter \(shown) is not supported yet")
-                .with("parameter", .text(shown))
-        }
         let names = route.parameters.map(\.rawValue)
         let path = "\(route.method.name) \(route.pattern)"
         guard let suggestion = closestMatch(to: name, among: names) else {

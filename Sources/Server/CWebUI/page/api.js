@@ -148,13 +148,11 @@ export const remove = (collection, name) => ask(route(collection, name), { metho
 
 /// Creates a resource whose PUT would otherwise replace an existing one.
 export async function create(path, document) {
-    await requireAbsent(path);
     try {
         return await tell("PUT", path, document, { "If-None-Match": "*" });
     } catch (refusal) {
-        if (refusal.code !== "upgrade_unfinished") throw refusal;
+        throw refusal.status === 412 ? new Refusal({ detail: "This name is already in use." }, 409) : refusal;
     }
-    return tell("PUT", path, document);
 }
 
 /// Changes a resource, unless another client has changed one of the same fields since `shown` was loaded.
@@ -168,7 +166,7 @@ export async function update(path, shown, changes) {
         if (conflict) {
             throw new Refusal({ detail: `The ${conflict} have changed meanwhile. Reopen the form.` }, 412);
         }
-        // A cluster that cannot check conditions sends no ETag. A proxy that compresses marks it as weak.
+        // A proxy that compresses marks the ETag as weak.
         const tag = response.headers.get("ETag")?.replace("W/", "");
         try {
             return await tell("PUT", path, changes, tag && { "If-Match": tag });
@@ -176,16 +174,6 @@ export async function update(path, shown, changes) {
             if (refusal.status !== 412 || attempt === maxUpdateAttempts) throw refusal;
         }
     }
-}
-
-async function requireAbsent(path) {
-    try {
-        await ask(path);
-    } catch (refusal) {
-        if (refusal.status === 404) return;
-        throw refusal;
-    }
-    throw new Refusal({ detail: "This name is already in use." }, 409);
 }
 
 /// A path with parameters. Those that are true stand without a value; those that are missing are left out.

@@ -39,7 +39,6 @@ const periods = [
     ["15", "Last 15 minutes"],
     ["60", "Last hour"],
 ];
-const absences = { unreachable: "is not responding", unsupported: "runs an older release" };
 
 const choice = { node: "", minutes: "60" };
 /** @type {?{name: string, history?: import("./samples.js").History, missing?: string}[]} */
@@ -102,7 +101,7 @@ export const charts = (limit) => ({
             controls(redraw),
             chosenNodes().map(
                 ({ name, missing }) =>
-                    missing && h("p.banner", `The charts omit ${name}, which ${absences[missing]}.`),
+                    missing && h("p.banner", `The charts omit ${name}, which is not responding.`),
             ),
             history
                 ? h(

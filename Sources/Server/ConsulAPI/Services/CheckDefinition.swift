@@ -34,8 +34,7 @@ extension HealthCheck {
 
     /// Reads a check that Parley runs for the host with the address `host`.
     init(
-        agent fields: RequestObject, defaultID: String? = nil, host: String, isRemote: Bool = false,
-        level: FormatLevel
+        agent fields: RequestObject, defaultID: String? = nil, host: String, isRemote: Bool = false
     )
         throws(ConsulError)
     {
@@ -60,8 +59,6 @@ extension HealthCheck {
         if definition.isActive {
             definition.normalizeTarget(on: host, isRemote: isRemote)
             try definition.readOptions(fields)
-            // Consul's default must not make plain HTTP checks impossible during an upgrade.
-            if level < .extendedProbes { definition.options.followsRedirects = false }
         }
         // Consul waits for a minute at least, so clients get away with times that are too short to start up.
         definition.deregisterAfter =
@@ -123,9 +120,7 @@ extension CheckDefinition {
         if !authority[..<at].contains(":") { credentials.append(UInt8(ascii: ":")) }
         target = parts.scheme + String(authority[at...].dropFirst()) + parts.path
         guard !headers.contains(where: { $0.name.lowercased() == "authorization" }) else { return }
-        var value: [UInt8] = Array("Basic ".utf8)
-        Base64.encode(credentials, into: &value)
-        headers.append(NamedValue("Authorization", String(decoding: value, as: UTF8.self)))
+        headers.append(NamedValue("Authorization", "Basic " + Base64.text(credentials)))
     }
 
     private static func headers(_ value: JSONValue) -> [NamedValue]? {

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The text header of an age v1 file (https://age-encryption.org/v1): the file key, wrapped for each
 /// recipient, and a MAC.
 struct AgeHeader {
@@ -34,10 +36,12 @@ struct AgeHeader {
             else { preconditionFailure("OpenSSL rejects a key that it has accepted before") }
             let key: [UInt8] = wrapKey(secret, share: share, recipient: recipient.publicKey)
             let body: [UInt8] = cipher.seal(fileKey, key: key, nonce: wrapNonce, associated: [])
-            text += "\(stanzaStart)\(stanzaType) \(RawBase64.encode(share))\n\(RawBase64.encode(body))\n"
+            text += "\(stanzaStart)\(stanzaType) \(Base64.text(share, .unpadded))\n"
+            text += "\(Base64.text(body, .unpadded))\n"
         }
         text += footer
-        return Array("\(text) \(RawBase64.encode(mac(of: Array(text.utf8), fileKey: fileKey)))\n".utf8)
+        let code: String = Base64.text(mac(of: Array(text.utf8), fileKey: fileKey), .unpadded)
+        return Array("\(text) \(code)\n".utf8)
     }
 
     /// Parses a complete header, without its last line feed.
@@ -51,7 +55,7 @@ struct AgeHeader {
             throw .unsupported("the file is encrypted in a version of the age format other than v1")
         }
         guard let last = lines.popLast(), last.starts(with: "\(Self.footer) ".utf8),
-            let mac: [UInt8] = RawBase64.decode(last.dropFirst(Self.footer.utf8.count + 1))
+            let mac: [UInt8] = Base64.decode(last.dropFirst(Self.footer.utf8.count + 1), .unpadded)
         else { throw .damaged("its header has no MAC") }
         var stanzas: [Stanza] = []
         while !lines.isEmpty { stanzas.append(try Self.takeStanza(from: &lines)) }
@@ -91,7 +95,9 @@ struct AgeHeader {
             .split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)
         guard arguments.allSatisfy({ !$0.isEmpty }) else { throw malformed }
         var body: [UInt8] = []
-        while let line = lines.popFirst(), line.count <= bodyColumns, let part = RawBase64.decode(line) {
+        while let line = lines.popFirst(), line.count <= bodyColumns,
+            let part = Base64.decode(line, .unpadded)
+        {
             body += part
             if line.count < bodyColumns { return Stanza(arguments: arguments, body: body) }
         }
@@ -101,7 +107,8 @@ struct AgeHeader {
     /// Returns nil if the stanza is for another recipient.
     private static func unwrap(_ stanza: Stanza, with identity: AgeIdentity) throws(AgeError) -> [UInt8]? {
         guard stanza.arguments.count == 2, stanza.body.count == fileKeyBytes + AEAD.tagLength,
-            let share: [UInt8] = RawBase64.decode(stanza.arguments[1]), share.count == X25519.keyBytes,
+            let share: [UInt8] = Base64.decode(stanza.arguments[1], .unpadded),
+            share.count == X25519.keyBytes,
             let secret: [UInt8] = X25519.sharedSecret(identity.privateKey, with: share)
         else { throw .damaged("its header has an invalid X25519 stanza") }
         var cipher: AEAD = AEAD(.chaCha20Poly1305)

@@ -1,5 +1,6 @@
 // The X25519 keys of age, and the files that hold them.
 import Primitives
+import Text
 
 /// A public key, written as `age1…`.
 package struct AgeRecipient: Hashable, Sendable {

@@ -1,24 +1,4 @@
-// The text encodings of age's keys and headers. Both accept only the canonical form.
-
-import Primitives
-
-/// Base64 without padding.
-enum RawBase64 {
-    private static let padding: UInt8 = UInt8(ascii: "=")
-    private static let groupLength: Int = 4
-
-    static func encode(_ bytes: [UInt8]) -> String {
-        var text: [UInt8] = []
-        Base64.encode(bytes, into: &text)
-        return String(decoding: text.prefix { $0 != padding }, as: UTF8.self)
-    }
-
-    static func decode(_ text: ArraySlice<UInt8>) -> [UInt8]? {
-        guard !text.contains(padding) else { return nil }
-        let missing: Int = (groupLength - text.count % groupLength) % groupLength
-        return Base64.decode(Array(text) + [UInt8](repeating: padding, count: missing))
-    }
-}
+// The text encoding of age's keys. It accepts only the canonical form.
 
 /// Bech32 (BIP 173).
 enum Bech32 {

@@ -57,11 +57,7 @@ private func abbreviated(_ body: String) -> String {
     return body.prefix(maxCharacters).split(separator: "\n").joined(separator: " ")
 }
 
-func base64(_ plain: String) -> String {
-    var bytes: [UInt8] = []
-    Base64.encode(Array(plain.utf8), into: &bytes)
-    return text(bytes)
-}
+func base64(_ plain: String) -> String { Base64.text(Array(plain.utf8)) }
 
 extension JSONValue {
     var decodedBase64: String? { string.flatMap { Base64.decode($0.utf8) }.map(text) }

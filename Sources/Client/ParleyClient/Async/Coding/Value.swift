@@ -1,4 +1,4 @@
-import JSON
+import FoundationEssentials
 
 extension AsyncParley {
     /// The bytes of a key's value, a message or a task's result. A string literal is stored as UTF-8.
@@ -19,11 +19,9 @@ extension AsyncParley {
 
         /// Encodes a value as JSON. Members are sorted by name, so equal dictionaries give equal bytes.
         public static func json(_ value: some Encodable) throws -> Value {
-            let encoder = JSONTreeEncoder(codingPath: [])
-            try encoder.encode(value)
-            var writer: JSONWriter = JSONWriter()
-            encoder.write(to: &writer)
-            return Value(bytes: writer.take())
+            let encoder: JSONEncoder = JSONEncoder()
+            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+            return Value(bytes: try StoredForms.portable(Array(encoder.encode(value)), of: value))
         }
 
         /// The bytes as text, with invalid UTF-8 replaced.
@@ -31,13 +29,12 @@ extension AsyncParley {
 
         /// Decodes the bytes as JSON. Throws `DecodingError` if they do not fit the type.
         public func decode<Decoded: Decodable>(_ type: Decoded.Type = Decoded.self) throws -> Decoded {
-            let json: JSONValue
-            do { json = try JSONValue(parsing: bytes) } catch {
-                throw DecodingError.dataCorrupted(
-                    .init(codingPath: [], debugDescription: "the value is not JSON: \(error)"))
+            let decoder: JSONDecoder = JSONDecoder()
+            decoder.dataDecodingStrategy = .custom(StoredForms.data)
+            do { return try decoder.decode(type, from: Data(bytes)) } catch let error as DecodingError {
+                guard let converted = StoredForms.convertingObjects(in: bytes) else { throw error }
+                return try decoder.decode(type, from: Data(converted))
             }
-            let literals: NumberLiterals = NumberLiterals(of: json, in: bytes)
-            return try JSONTreeDecoder(json: json, codingPath: [], literals: literals).decode(type)
         }
     }
 }

@@ -262,7 +262,7 @@ extension ListMerger.Cursor {
 
     /// Returns nil if the token is invalid, or belongs to another list.
     init?(_ token: [UInt8], of fingerprint: UInt64, shards count: Int) {
-        var reader = ByteReader(PageToken.decode(token) ?? [])
+        var reader = ByteReader(Base64.decode(token, .urlSafe) ?? [])
         do {
             guard try reader.byte() == Self.version, try reader.fixed(UInt64.self) == fingerprint else {
                 return nil
@@ -279,6 +279,6 @@ extension ListMerger.Cursor {
         writer.fixed(fingerprint)
         for revision in revisions { writer.counter(revision) }
         writer.sized(key)
-        return PageToken.encode(writer.bytes)
+        return Base64.text(writer.bytes, .urlSafe)
     }
 }

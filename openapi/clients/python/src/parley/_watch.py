@@ -99,7 +99,7 @@ class ChangeStream:
                     raise httpx.DecodingError(f"a line is longer than {_MAX_LINE_BYTES} bytes")
 
     def _check_history(self, history: str | None) -> None:
-        """A rebuilt cluster uses the same revisions again. Nodes of earlier releases send no history."""
+        """A rebuilt cluster uses the same revisions again."""
         if self._position is None or self._history is None:
             self._history = history
         elif history not in (None, self._history):
