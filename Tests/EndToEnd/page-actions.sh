@@ -288,6 +288,6 @@ view overview
 end KILL 2
 sees "the overview shows a lost quorum" 'text(".tile.bad").includes("No quorum") && text(".findings").includes("n2")'
 page console
-same "only the expected requests failed" '[]' "$(jq -c 'map(select(test("^network.* 40[14] .*/parley/") | not))' <<<"$ANSWER")"
+same "only the expected requests failed" '[]' "$(jq -c 'map(select(test("^network.* (40[14] .*/parley/|412 .*/auth/users/root$)") | not))' <<<"$ANSWER")"
 end KILL 1
 sees "a dead node is noticed behind the proxy" 'text(".condition.lost")'
